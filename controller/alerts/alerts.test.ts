@@ -3,6 +3,7 @@ import { test, type TestContext } from 'node:test';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { covers, keyOf } from '#model/core/keys.ts';
+import { alertSecret } from '#model/secrets/secrets.ts';
 import { addAlertChannel, deleteAlertChannel, testAlertChannel } from '#ops/explain/alerts.ts';
 import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
@@ -21,6 +22,7 @@ async function bed(t: TestContext) {
   await add('ops');
   const world = {
     isFull: false,
+    isHung: false,
     answer: (_channel: string, _alert: Alert): string | undefined => undefined,
     term: {},
     leaderRevision: 0,
@@ -34,6 +36,7 @@ async function bed(t: TestContext) {
   const alerts = new Alerts({
     ...context,
     store: overriding(store, {
+      get: (key) => (world.isHung ? Promise.reject(new PhotonError('store_timeout', 'hung')) : store.get(key)),
       transact: (...asked) =>
         world.isFull ? Promise.reject(new PhotonError('store_full', 'full')) : store.transact(...asked),
     }),
@@ -71,6 +74,36 @@ async function bed(t: TestContext) {
   };
   return { add, context, elect, node, pass, sent, service, world };
 }
+
+test('a heartbeat is sent each minute without a write, stops while the store hangs, and reports its failure', async (t) => {
+  const { context, node, pass, sent, world } = await bed(t);
+  const monitor = { name: 'monitor', format: 'heartbeat', host: 'monitor.example', delay_s: 60 };
+  const { version } = await vaultOf(context).put(
+    { ...alertSecret('monitor'), value: Buffer.from('https://x') },
+    'root',
+  );
+  await putAs(context, keyOf('demo', 'alert-channel', 'monitor'), { ...monitor, url_version: version });
+  const beats = async (seconds: number): Promise<number> => {
+    const before = sent.length;
+    await pass(seconds);
+    return sent.slice(before).filter(({ channel }) => channel === 'monitor').length;
+  };
+
+  assert.equal(await beats(15), 1);
+  const { revision } = await context.store.get('');
+  for (let minute = 0; minute < 3; minute++) assert.equal(await beats(60), 1);
+  assert.equal((await context.store.get('')).revision, revision);
+
+  await node('a', { state: 'active' });
+  world.isHung = true;
+  assert.equal(await beats(180), 0);
+  world.isHung = false;
+  assert.equal(await beats(5), 1);
+
+  world.answer = (channel) => (channel === 'monitor' ? 'it answered 404' : undefined);
+  assert.ok((await pass(200)).includes('+alert-channel/monitor alert_failed'));
+  assert.ok(sent.every(({ channel, firing }) => channel !== 'monitor' || firing.length === 0));
+});
 
 test('problems that begin together get one alert, and one when they are over, also under another leader', async (t) => {
   const { elect, node, pass } = await bed(t);

@@ -1,7 +1,7 @@
-// The leading controller sends the alerts of each channel.
+// The leading controller sends the alerts or the heartbeats of each channel.
 // Guarantees: an alert is in the store before it is sent, so the next leader repeats an unconfirmed one with the same
 // id. Only while the store is full or frozen does the state stay in memory. A slow channel delays no other. Without a
-// channel, no record is parsed.
+// channel, no record is parsed. A heartbeat is sent only while an alert could be.
 // Callers must: call `close`.
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
@@ -12,11 +12,15 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { alertSecret } from '#model/secrets/secrets.ts';
 import {
   afterAttempt,
+  afterHeartbeat,
   type Alert,
+  alertCheckEveryMs,
   type AlertMemory,
+  isHeartbeatDue,
   nextAlert,
   planAlert,
   retryPauseMs,
+  testAlert,
   withoutTexts,
 } from '#plan/explain/problems/alerts.ts';
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
@@ -55,8 +59,6 @@ interface Progress {
   attemptMs: number;
 }
 
-const everyMs = 5000;
-
 export class Alerts {
   readonly #options: AlertsOptions;
   readonly #timer: Timer;
@@ -66,7 +68,7 @@ export class Alerts {
 
   constructor(options: AlertsOptions) {
     this.#options = options;
-    this.#timer = repeat(options.clock, everyMs, 'alerts', () => this.#begin('', () => this.#round()));
+    this.#timer = repeat(options.clock, alertCheckEveryMs, 'alerts', () => this.#begin('', () => this.#round()));
   }
 
   /** Waits until running attempts are recorded. */
@@ -102,13 +104,29 @@ export class Alerts {
     const facts = factsOf(clusterId, lead, { leader: 'this', nowMs: clock.now(), access: this.#access });
     const problems = findProblems(facts);
     for (const channel of validRecordsOf(facts.all, 'alert-channel'))
-      this.#begin(channel.name, () => this.#serve(lead, channel, problems));
+      this.#begin(channel.name, async () => {
+        const known = this.#progress.get(channel.name);
+        const progress = known?.term === lead.term ? known : await this.#load(lead.term, channel.name);
+        if (channel.format === 'heartbeat') await this.#sendHeartbeat(progress, channel);
+        else await this.#sendAlerts(progress, channel, problems);
+      });
   }
 
-  async #serve({ term }: Lead, channel: AlertChannel, problems: readonly ClusterProblem[]): Promise<void> {
+  async #sendHeartbeat(progress: Progress, channel: AlertChannel): Promise<void> {
+    const { clock, clusterId, log, random, store } = this.#options;
+    const monotonicMs = clock.monotonic();
+    if (!isHeartbeatDue(channel, progress.state, monotonicMs - progress.attemptMs, progress.failures)) return;
+    // The leader's copy of the cluster still counts as live for a while if the store hangs.
+    await store.get(keyOf(clusterId, 'alert-channel', channel.name));
+
+    const problem = await this.#send(channel, testAlert(random.hex(16), clock.now()));
+    if (problem !== undefined) log.warn({ channel: channel.name }, `could not send a heartbeat: ${problem}`);
+    progress.state = afterHeartbeat(channel, progress.state, problem, clock.now());
+    await this.#recordAttempt(progress, problem, monotonicMs);
+  }
+
+  async #sendAlerts(progress: Progress, channel: AlertChannel, problems: readonly ClusterProblem[]): Promise<void> {
     const { clock, log, random } = this.#options;
-    const known = this.#progress.get(channel.name);
-    const progress = known?.term === term ? known : await this.#load(term, channel.name);
     const [nowMs, monotonicMs] = [clock.now(), clock.monotonic()];
     Object.assign(progress, planAlert({ ...progress, channel, problems, nowMs, monotonicMs, id: random.hex(16) }));
     if (!(await this.#save(progress))) return;
@@ -125,6 +143,10 @@ export class Alerts {
     if (problem === undefined) log.info({ channel: channel.name, id: alert.id }, 'sent an alert');
     else log.warn({ channel: channel.name, id: alert.id }, `could not send an alert: ${problem}`);
     progress.state = afterAttempt(progress.state, alert, problem, clock.now());
+    await this.#recordAttempt(progress, problem, monotonicMs);
+  }
+
+  async #recordAttempt(progress: Progress, problem: string | undefined, monotonicMs: number): Promise<void> {
     progress.failures = problem === undefined ? 0 : progress.failures + 1;
     progress.attemptMs = monotonicMs;
     await this.#save(progress);
@@ -142,7 +164,7 @@ export class Alerts {
       state,
       saved: { state, modRevision: kv?.modRevision ?? 0 },
       failures: 0,
-      attemptMs: memory.startMs,
+      attemptMs: Number.NEGATIVE_INFINITY,
     };
     this.#progress.set(name, progress);
     return progress;

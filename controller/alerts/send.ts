@@ -27,13 +27,9 @@ export async function sendAlert(delivery: Delivery): Promise<string | undefined>
   try {
     const url = new URL(delivery.url);
     if (channel.format === 'email') return await mail(url, delivery);
-    const { body, headers } = webhookRequest(channel.format, clusterId, alert);
+    const { body, headers, method } = webhookRequest(channel.format, clusterId, alert);
     const tls = url.protocol === 'https:' && { agent: agentFor(url), ca: knownCas() };
-    const { response } = await openResponse(
-      { ...urlToHttpOptions(url), ...tls, method: 'POST', headers },
-      timeoutMs,
-      body,
-    );
+    const { response } = await openResponse({ ...urlToHttpOptions(url), ...tls, method, headers }, timeoutMs, body);
     response.destroy();
     const { statusCode: status = 0 } = response;
     return status >= 200 && status < 300 ? undefined : `it answered ${status}`;

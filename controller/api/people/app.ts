@@ -18,6 +18,7 @@ import { addChangesRoute } from './changes.ts';
 import { Computations } from './computations.ts';
 import { contextFor, type ContextParts, type PersonContext } from './context.ts';
 import { addControllersRoute, type ControllersOptions } from './controllers.ts';
+import { deleteEndedLogins } from './ended-logins.ts';
 import { apiErrorOf } from '#controller/api/http/errors.ts';
 import { addLoginRoutes, type LoginOptions } from './logins.ts';
 import { addOidcRoutes } from './oidc.ts';
@@ -110,7 +111,9 @@ export async function createPeopleApi(given: AppOptions): Promise<PeopleApi> {
   await app.register(webhookRoute(options));
   await app.register(given.machineRoutes);
   await app.ready();
+  const endedLogins = deleteEndedLogins(options);
   const close = (): void => {
+    endedLogins.close();
     options.callers.close();
     options.owners.close();
     options.computations.close();

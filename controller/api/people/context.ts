@@ -13,6 +13,7 @@ import type { CredentialsContext } from '#ops/access/logins.ts';
 import { readRecord } from '#ops/store/read.ts';
 import type { KeysContext } from '#ops/secrets/master-key.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
+import { accountOf } from '#plan/access/credentials.ts';
 import { hasRole, type Person } from '#plan/access/person.ts';
 import { allowedStacksOf } from '#plan/databases/records.ts';
 import type { Credentials } from '#store/access/credentials.ts';
@@ -48,11 +49,12 @@ export type PersonContext = StackContext &
 export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
   const { holder, origin, person, signal } = caller;
   const { clock, clusterId, keys, random, secrets } = parts;
+  const account = accountOf(holder);
   const refuse = (what: string): never => {
     throw new PhotonError('unsupported', `the controller can't read ${what} of your machine`);
   };
   return {
-    ...storeAccessOf(parts, person),
+    ...storeAccessOf(parts, person, account),
     person,
     clusterId,
     clock,
@@ -60,9 +62,9 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
     signal,
     giveWay,
     eventLog: parts.eventLog,
-    compute: (work) => parts.computations.run(person.name, signal, work),
-    holdCluster: (work) => parts.computations.hold(person.name, signal, work),
-    parse: (name, input) => parts.computations.parse(person.name, signal, name, input),
+    compute: (work) => parts.computations.run(account, signal, work),
+    holdCluster: (work) => parts.computations.hold(account, signal, work),
+    parse: (name, input) => parts.computations.parse(account, signal, name, input),
     operator: person.name,
     operatorSince: () => parts.credentials.namedSince(holder),
     ...inspectorFor(parts, person),

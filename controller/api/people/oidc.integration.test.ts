@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
+import { generateKeyPairSync } from 'node:crypto';
 import { rm } from 'node:fs/promises';
+import { Readable } from 'node:stream';
 import { after, before, describe, test } from 'node:test';
 import { accountPaths, loginPaths } from '#api/people-protocol.ts';
 import { runHere } from '#cli/testing/run.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type Account, type OidcProvider, startOidcProvider } from '#e2e/harness/servers/oidc-provider.ts';
-import { keyOf } from '#model/core/keys.ts';
+import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { CredentialSummary } from '#ops/access/logins.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
@@ -158,6 +160,72 @@ describe('logins at an OIDC provider', () => {
     assert.equal(own?.user, 'oidc/anna@example.com');
     assert.equal(await runHere(['logout'], { env }).ended, 0);
     assert.equal((await api.store.get(keyOf('demo', 'credential', 'session', own.id))).kv, undefined);
+  });
+
+  const storedSessions = async (): Promise<string> =>
+    (await api.store.list(prefixOf('demo', 'credential', 'session'))).kvs.map(({ value }) => value).join();
+  /** Also makes the controllers read the provider's description and keys again. */
+  async function recreateSettings(): Promise<void> {
+    await api.store.transact([], [{ type: 'delete', key: keyOf('demo', 'oidc') }]);
+    await configure();
+  }
+
+  test('a user is the same under each address, and another user with that address is not', async () => {
+    const logInAs = async (account: string, email: string) => {
+      accounts[account] = { email, email_verified: true, groups: ['staff'] };
+      return finish(await begin(account));
+    };
+    const first = await logInAs('erik', 'first@example.com');
+    const { id } = (await sessionOf(api, first)) as CredentialSummary;
+
+    assert.equal((await api.call('endSession', { id }, await logInAs('finn', 'first@example.com'))).status, 404);
+    assert.equal((await api.call('endSession', { id }, await logInAs('erik', 'second@example.com'))).status, 200);
+  });
+
+  test('an ended session is deleted, and does not return with its settings or its role', async () => {
+    const beforeDeletion = await finish(await begin('anna'));
+    await recreateSettings();
+    assert.equal(await sessionOf(api, beforeDeletion), 401);
+    await waitFor('the deletion of the sessions', async () => !(await storedSessions()).includes('oidc/'));
+
+    const beforeDemotion = await finish(await begin('anna'));
+    await configure({ roles: roles.slice(0, 1) });
+    await waitFor('the deletion of the session', async () => !(await storedSessions()).includes('oidc/'));
+    await configure();
+    assert.equal(await sessionOf(api, beforeDemotion), 401);
+  });
+
+  test('an ID token that no key of the provider has signed is refused, also in the device flow', async (t) => {
+    const { keys } = (await (await fetch(`${provider.issuer}/jwks`)).json()) as { keys: object[] };
+    const { n } = generateKeyPairSync('rsa', { modulusLength: 2048 }).publicKey.export({ format: 'jwk' });
+    const otherKeys = JSON.stringify({ keys: keys.map((key) => ({ ...key, n })) });
+    provider.overrides.set('/jwks', (_, response) =>
+      response.setHeader('content-type', 'application/json').end(otherKeys),
+    );
+    t.after(() => provider.overrides.clear());
+    await recreateSettings();
+
+    assert.match((await finish(await begin('anna'))).error ?? '', /signature verification failed/);
+    const { device_code, url = '' } = (await post(api, loginPaths.device, {})).body;
+    await provider.logIn(url, 'anna');
+    const { body } = await post(api, loginPaths.deviceSession, { device_code });
+    assert.match(body['detail'] ?? '', /signature verification failed/);
+  });
+
+  test('an endless response of the provider is cut off, at each of its endpoints', async (t) => {
+    t.after(() => provider.overrides.clear());
+    const spaces = function* () {
+      for (;;) yield ' '.repeat(65_536);
+    };
+    for (const path of ['/.well-known/openid-configuration', '/token', '/jwks', '/me']) {
+      provider.overrides.clear();
+      await recreateSettings();
+      const begun = await begin('anna');
+      provider.overrides.set(path, (_, response) =>
+        Readable.from(spaces()).pipe(response.setHeader('content-type', 'application/json')),
+      );
+      assert.match((await finish(begun)).error ?? '', /the response is too long/, path);
+    }
   });
 
   test('sessions and their links end if their group loses its role, or the provider changes', async (t) => {

@@ -1,6 +1,8 @@
 // Logs people in at the cluster's OpenID Connect provider: browsers by the code flow with PKCE, the CLI by the device
 // flow.
-// Guarantees: each step may reach another controller. The provider's tokens are read once and never stored.
+// Guarantees: each step may reach another controller. The provider's tokens are read once and never stored. An ID
+// token counts only with the provider's signature. Each of its responses is bounded in size and time.
+import { urlToHttpOptions } from 'node:url';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type * as Library from 'openid-client';
 import {
@@ -11,17 +13,18 @@ import {
   type OidcLogin,
 } from '#api/people-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { OidcSettings } from '#model/core/generated.ts';
 import { oidcSecret } from '#model/secrets/secrets.ts';
-import type { Holder } from '#plan/access/credentials.ts';
+import type { Holder, StoredProvider } from '#plan/access/credentials.ts';
 import { admitClaims, groupsClaimOf } from '#plan/access/oidc.ts';
+import { exchange } from '#platform/net/http-request.ts';
+import { agentFor, knownCas } from '#registry/client.ts';
 import { originOf } from './browser.ts';
 import { type LoginOptions, startSession, textIn } from './logins.ts';
 
 interface Provider {
   library: typeof Library;
   config: Library.Configuration;
-  settings: OidcSettings;
+  settings: StoredProvider;
   scope: string;
 }
 
@@ -29,7 +32,7 @@ type Tokens = Library.TokenEndpointResponse & Library.TokenEndpointResponseHelpe
 
 /** How long the provider's description is used, so that strangers can't make the controller fetch it all the time. */
 const freshMs = 60_000;
-const timeoutS = 10;
+const bounds = { timeoutMs: 10_000, largestAnswer: 512 * 1024 };
 
 export function addOidcRoutes(app: FastifyInstance, options: LoginOptions): void {
   const oidc = new OidcLogins(options);
@@ -146,7 +149,7 @@ class OidcLogins {
     const signed = tokens.claims();
     if (!signed)
       throw callers.refusal(request, 'oidc', 'the OIDC provider sent no ID token', 'Allow the scope openid there');
-    const isComplete = groupsClaimOf(settings) in signed && 'email' in signed;
+    const isComplete = groupsClaimOf(settings.record) in signed && 'email' in signed;
     const asks = !isComplete && config.serverMetadata().userinfo_endpoint !== undefined;
     const info = asks
       ? await this.#ask(request, () => library.fetchUserInfo(config, tokens.access_token, signed.sub))
@@ -186,7 +189,7 @@ class OidcLogins {
     // A public client has none.
     const secret =
       version === undefined ? undefined : (await vault.value({ ...oidcSecret, version })).toString().trim();
-    const of = JSON.stringify([settings, version]);
+    const of = JSON.stringify([settings.record, settings.createRevision, version]);
     if (this.#known?.of === of && clock.monotonic() < this.#known.untilMs) return this.#known.provider;
     const provider = discover(settings, secret);
     this.#known = { of, untilMs: clock.monotonic() + freshMs, provider };
@@ -195,21 +198,32 @@ class OidcLogins {
   }
 }
 
-async function discover(settings: OidcSettings, secret: string | undefined): Promise<Provider> {
+async function discover(settings: StoredProvider, secret: string | undefined): Promise<Provider> {
   const library = await import('openid-client');
-  const { client_id: client, issuer, scopes = ['email', 'groups'] } = settings;
+  const { client_id: client, issuer, scopes = ['email', 'groups'] } = settings.record;
   // The schema allows plaintext only within this machine.
-  const execute = issuer.startsWith('http:') ? [library.allowInsecureRequests] : [];
+  const transport = issuer.startsWith('http:') ? [library.allowInsecureRequests] : [];
   const authentication = secret === undefined ? library.None() : library.ClientSecretBasic(secret);
   try {
     const config = await library.discovery(new URL(issuer), client, undefined, authentication, {
-      execute,
-      timeout: timeoutS,
+      execute: [...transport, library.enableNonRepudiationChecks],
+      [library.customFetch]: fetchBounded,
     });
     return { library, config, settings, scope: ['openid', ...scopes].join(' ') };
   } catch (thrown) {
     throw unreachable(thrown);
   }
+}
+
+/** Sends a request of the library, whose own `fetch` would read a response of any size. Rejects as `exchange`. */
+async function fetchBounded(address: string, { body, headers, method }: Library.CustomFetchOptions): Promise<Response> {
+  const url = new URL(address);
+  const tls = url.protocol === 'https:' && { agent: agentFor(url), ca: knownCas() };
+  const form = body instanceof URLSearchParams ? body.toString() : undefined;
+  const answer = await exchange({ ...urlToHttpOptions(url), ...tls, method, headers }, bounds, form);
+
+  const received = Object.entries(answer.headers).map(([name, value]) => [name, String(value)]);
+  return new Response(answer.text || null, { status: answer.status, headers: Object.fromEntries(received) });
 }
 
 function unreachable(thrown: unknown): PhotonError {

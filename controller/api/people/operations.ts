@@ -12,6 +12,7 @@ import type { OperationName } from '#ops/types.ts';
 import type { Written } from '#ops/store/written.ts';
 import { type FailedOperation, refusedSubject } from '#plan/access/audit/refusals.ts';
 import type { Person } from '#plan/access/person.ts';
+import { accountOf } from '#plan/access/credentials.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import { operationRules } from '#model/access/operation-rules.ts';
 import type { Log } from '#platform/ports.ts';
@@ -82,13 +83,14 @@ function limitBodies(callers: Callers): preParsingHookHandler {
     return sum;
   };
   return (request, _reply, payload, done) => {
-    const { person, signal } = callers.of(request);
+    const { holder, signal } = callers.of(request);
+    const account = accountOf(holder);
     let bytes = 0;
     const counted = new Transform({
       transform(chunk: Buffer, _encoding, next) {
         if (signal.aborted) return next();
         bytes += chunk.length;
-        if (add(person.name, chunk.length) <= 4 * largestBodyBytes) return next(null, chunk);
+        if (add(account, chunk.length) <= 4 * largestBodyBytes) return next(null, chunk);
         next(
           Object.assign(new Error('your open requests have too much input; wait until one has ended'), {
             statusCode: 429,
@@ -97,7 +99,7 @@ function limitBodies(callers: Callers): preParsingHookHandler {
       },
     });
     signal.addEventListener('abort', () => {
-      add(person.name, -bytes);
+      add(account, -bytes);
       counted.resume();
     });
     // After an error or a refusal, fastify no longer listens.

@@ -48,11 +48,13 @@ export const seeRoles = 'To see your roles: photoncloud-ctl auth whoami';
 
 type Current = TransactionResult['current'];
 
+/** Returns the store and the audit log with a user's permissions. `account`: whose limit the changes count for. */
 export function storeAccessOf(
   root: RootAccess,
   person: Person,
+  account = person.name,
 ): Pick<OpContext, 'audit' | 'stackView' | 'stacks' | 'store'> {
-  const access = new PersonStore(root, person);
+  const access = new PersonStore(root, person, account);
   const refuse = (): Promise<never> =>
     Promise.reject(new PhotonError('store_denied', 'only the controller manages its store'));
   const store: Store = {
@@ -79,12 +81,14 @@ export function storeAccessOf(
 class PersonStore implements StackView {
   readonly #root: RootAccess;
   readonly #person: Person;
+  readonly #account: string;
   /** The store is asked once for each request. */
   #reserve: Promise<void> | undefined;
 
-  constructor(root: RootAccess, person: Person) {
+  constructor(root: RootAccess, person: Person, account: string) {
     this.#root = root;
     this.#person = person;
+    this.#account = account;
   }
 
   async get(key: string): ReturnType<Store['get']> {
@@ -187,7 +191,7 @@ class PersonStore implements StackView {
 
   /** Counts acts against the person's limit. Returns false if it is used up. */
   #spend(acts: number): boolean {
-    for (let at = 0; at < acts; at++) if (this.#root.acts.fail(this.#person.name) === 'limited') return false;
+    for (let at = 0; at < acts; at++) if (this.#root.acts.fail(this.#account) === 'limited') return false;
     return true;
   }
 

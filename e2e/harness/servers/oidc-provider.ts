@@ -1,6 +1,6 @@
 // The package oidc-provider with one client, `cluster`, and a person that fills in its forms.
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Provider } from 'oidc-provider';
 
@@ -24,8 +24,15 @@ export async function startOidcProvider(accounts: Record<string, Account>, callb
     findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub, ...accounts[sub] }) }),
   });
   const handle = provider.callback();
-  server.on('request', (request, response) => void handle(request, response));
+  const overrides = new Map<string, RequestListener>();
+  server.on('request', (request, response) => {
+    const override = overrides.get(request.url ?? '');
+    if (override) override(request, response);
+    else void handle(request, response);
+  });
   return {
+    /** By path: what responds instead of the provider. */
+    overrides,
     issuer,
     clientSecret,
     /** Returns the address at which the browser ends. */

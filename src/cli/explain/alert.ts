@@ -13,7 +13,7 @@ export function addAlertCommands(program: Command, stdin: () => Promise<Uint8Arr
     .command('add <name>')
     .addOption(
       new Option('--format <format>', 'the kind of receiver')
-        .choices(['json', 'slack', 'ntfy', 'email'] as const)
+        .choices(['json', 'slack', 'ntfy', 'email', 'heartbeat'] as const)
         .default('json' as const),
     )
     .option('--from <address>', 'sender of e-mails')
@@ -21,7 +21,7 @@ export function addAlertCommands(program: Command, stdin: () => Promise<Uint8Arr
     .addOption(
       durationFlag(
         '--delay <time>',
-        'time from the start of a lasting or returning problem to its alert',
+        'time from the start of a lasting or returning problem to its alert, or between two heartbeats',
         `${defaultDelayS / 60}m`,
       ),
     )

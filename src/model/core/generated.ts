@@ -599,9 +599,9 @@ export interface Records {
 export interface AlertChannel {
   name: DnsLabel;
   /**
-   * What the receiver gets.
+   * What the receiver gets. `heartbeat`: no alerts, but a regular GET request while the cluster is able to send them.
    */
-  format: 'json' | 'slack' | 'ntfy' | 'email';
+  format: 'json' | 'slack' | 'ntfy' | 'email' | 'heartbeat';
   /**
    * Host of its URL, for users.
    */
@@ -623,7 +623,7 @@ export interface AlertChannel {
    */
   to?: string[];
   /**
-   * Seconds that a problem must last before its alert, and be absent before it is over.
+   * Seconds that a problem must last before its alert, and be absent before it is over. For a heartbeat: the longest time between two requests.
    */
   delay_s: number;
   /**
@@ -3083,6 +3083,10 @@ export interface Credential {
    * Items: Name of a group.
    */
   groups?: string[];
+  /**
+   * A SHA-256 in lower-case hex.
+   */
+  oidc_subject?: string;
   /**
    * The name of a token, the device of a passkey, or how a session logged in.
    */

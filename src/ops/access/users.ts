@@ -124,13 +124,13 @@ export async function setUserRoles(
 ): Promise<{ name: string; roles: RoleBinding[]; remaining: RemainingAccess }> {
   const { credentials } = context.logins;
   // The role would revive the invitations that an interrupted demotion has left.
-  if (includesRoles(roles, [{ role: 'admin' }])) await credentials.deleteEndedInvitations();
+  if (includesRoles(roles, [{ role: 'admin' }])) await credentials.deleteEnded();
   const user = await change(context, name, 'user_roles_changed', (before) => ({
     ...existing(name, before),
     roles: checkedRoles(roles),
   }));
   const remaining = await remainingAccess(context, { user: name, kept: user.roles });
-  await credentials.deleteEndedInvitations();
+  await credentials.deleteEnded();
   return { name, roles: user.roles, remaining };
 }
 

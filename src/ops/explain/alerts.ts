@@ -31,8 +31,9 @@ export interface ListedAlertChannel extends Omit<AlertChannel, 'test_id' | 'url_
 }
 
 /**
- * Adds a channel for alerts. Replaces a channel of the same name, which keeps its open alerts, after the new URL has
- * accepted a test message (`tested`). Throws `invalid_argument`, and `api_unreachable` if that test fails.
+ * Adds a channel for alerts or for a heartbeat. Replaces a channel of the same name, which keeps its open alerts. A
+ * replacement and a heartbeat are saved only after the URL has accepted a test (`tested`). Throws `invalid_argument`,
+ * and `api_unreachable` if that test fails.
  * @role operator, changes, secret
  */
 export async function addAlertChannel(
@@ -54,18 +55,17 @@ export async function addAlertChannel(
   const fields = { name, format, host: url.host, ...(from !== undefined && { from, to }), delay_s: delayS };
   const channel = validated('alert-channel', { ...fields, url_version: '0'.repeat(16) });
   await checkExists(context);
-  const tested = (await readRecord(context, 'alert-channel', [name])) !== undefined;
+  const exists = (await readRecord(context, 'alert-channel', [name])) !== undefined;
+  // Many monitors stay silent until their first heartbeat, so a mistyped URL would never be noticed.
+  const tested = exists || format === 'heartbeat';
   const { version } = await withSecrets(context, async (secrets) => {
     const { problem } = tested ? await secrets.test(alertSecret(name), { channel, url: url.href }) : {};
     if (problem === undefined) return secrets.put({ ...alertSecret(name), value: Buffer.from(url.href) });
-    throw new PhotonError(
-      'api_unreachable',
-      `could not send a test to the new URL, so the channel stays as it was: ${problem}`,
-      {
-        where: `alert-channel/${name}`,
-        next: 'Check the URL, and that the controllers reach it',
-      },
-    );
+    const outcome = exists ? 'the channel stays as it was' : 'nothing was saved';
+    throw new PhotonError('api_unreachable', `could not send a test to the new URL, so ${outcome}: ${problem}`, {
+      where: `alert-channel/${name}`,
+      next: 'Check the URL, and that the controllers reach it',
+    });
   });
   await writeNamed(context, 'alert-channel', name, encodeRecord({ ...fields, url_version: version }));
   return { name, host: url.host, tested };

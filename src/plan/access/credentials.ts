@@ -3,6 +3,7 @@
 import { sha256Hex } from '#model/core/digest.ts';
 import type { ClientCertificate, Credential, OidcSettings, RevokedCertificate, User } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import type { Entry } from '#model/store/entry.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import { hasRole, personRoles, type RoleBinding } from './person.ts';
 
@@ -12,7 +13,10 @@ export type CredentialType = Credential['type'];
  * A person that has logged in: what a credential that the person creates inherits. `sources` ends with the credential
  * in use.
  */
-export type Holder = Pick<Credential, 'user' | 'roles' | 'sources' | 'groups' | 'root_expires_at'>;
+export type Holder = Pick<Credential, 'user' | 'roles' | 'sources' | 'groups' | 'oidc_subject' | 'root_expires_at'>;
+
+/** The cluster's OIDC provider, as the store has it. */
+export type StoredProvider = Pick<Entry<OidcSettings>, 'record' | 'createRevision'>;
 
 const hourMs = 3_600_000;
 
@@ -26,6 +30,17 @@ export const credentialRules = {
   invitation: { lifetimeMs: 7 * 24 * hourMs, most: Infinity, mostOfPerson: Infinity },
   password: { lifetimeMs: Infinity, most: Infinity, mostOfPerson: Infinity },
 } as const satisfies Record<CredentialType, object>;
+
+/** The part of each limit that users below `admin` can fill, so that an admin can always log in. */
+const shareBelowAdmin = 0.9;
+
+/** The types that a user gets again by a login or a request, so that deleting one loses nothing. */
+export const transientTypes = ['session', 'link', 'invitation'] as const satisfies CredentialType[];
+
+/** Returns what identifies a user in limits and as an owner. Users of an OIDC provider may choose their names. */
+export function accountOf({ oidc_subject: subject, user }: Pick<Holder, 'user' | 'oidc_subject'>): string {
+  return subject === undefined ? user : `oidc-subject/${subject}`;
+}
 
 /** Formats the secret of a credential. Its prefix lets scanners find a leaked secret. */
 export function formatSecret({ id, type }: Pick<Credential, 'type' | 'id'>, random: string): string {
@@ -67,10 +82,11 @@ export function rolesOfGroups({ roles }: OidcSettings, groups: readonly string[]
 
 /**
  * Returns the source id of sessions from an OIDC provider. It differs by provider, because the same group has other
- * members there.
+ * members there. Settings that were deleted and created again are another provider.
  */
-export function oidcSource({ client_id: client, groups_claim: claim = 'groups', issuer }: OidcSettings): string {
-  return `oidc/${sha256Hex(JSON.stringify([issuer, client, claim])).slice(0, 16)}`;
+export function oidcSource({ createRevision, record }: StoredProvider): string {
+  const { client_id: client, groups_claim: claim = 'groups', issuer } = record;
+  return `oidc/${sha256Hex(JSON.stringify([issuer, client, claim, createRevision])).slice(0, 16)}`;
 }
 
 export function holderOfCertificate(
@@ -126,6 +142,7 @@ export function holderOfCredential({
   expires_at,
   groups,
   id,
+  oidc_subject,
   roles,
   root_expires_at,
   sources,
@@ -139,6 +156,7 @@ export function holderOfCredential({
     roles,
     sources: [...sources, ...own],
     ...(groups && { groups }),
+    ...(oidc_subject !== undefined && { oidc_subject }),
     ...(end !== undefined && { root_expires_at: end }),
   };
 }
@@ -222,9 +240,10 @@ export function isFreshLogin(session: Credential, nowMs: number): boolean {
  * Checks whether a credential is the caller's own. A token owns only itself and what came from it, not the other logins
  * of its user.
  */
-export function owns(holder: Holder, { id, sources, type, user }: Credential): boolean {
+export function owns(holder: Holder, record: Credential): boolean {
+  if (accountOf(record) !== accountOf(holder)) return false;
   const token = sourceIdOf(holder, 'token');
-  return user === holder.user && (token === undefined || [...sources, `${type}/${id}`].includes(`token/${token}`));
+  return token === undefined || [...record.sources, `${record.type}/${record.id}`].includes(`token/${token}`);
 }
 
 /** Checks whether a user may create and revoke credentials with these roles. */
@@ -261,7 +280,7 @@ export interface SourceRecords {
   credential?: Credential | undefined;
   certificate?: ClientCertificate | undefined;
   revocation?: RevokedCertificate | 'invalid' | undefined;
-  oidc?: OidcSettings | undefined;
+  oidc?: StoredProvider | undefined;
   user?: User | undefined;
 }
 
@@ -278,23 +297,41 @@ export function isBackedBy(
   if (source.startsWith('unlisted/')) return !revocation || !isRefused(revocation, nowMs);
   if (certificate)
     return isAccepted(certificate, revocation, nowMs) && includesRoles([{ role: certificate.role }], roles);
-  if (oidc) return oidcSource(oidc) === source && includesRoles(rolesOfGroups(oidc, groups), roles);
+  if (oidc) return oidcSource(oidc) === source && includesRoles(rolesOfGroups(oidc.record, groups), roles);
   return credential !== undefined && !isExpired(credential, nowMs);
 }
 
 /**
- * Returns the credentials to delete to make room for a new one, or a refusal as text. A session displaces the oldest
- * like it.
+ * Returns the credentials to delete to make room for a new one of their type, or a refusal as text. A session displaces
+ * its user's oldest like it, or in a full cluster the oldest of the user who has the most.
  */
 export function makeRoom(existing: readonly Credential[], added: Credential, nowMs: number): Credential[] | string {
-  const { type, user } = added;
+  const { type } = added;
   const { most, mostOfPerson } = credentialRules[type];
   const valid = type === 'token' ? liveTokens(existing, nowMs) : existing.filter((one) => !isExpired(one, nowMs));
-  const own = valid
-    .filter((one) => one.user === user && isDirectLogin(one) === isDirectLogin(added))
-    .sort((a, b) => b.created_at.localeCompare(a.created_at));
-  const displaced = own.slice(mostOfPerson - 1);
+  const expired = new Set(existing).difference(new Set(valid));
+  const newestFirst = valid.toSorted((a, b) => b.created_at.localeCompare(a.created_at));
+
+  const own = newestFirst.filter((record) => accountOf(record) === accountOf(added));
+  const displaced = own.filter((record) => isDirectLogin(record) === isDirectLogin(added)).slice(mostOfPerson - 1);
   if (displaced.length > 0 && type !== 'session') return `you have ${mostOfPerson} ${type}s already`;
-  if (valid.length - displaced.length >= most) return `the cluster has ${most} ${type}s already`;
-  return [...displaced, ...new Set(existing).difference(new Set(valid))].slice(0, 64);
+
+  const limit = isOfAdmin(added) ? most : most * shareBelowAdmin;
+  if (displaced.length === 0 && valid.length >= limit) {
+    const surplus = type === 'session' ? findSurplusSession(newestFirst, own.length) : undefined;
+    if (!surplus) return `the cluster has ${limit} ${type}s already`;
+    displaced.push(surplus);
+  }
+  return [...displaced, ...expired].slice(0, 64);
+}
+
+function isOfAdmin({ roles }: Credential): boolean {
+  return includesRoles(roles, [{ role: 'admin' }]);
+}
+
+/** Returns the oldest session of the user below `admin` who has the most, if that user keeps more than `ownCount`. */
+function findSurplusSession(newestFirst: readonly Credential[], ownCount: number): Credential | undefined {
+  const belowAdmin = newestFirst.filter((record) => !isOfAdmin(record));
+  const [largest = []] = [...Map.groupBy(belowAdmin, accountOf).values()].sort((a, b) => b.length - a.length);
+  return largest.length > ownCount + 1 ? largest.at(-1) : undefined;
 }

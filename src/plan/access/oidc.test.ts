@@ -5,7 +5,7 @@ import { admitClaims } from './oidc.ts';
 test('a refused user is sent to an admin, as no lesser role may change OidcSettings', () => {
   const settings = { issuer: 'https://id.example', client_id: 'cluster', roles: [] };
   for (const info of [{}, { groups: ['other'] }]) {
-    const refused = admitClaims(settings, { sub: 'dave' }, info);
+    const refused = admitClaims({ record: settings, createRevision: 1 }, { sub: 'dave' }, info);
     assert.match('next' in refused ? refused.next : '', /^Ask an admin .*OidcSettings/);
   }
 });

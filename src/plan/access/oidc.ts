@@ -1,8 +1,9 @@
 // Turns the claims of an OpenID Connect provider into a person with roles. Pure.
 // Guarantees: a person without a listed group gets nothing. The name equals that of no user, certificate or token, and
-// only a verified address gives a name with `@`.
+// only a verified address gives a name with `@`. The issuer and `sub` identify the user, whatever the name is.
+import { sha256Hex } from '#model/core/digest.ts';
 import type { OidcSettings } from '#model/core/generated.ts';
-import { type Holder, oidcSource, rolesOfGroups } from './credentials.ts';
+import { type Holder, oidcSource, rolesOfGroups, type StoredProvider } from './credentials.ts';
 
 type Claims = Readonly<Record<string, unknown>>;
 
@@ -20,10 +21,11 @@ export function groupsClaimOf({ groups_claim: claim = 'groups' }: OidcSettings):
 
 /** Maps OIDC claims to a user with roles, or to a refusal. `signed`: the ID token. `info`: the user info. */
 export function admitClaims(
-  settings: OidcSettings,
+  provider: StoredProvider,
   signed: Claims & { sub: string },
   info: Claims,
 ): Holder | RefusedClaims {
+  const settings = provider.record;
   // At some providers people choose their own address.
   const email = [signed, info].find((one) => one['email_verified'] === true && typeof one['email'] === 'string')?.[
     'email'
@@ -46,8 +48,11 @@ export function admitClaims(
   }
   const all = [stated].flat().filter((one) => typeof one === 'string');
   const groups = [...new Set(all)].filter((one) => settings.roles.some(({ group }) => group === one));
-  if (groups.length > 0)
-    return { user, roles: rolesOfGroups(settings, groups), groups, sources: [oidcSource(settings)] };
+  if (groups.length > 0) {
+    const subject = sha256Hex(JSON.stringify([settings.issuer, signed.sub]));
+    const roles = rolesOfGroups(settings, groups);
+    return { user, roles, groups, oidc_subject: subject, sources: [oidcSource(provider)] };
+  }
   const refusal = `no group in the claim "${claim}" has a role in this cluster: ${all.join(', ').slice(0, 400) || 'it is empty'}`;
   return { user, reason: 'no_role', refusal, next: 'Ask an admin to add one of your groups to roles in OidcSettings' };
 }

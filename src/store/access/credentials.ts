@@ -14,6 +14,7 @@ import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import {
+  accountOf,
   credentialRules,
   type CredentialType,
   describeRoles,
@@ -30,12 +31,14 @@ import {
   rolesOfUser,
   sourceIdOf,
   type SourceRecords,
+  type StoredProvider,
+  transientTypes,
 } from '#plan/access/credentials.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
-import type { ClusterPorts, Guard } from '#platform/ports.ts';
+import type { ClusterPorts, Guard, Store } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
-import { commitOne, type Write } from '#store/commit.ts';
-import { getRecord } from '#store/read.ts';
+import { commit as commitAll, type Write } from '#store/commit.ts';
+import { overriding } from '#store/overriding.ts';
 import { Users } from './users.ts';
 
 export interface CredentialsOptions extends Omit<ClusterPorts, 'log'> {
@@ -109,7 +112,7 @@ export class Credentials {
     const { clock, clusterId, random } = this.#options;
     const { id = random.hex(8), root_expires_at: rootEnd, type } = fields;
     const actor = fields.created_by ?? fields.user;
-    if (this.#created.fail(`${isDirectLogin(fields)}/${actor}`) === 'limited')
+    if (this.#created.fail(`${isDirectLogin(fields)}/${fields.created_by ?? accountOf(fields)}`) === 'limited')
       throw new PhotonError(
         'too_many_requests',
         `could not create the ${type}: too many logins and new tokens in a short time`,
@@ -203,13 +206,21 @@ export class Credentials {
     throw new PhotonError('conflict', `could not delete the ${type}: logins kept changing it`, { next: 'Try again' });
   }
 
-  /** Deletes the invitations that do not work now. The change that has ended them is in the audit log. */
-  async deleteEndedInvitations(): Promise<void> {
-    for (const entry of await this.list('invitation')) {
-      if (await this.current(entry.record)) continue;
-      const outcome = await commitOne(this.#options.store, { writes: [deletionOf(entry)] });
-      if (outcome.status === 'failed') throw outcome.error;
-    }
+  /**
+   * Deletes the sessions, links and invitations that do not work now, so that they take no room, and no later change
+   * revives them. The change that has ended them is in the audit log.
+   */
+  async deleteEnded(): Promise<void> {
+    const { store } = this.#options;
+    // Before the sources are read, so that no credential is newer than they are.
+    const entries = (await Promise.all(transientTypes.map((type) => this.list(type)))).flat();
+
+    const snapshot = new Credentials({ ...this.#options, store: readingOnce(store) });
+    const ended: Entry<Credential>[] = [];
+    for (const entry of entries) if (!(await snapshot.current(entry.record))) ended.push(entry);
+
+    const deletions = ended.map((entry) => ({ writes: [deletionOf(entry)] }));
+    for (const outcome of await commitAll(store, deletions)) if (outcome.status === 'failed') throw outcome.error;
   }
 
   /**
@@ -242,25 +253,33 @@ export class Credentials {
   async endRestored(actor: string): Promise<Credential[]> {
     const kept: Credential[] = [];
     for (const { record } of await this.list())
-      if (['session', 'link', 'invitation'].includes(record.type)) await this.delete(record, actor);
+      if (transientTypes.some((type) => type === record.type)) await this.delete(record, actor);
       else if (await this.current(record)) kept.push(record);
     return kept;
   }
 
   /** Returns the cluster's provider; undefined if it has no valid record. */
-  oidc(): Promise<RecordByKind['oidc'] | undefined> {
-    return getRecord(this.#options, 'oidc');
+  async oidc(): Promise<StoredProvider | undefined> {
+    const found = await this.#read('oidc');
+    return found === 'invalid' ? undefined : found;
   }
 
+  /** Returns the deletions that make room for a credential. Throws `conflict` if there is none. */
   async #room(record: Credential): Promise<Write[]> {
     const { type } = record;
-    const existing = await this.list(type);
-    const room = makeRoom(
-      existing.map((entry) => entry.record),
-      record,
-      this.#options.clock.now(),
-    );
-    if (typeof room !== 'string') return existing.filter((entry) => room.includes(entry.record)).map(deletionOf);
+    const plan = async (): Promise<Write[] | string> => {
+      const existing = await this.list(type);
+      const records = existing.map((entry) => entry.record);
+      const room = makeRoom(records, record, this.#options.clock.now());
+      return typeof room === 'string' ? room : existing.filter((entry) => room.includes(entry.record)).map(deletionOf);
+    };
+    const first = await plan();
+    if (Array.isArray(first) && first.length === 0) return first;
+
+    // An ended credential must neither keep this one out, nor displace one that works.
+    await this.deleteEnded();
+    const room = await plan();
+    if (typeof room !== 'string') return room;
     const next = type === 'link' ? 'Use one of them, or wait until they expire' : `Delete a ${type} that is not in use`;
     throw new PhotonError('conflict', `could not create the ${type}: ${room}`, { next });
   }
@@ -321,6 +340,17 @@ export class Credentials {
     if (outcome.status === 'failed') throw outcome.error;
     return outcome;
   }
+}
+
+/** Returns a store that reads each key once: many sessions have the same source. */
+function readingOnce(store: Store): Store {
+  const reads = new Map<string, ReturnType<Store['get']>>();
+  const get: Store['get'] = (key) => {
+    const read = reads.get(key) ?? store.get(key);
+    reads.set(key, read);
+    return read;
+  };
+  return overriding(store, { get });
 }
 
 export function changedLogin(): PhotonError {

@@ -68,12 +68,13 @@ export const observeTexts: CommandTexts = {
   },
   'alert add': {
     summary: 'add or replace a channel for alerts',
-    text: 'Add or replace a channel. Its URL comes from a prompt or from stdin: that of a webhook or an ntfy topic, or smtp://USER:PASSWORD@HOST for e-mail.',
+    text: 'Add or replace a channel. Its URL comes from a prompt or from stdin: that of a webhook or an ntfy topic, or smtp://USER:PASSWORD@HOST for e-mail. With --format heartbeat, the URL gets a request every minute instead, so that an outside monitor alerts you if the cluster is down.',
     args: { name: 'a name of your choice' },
     examples: {
       'Send alerts to Slack; the command asks for the URL of the webhook': 'alert add ops --format slack',
       'Send them to a webhook as JSON': 'echo https://hooks.example.org/alerts | alert add hook',
       'Send them by e-mail': 'alert add mail --format email --from cluster@example.org --to ops@example.org',
+      'Send a heartbeat to a monitor outside the cluster': 'alert add monitor --format heartbeat',
     },
   },
   'alert list': { summary: 'list the channels, without their URLs', examples: { 'List them': 'alert list' } },

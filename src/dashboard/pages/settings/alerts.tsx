@@ -16,6 +16,7 @@ const formats: Record<Channel['format'], { label: string; hint: string }> = {
   email: { label: 'E-mail', hint: 'smtp://USER:PASSWORD@HOST, or smtps://…; write @ in a name or password as %40.' },
   ntfy: { label: 'ntfy', hint: 'Of the topic. With a token: https://:TOKEN@HOST/TOPIC.' },
   json: { label: 'Webhook with JSON', hint: 'It gets a POST for each alert.' },
+  heartbeat: { label: 'Heartbeat', hint: 'Of an outside monitor, which alerts you if the requests stop.' },
 };
 
 export function Alerts() {
@@ -93,6 +94,20 @@ function ChannelActions({ host, name }: Channel) {
   );
 }
 
+function describeTest(format: Channel['format'], replaced: Channel | undefined): string {
+  if (replaced) return 'the new URL gets a test message first; if that fails, the channel stays as it is';
+  return format === 'heartbeat' ? 'the URL gets its first heartbeat now' : 'afterwards, send a test';
+}
+
+function describeDelay(format: Channel['format'], minutes: number): { label: string; hint: string } {
+  if (format === 'heartbeat')
+    return { label: 'Interval in minutes', hint: 'Let the monitor wait a few minutes longer.' };
+  return {
+    label: 'Delay in minutes',
+    hint: `A problem that ends before the delay sends no alert, even a short crash loop. The alert comes if the problem still exists ${count(minutes, 'minute')} after it began, or sooner with another problem's alert.`,
+  };
+}
+
 function AddChannel({ channels }: { channels: readonly Channel[] }) {
   const blank = { name: '', format: 'slack' as Channel['format'], url: '', from: '', to: '', minutes: '1' };
   const { bind, reset, values } = useFields(blank);
@@ -117,12 +132,7 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
       changes={[
         {
           ...change,
-          notes: [
-            'its URL is stored as a secret that no user can read',
-            before
-              ? 'the new URL gets a test message first; if that fails, the channel stays as it is'
-              : 'afterwards, send a test',
-          ],
+          notes: ['its URL is stored as a secret that no user can read', describeTest(format, before)],
         },
       ]}
       command={ctl('alert', 'add', name || 'NAME', ...flags({ format, from, to, delay: `${delayS}s` }))}
@@ -143,14 +153,7 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
           <TextField label="Recipients" hint="Separated by commas." type="email" multiple required {...bind('to')} />
         </div>
       )}
-      <TextField
-        label="Delay in minutes"
-        hint={`A problem that ends before the delay sends no alert, even a short crash loop. The alert comes if the problem still exists ${count(Number(minutes), 'minute')} after it began, or sooner with another problem's alert.`}
-        type="number"
-        min={0}
-        required
-        {...bind('minutes')}
-      />
+      <TextField {...describeDelay(format, Number(minutes))} type="number" min={0} required {...bind('minutes')} />
     </Action>
   );
 }

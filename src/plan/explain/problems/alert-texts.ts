@@ -39,18 +39,23 @@ export function alertText(alert: Alert): string {
   return `${isTest(alert) ? 'Alerts reach this channel.\n' : shown.join('')}${rest}id ${alert.id}`;
 }
 
-/** Returns the POST request for a webhook. */
+/** Returns the request for a webhook or a monitor. */
 export function webhookRequest(
   format: Exclude<AlertChannel['format'], 'email'>,
   cluster: string,
   alert: Alert,
-): { headers: Record<string, string>; body: string } {
+): { method: 'GET' | 'POST'; headers: Record<string, string>; body?: string } {
+  // The one method that all common monitors accept.
+  if (format === 'heartbeat') return { method: 'GET', headers: {} };
+
+  const method = 'POST';
   const title = alertTitle(cluster, alert);
   const headers = { 'content-type': 'application/json', 'idempotency-key': alert.id };
-  if (format === 'json') return { headers, body: JSON.stringify({ cluster, title, ...alert }) };
+  if (format === 'json') return { method, headers, body: JSON.stringify({ cluster, title, ...alert }) };
   if (format === 'ntfy') {
     const priority = alert.firing[0]?.severity === 'critical' ? 'high' : 'default';
     return {
+      method,
       headers: { ...headers, 'content-type': 'text/plain; charset=utf-8', title, priority },
       body: alertText(alert),
     };
@@ -58,5 +63,5 @@ export function webhookRequest(
   // Servers that imitate Slack ignore `mrkdwn`, and notify at a bare @channel.
   const escaped = alertText(alert).replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
   const text = `${title}\n${escaped.replaceAll(/@|\](?=\()/g, '$&\u200b')}`;
-  return { headers, body: JSON.stringify({ text, mrkdwn: false, unfurl_links: false, unfurl_media: false }) };
+  return { method, headers, body: JSON.stringify({ text, mrkdwn: false, unfurl_links: false, unfurl_media: false }) };
 }

@@ -38,6 +38,9 @@ export interface AlertInput {
 /** The default time from the beginning of a problem to its alert. */
 export const defaultDelayS = 60;
 
+/** The time between two checks of the leader for due alerts and heartbeats. */
+export const alertCheckEveryMs = 5000;
+
 /** The first three are limits of the schema. */
 const most = { open: 2000, listed: 20, text: 300, ofNode: 8, withServices: 1500 };
 
@@ -180,10 +183,37 @@ export function afterAttempt(
     ...state,
     ...(isTest && { test_id: id }),
     ...(pending && (isTest || problem !== undefined) && { pending }),
-    ...(problem !== undefined && {
-      failure: { since: failure?.since ?? timestamp(nowMs), problem: plainText(problem, most.text) },
-    }),
+    ...failureAfter(failure, problem, nowMs),
   };
+}
+
+function failureAfter(
+  previous: AlertState['failure'],
+  problem: string | undefined,
+  nowMs: number,
+): Pick<AlertState, 'failure'> {
+  if (problem === undefined) return {};
+  return { failure: { since: previous?.since ?? timestamp(nowMs), problem: plainText(problem, most.text) } };
+}
+
+/**
+ * Checks whether a heartbeat is due: for a test, as a retry, or because the next check would be too late.
+ * `elapsedMs`: since the last attempt.
+ */
+export function isHeartbeatDue(channel: AlertChannel, state: AlertState, elapsedMs: number, failures: number): boolean {
+  if (channel.test_id !== undefined && channel.test_id !== state.test_id) return true;
+  if (failures > 0 && elapsedMs >= retryPauseMs(failures)) return true;
+  return elapsedMs + alertCheckEveryMs >= 1000 * channel.delay_s;
+}
+
+/** Returns a channel's state after an attempt to send a heartbeat. It changes only with the result, or for a test. */
+export function afterHeartbeat(
+  { name, test_id: test }: AlertChannel,
+  { failure }: AlertState,
+  problem: string | undefined,
+  nowMs: number,
+): AlertState {
+  return { name, open: [], ...(test !== undefined && { test_id: test }), ...failureAfter(failure, problem, nowMs) };
 }
 
 /** Returns the pause after this many failed attempts. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { findAdvice, linksOf, splitCode } from '#dashboard/ui/advice.ts';
+import { type ActionScope, findAdvice, linksOf, splitCode } from '#dashboard/ui/advice.ts';
 import type { Row, Shape } from '#model/core/reason-row.ts';
 import { adviceOn, reportedMark } from '#model/explain/advice.ts';
 
@@ -71,9 +71,17 @@ test('so has each command in the errors and notes of operations', () => {
   assert.deepEqual([...new Set(commands.filter(lacksLink))], []);
 });
 
+const hrefs = (text: string, scope?: ActionScope) => linksOf(splitCode(text), scope).flatMap((one) => one?.href ?? []);
+
+test('a note leads to no action, and an error only to one on what the user has named', () => {
+  const quoting = (command: string): string => `commit 0123456789ab: Fix it, or run photoncloud-ctl ${command}`;
+  assert.deepEqual(hrefs(quoting('stack delete bank --purge')), []);
+  for (const command of ['stack delete bank --purge', 'volume start-empty bank-db', 'secret rotate-key --key-is-lost'])
+    assert.deepEqual(hrefs(quoting(command), ['shop']), []);
+  assert.match(hrefs(quoting('stack start shop'), ['shop']).join(), /stack\+start\+shop/);
+});
+
 test('advice that a node has written leads to no action, and a command for a machine has no link', () => {
-  const hrefs = (text: string, isReported: boolean) =>
-    linksOf(splitCode(text), isReported).flatMap((one) => one?.href ?? []);
   const hostile = 'photoncloud-ctl node delete n1 --force';
   for (const details of [
     { advice: `P${hostile.slice(1)}` },
@@ -81,12 +89,13 @@ test('advice that a node has written leads to no action, and a command for a mac
     { volume: 'x', slots: ['x;', hostile] },
   ]) {
     const advice = adviceOn('data_on_deleted_node', about, { slots: [], ...details });
-    assert.match(hrefs(advice, false).join(), /node\+delete/);
-    assert.doesNotMatch(hrefs(advice, reportedMark(details).is_reported === true).join(), /advice/);
+    assert.match(hrefs(advice, 'any').join(), /node\+delete/);
+    assert.deepEqual(reportedMark(details), { is_reported: true });
+    assert.doesNotMatch(hrefs(advice).join(), /advice/);
   }
   assert.deepEqual(reportedMark({ problem: hostile, output: hostile }), {});
-  assert.deepEqual(hrefs('add a login: photoncloud-ctl registry login HOST', true), ['/settings/registries']);
-  assert.deepEqual(hrefs('run photoncloud-ctl doctor on the nodes too', false), []);
+  assert.deepEqual(hrefs('add a login: photoncloud-ctl registry login HOST'), ['/settings/registries']);
+  assert.deepEqual(hrefs('run photoncloud-ctl doctor on the nodes too', 'any'), []);
 });
 
 test('a command leads to the page of its subject, or without one to the list', () => {

@@ -249,6 +249,18 @@ test('a catalog is added, and its app is installed with a host name and updated'
   await checkAccessible(page);
 });
 
+test("a commit's subject that is worded like advice is no link to an action", async () => {
+  const url = 'https://git.example.org/eve/site.git';
+  const command = 'photoncloud-ctl stack delete shop --purge';
+  git.push(url, { 'compose.yaml': compose(1) }, { subject: `To finish the deployment, run ${command}` });
+  await visit('/deploy?from=repository');
+  await field('Stack').fill('site');
+  await field('Repository').fill(url);
+  await button('Deploy').click();
+  await dialog().locator('code', { hasText: command }).waitFor();
+  assert.equal(await page.locator('a[href^="/advice"]').count(), 0);
+});
+
 test('a repository is connected with its deploy key and a variable, shows its build, and is approved and paused', async () => {
   const url = 'git@git.example.org:ada/blog.git';
   await visit('/deploy?from=repository');

@@ -369,3 +369,31 @@ test('an app whose host name is in use is refused before any write', async () =>
     [before, undefined],
   );
 });
+
+test("an admin's installation gives a template only what a deployer of its stack may use", async () => {
+  const { context, git } = await cluster();
+  const run = {
+    image: 'bank:1',
+    volumes: [{ source: 'bank_data', target: '/data' }],
+    publish: [{ host_port: 5432, port: 5432 }],
+  };
+  const bank = { name: 'bank-db', stack: 'bank', ports: { tcp: 5432 }, protocol: 'tcp', run };
+  await putAs(context, keyOf('demo', 'service', 'bank-db'), bank);
+  const padding = `x-a: &a "\${UNSET:+${'x'.repeat(3000)}}"\nx-b: [${'*a,'.repeat(10_000)}]\n`;
+  const service = (key: string): string => `services:\n  web:\n    image: web\n    ${key}\n`;
+
+  for (const [compose, refusal] of [
+    [`${service('volumes: ["v:/site"]')}volumes: { v: { name: bank_data } }\n${padding}`, /too many values/],
+    [service('ports: ["5432:5432"]'), /the port \S+ is in use outside its stack/],
+    [service('network_mode: bank_default'), /network/],
+    [service('network_mode: "container:bank-db"'), /bank-db/],
+    [service('volumes_from: ["container:bank-db"]'), /bank-db/],
+  ] as const) {
+    git.push(url, { ...catalogFiles(), 'blueprints/notes/docker-compose.yml': compose });
+    await ctl(context, 'catalog', 'update');
+    const printed = context.printed.err.length;
+    const outcome = await app(context, 'install', 'notes', '--host', 'notes.example.org').catch(String);
+    assert.match(`${outcome} ${context.printed.err.slice(printed)}`, refusal);
+    assert.equal(await readRecord(context, 'service', ['notes-web']), undefined);
+  }
+});

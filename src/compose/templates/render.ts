@@ -3,7 +3,7 @@
 import { type AddedRoute, withRoutes } from '#compose/added-routes.ts';
 import { type ComposeBundle, composeInputOf, convertPacked, imagesOf, largestFile } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
-import type { Finding } from '#compose/file/findings.ts';
+import type { Finding, Report } from '#compose/file/findings.ts';
 import { interpolate } from '#compose/file/interpolate.ts';
 import { Loader } from '#compose/file/load.ts';
 import { parseCompose } from '#compose/file/parse.ts';
@@ -75,7 +75,7 @@ export function renderTemplate(input: RenderInput): Rendered {
   const hosts = new Hosts(template, input.hosts, input.acme);
   const { diverging, taken } = sharedValuesOf(template, input, new Expander(template.variables, input, hosts));
   const expander = new Expander(template.variables, { ...input, known: { ...taken, ...known } }, hosts);
-  const documents = documentsOf(plain, (text) => text);
+  const documents = parseTemplate(plain);
   refuseUnconfined(documents);
   const isolation = isolationOf(documents);
   const compose = template.domains.length > 0 ? withoutRandomPorts(plain, documents) : plain;
@@ -139,9 +139,18 @@ function readableIn({ services }: Conversion, values: Readonly<Record<string, st
   );
 }
 
-/** The conversion reports a file that is not YAML. */
-const documentsOf = (text: string, expand: (text: string) => string): Part[] =>
-  parseCompose(text, { file: composeFile, directory }, expand, () => undefined);
+const composeSource = { file: composeFile, directory };
+
+/**
+ * Parses a compose file as its author wrote it. Throws `invalid_argument` if that fails: with its variables replaced it
+ * may be valid, and would be deployed unchecked.
+ */
+function parseTemplate(text: string): Part[] {
+  const refuse: Report = (_effect, { line }, _what, why) => {
+    throw invalidTemplate(`its compose file is refused at line ${line}: ${why}`);
+  };
+  return parseCompose(text, composeSource, (value) => value, refuse);
+}
 
 function textsOf({ files }: ComposeBundle): Record<string, string> {
   return Object.fromEntries(
@@ -224,11 +233,13 @@ function missingIn(bundle: ComposeBundle): AppSummary['missing'] {
   const variables = new Loader(files, () => undefined).variables(['.env'], directory, given);
   const found = new Map<string, boolean>();
   const missing = (name: string): void => void found.set(name, found.get(name) ?? false);
-  documentsOf(bundle.files[`${directory}/${composeFile}`]?.text ?? '', (text) => {
+  const expand = (text: string): string => {
     for (const [, name = '', colon] of text.replaceAll('$$', '').matchAll(/\$\{(\w+)(:?)\?/g))
       if (colon ? !variables.get(name) : variables.get(name) === undefined) found.set(name, true);
     return interpolate(text, { variables, missing, refuse: () => undefined });
-  });
+  };
+  // The conversion reports an edit that has made the file invalid.
+  parseCompose(bundle.files[`${directory}/${composeFile}`]?.text ?? '', composeSource, expand, () => undefined);
   found.delete('COMPOSE_PROJECT_NAME');
   return [...found].map(([name, isRequired]) => ({ name, is_required: isRequired }));
 }

@@ -65,7 +65,7 @@ export default function Checks() {
                 cell: ({ advice, message }) => (
                   <>
                     <Message text={message} />
-                    {advice && <Paragraph className="muted" text={advice} isAdvice isReported />}
+                    {advice && <Paragraph className="muted" text={advice} isAdvice />}
                   </>
                 ),
               },

@@ -178,7 +178,7 @@ export function Problems({ problems, first = 5 }: { problems: ResultOf<'listProb
           <div>
             <Subject subject={subject} />
             <Paragraph text={message} />
-            <Paragraph className="muted" text={advice} isAdvice isReported={isReported} />
+            <Paragraph className="muted" text={advice} isAdvice actsOn={isReported ? undefined : 'any'} />
           </div>
           <small className="muted">{since && <Time at={since} />}</small>
         </li>

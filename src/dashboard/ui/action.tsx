@@ -210,7 +210,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
             {children}
             {changes && <Changes changes={changes} />}
             {dryRun && (
-              <Outcome dryRun={dryRun} isBrief>
+              <Outcome dryRun={dryRun} input={props.input} isBrief>
                 {(preview) => <Planned preview={preview} />}
               </Outcome>
             )}
@@ -231,7 +231,9 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
             </div>
             {change.error &&
               !isExplained &&
-              ((change.error instanceof RequestError && showError?.(change.error)) || <Failure error={change.error} />)}
+              ((change.error instanceof RequestError && showError?.(change.error)) || (
+                <Failure error={change.error} input={props.input} />
+              ))}
           </div>
         )}
         <footer className="row">

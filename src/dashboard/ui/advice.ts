@@ -1,6 +1,6 @@
 // Maps the commands in advice and errors to the dashboard: to a page, or to an action that pages/advice.tsx offers.
 // Guarantees: a text only chooses a row and plain names. No link leaves the dashboard, and none changes anything by
-// itself.
+// itself. A text leads to an action only if its caller allows that: notes and errors quote commits, files and nodes.
 import type { InputOf, OperationName } from '#dashboard/api/types.ts';
 
 /** An operation that does what a command does. `note`: its effect, for the confirmation. */
@@ -178,16 +178,23 @@ export function findAdvice(text: string): Found | undefined {
   return undefined;
 }
 
-/**
- * Returns the link for each part of `splitCode` that has one. `isReported`: a node may have written it, so it leads to
- * no action.
- */
-export function linksOf(parts: readonly string[], isReported = false): (Found | undefined)[] {
+/** What the actions in a text may change: anything, or only these names and what the user fills in. */
+export type ActionScope = 'any' | readonly string[];
+
+/** Returns the link for each part of `splitCode` that has one. Without `scope`, links lead only to pages. */
+export function linksOf(parts: readonly string[], scope?: ActionScope): (Found | undefined)[] {
   return parts.map((part, at) => {
     const isForMachine = /^ on the nodes?\b/.test(parts[at + 1] ?? '');
     const found = at % 2 === 1 && !isForMachine ? findAdvice(part) : undefined;
-    return isReported && found?.href.startsWith(here) ? undefined : found;
+    return found && isAllowed(found, scope) ? found : undefined;
   });
+}
+
+function isAllowed({ names: [subject], remedy }: Found, scope: ActionScope | undefined): boolean {
+  const isAction = remedy !== undefined && 'note' in remedy;
+  if (!isAction || scope === 'any') return true;
+  if (scope === undefined || subject === undefined) return false;
+  return scope.includes(subject) || isPlaceholder(subject);
 }
 
 /** Splits a message into prose and code, alternately. Code is a command, or words in backticks. */

@@ -127,8 +127,13 @@ export function Loading() {
   );
 }
 
-/** What failed, why, and what to do. */
-export function Failure({ error }: { error: Error }) {
+/** What failed, why, and what to do. `input`: of the failed operation; the advice may act only on what that names. */
+export function Failure({ error, input }: { error: Error; input?: object }) {
+  const named =
+    input &&
+    Object.values(input)
+      .flat()
+      .filter((value) => typeof value === 'string');
   const { advice, expected, path } = error instanceof RequestError ? error.problem : {};
   return (
     <Notice tone={statusOf(error) === 403 ? 'idle' : 'bad'} title={<Sentence text={error.message} />}>
@@ -138,7 +143,7 @@ export function Failure({ error }: { error: Error }) {
         </p>
       )}
       {expected && <p>Expected: {expected}</p>}
-      {advice && <Paragraph text={advice} isAdvice />}
+      {advice && <Paragraph text={advice} isAdvice actsOn={named} />}
     </Notice>
   );
 }

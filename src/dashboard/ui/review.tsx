@@ -136,10 +136,13 @@ export function Findings({ events }: { events: readonly StackEvent[] }) {
  */
 export function Outcome({
   dryRun: { query, isCurrent },
+  input = {},
   isBrief,
   children,
 }: {
   dryRun: DryRun;
+  /** Of the operation, as for `Failure`. */
+  input?: object;
   isBrief?: boolean;
   children: (preview: Preview) => ReactNode;
 }) {
@@ -147,7 +150,7 @@ export function Outcome({
     <Loaded query={query}>
       {({ events, outcome }) => (
         <div className="column" aria-busy={!isCurrent}>
-          {outcome instanceof Error ? <Failure error={outcome} /> : outcome && children(outcome)}
+          {outcome instanceof Error ? <Failure error={outcome} input={input} /> : outcome && children(outcome)}
           <Findings events={events.filter((one) => !isBrief || one.type !== 'finding' || one.effect === 'refused')} />
         </div>
       )}

@@ -1,7 +1,7 @@
 // Small pieces of text: states, times, commands and output. All of them show their content as text, never as markup.
 import { type MouseEvent, type ReactNode, useState, useSyncExternalStore } from 'react';
 import { Link } from 'wouter';
-import { linksOf, splitCode } from './advice.ts';
+import { type ActionScope, linksOf, splitCode } from './advice.ts';
 
 /** The only use of colour. */
 export type Tone = 'good' | 'busy' | 'warn' | 'bad' | 'idle';
@@ -85,19 +85,19 @@ export function Command({ text }: { text: string }) {
 interface SentenceProps {
   text: string;
   /**
-   * The controller has written it, so its commands become links. A message can have the words of an app or a node, and
+   * The controller has written it, so its commands become links to pages. A message can have the words of an app or a node, and
    * gets none.
    */
   isAdvice?: boolean;
-  /** A node may have written a part of the advice. */
-  isReported?: boolean | undefined;
+  /** What its links may also change. `any` is only for a text that quotes no commit, file, app or node. */
+  actsOn?: ActionScope | undefined;
 }
 
 /** A text of the API as a sentence. Commands and the words in backticks are code. */
-export function Sentence({ text, isAdvice, isReported }: SentenceProps) {
+export function Sentence({ text, isAdvice, actsOn }: SentenceProps) {
   // Split first: without its escape sequences, a text could have a command that the controller has not seen in it.
   const parts = splitCode(text);
-  const links = isAdvice ? linksOf(parts, isReported) : [];
+  const links = isAdvice ? linksOf(parts, actsOn) : [];
   const shown = parts.map((part, at) => printable(links[at + 1] ? part.replace(/\b[Rr]un:? $/, '') : part));
   const capital = (words: string): string => words.replace(/^[a-z](?=[a-z]*,? )/, (first) => first.toUpperCase());
   return shown.map((part, at) => {

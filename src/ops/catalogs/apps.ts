@@ -1,6 +1,6 @@
 // Installs and updates the apps of catalogs, as ordinary stacks.
 // Guarantees: only the deployment writes. A value that was generated for a stack is not generated again while the
-// cluster has it.
+// cluster has it. A template has the rights of a deployer of its stack, whichever user installs it.
 import type { AddedRoute } from '#compose/added-routes.ts';
 import { describeFinding } from '#compose/file/findings.ts';
 import type { Side } from '#compose/templates/merge.ts';
@@ -203,7 +203,7 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
     source: { template: { catalog: catalog.name, name: app.name, commit: catalog.commit, hosts } },
   };
   const warnings = warningsOf(input, rendered, record);
-  if (template !== undefined || !previous) return [deployment, { type: 'own' }, warnings];
+  if (template !== undefined || !previous) return [deployment, { type: 'template' }, warnings];
   const changed = Object.keys(bundle.files).filter(
     (path) => bundle.files[path]?.text !== previous.bundle.files[path]?.text,
   );

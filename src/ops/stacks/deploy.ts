@@ -87,7 +87,7 @@ import {
 import { type Content, largestPlainContent, recordOrEmpty } from './record.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { refuseSecondWriters } from './second-writers.ts';
-import { type Basis, refuseBeyondStack, remarkSettings, stageVariables } from './stored-input.ts';
+import { type Basis, isKept, refuseBeyondStack, remarkSettings, stageVariables } from './stored-input.ts';
 import { warnOfUnreadLabels } from './traefik.ts';
 import { planVariables } from './variables.ts';
 import { deleteWithSecrets, type PlannedSecret, protectValues, putSecrets, secretNames } from './secrets.ts';
@@ -315,9 +315,9 @@ async function* planStack(
   const unchosen = changes.filter(
     ({ manifest }) => basis.type !== 'edit' || !basis.jobs?.includes(manifest.ids[0] ?? ''),
   );
-  const checked = isStored ? unchosen : addedChanges(given.overrides, unchosen);
-  await refuseBeyondStack(context, stack, checked, { isKept: isKept(basis), variables: isStored ? ofDeployers : [] });
   if (isForHosts(input)) await refuseTakenRoutes(context, changes, prune === true ? unlisted : []);
+  const checked = isStored || basis.type === 'template' ? unchosen : addedChanges(given.overrides, unchosen);
+  await refuseBeyondStack(context, stack, checked, { basis, variables: isStored ? ofDeployers : [] });
   if (ofData) {
     await refuseSecondWriters(context, changes.filter(isService), ofData, others);
     await checkLeftData(context, changes.filter(isService), ofData);
@@ -576,9 +576,6 @@ export async function* deployBundle(
 
 const overridesAfter = ({ overrides = {} }: Stack, basis: Basis) =>
   ('overrides' in basis && basis.overrides) || overrides;
-
-/** Checks whether a bundle is made of the content that the history keeps. */
-const isKept = ({ type }: Basis): boolean => type === 'edit' || type === 'rollback';
 
 async function contentOf(
   context: StackContext,

@@ -29,7 +29,7 @@ import {
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { recordsIn } from '#plan/core/entries.ts';
 import { isTurnedOff } from './existing.ts';
-import type { Basis } from './stored-input.ts';
+import { type Basis, isKept } from './stored-input.ts';
 
 /** The directories and files of the machine with the compose files, by absolute path. */
 export interface LocalDirectories {
@@ -188,8 +188,7 @@ export async function* placePaths(
     // The hash goes with a deleted service, and git packs equal files differently. Later changes are compared with
     // these files.
     const isComparable = decision.place.content !== undefined && (!isCommit || facts.wasCommit);
-    const isBaseline =
-      state === 'filled' && facts.isVersioned && !isComparable && (isCommit || facts.basis.type === 'own');
+    const isBaseline = state === 'filled' && facts.isVersioned && !isComparable && !isKept(facts.basis);
     const place =
       local && (state === 'new' || isBaseline) ? withContent(decision.place, one, local.sha256) : decision.place;
     const isCurrent = local?.sha256 === place.content;
@@ -313,7 +312,8 @@ export async function refuseUnsent(
   placed: Placed,
   basis: Basis,
 ): Promise<void> {
-  const [unsent, isKept] = [new Map(placed.unsent), basis.type === 'edit'];
+  const unsent = new Map(placed.unsent);
+  const isEdit = basis.type === 'edit';
   if (basis.type === 'edit')
     for (const { archive, name, path } of placed.transfers.filter(({ isWritten }) => !isWritten))
       if (!Object.hasOwn(basis.seen, path) || sha256Hex(await archiveOf(basis.seen, path)) !== archive.sha256)
@@ -321,12 +321,12 @@ export async function refuseUnsent(
   const [found] = newlyGranted(unsent, grants);
   if (!found) return;
   const { name, service, volume } = found;
-  const problem = isKept
+  const problem = isEdit
     ? `its grant would cover the kept files of ${name}, which any deployer may have written`
     : `${name} is the volume ${volume}, which has other files than this machine, and any deployer may have written them`;
   throw new PhotonError('invalid_argument', `${escapeInvisible(problem)}; nothing was written`, {
     where: nameOf('service', [service]),
-    next: isKept
+    next: isEdit
       ? `Get them with photoncloud-ctl stack export ${stack}, check and change them, and run stack deploy`
       : 'To grant them, deploy once without :ro. To send the local files instead, delete the stack and the volume first: ' +
         `photoncloud-ctl stack delete ${stack}; photoncloud-ctl volume delete ${volume}`,

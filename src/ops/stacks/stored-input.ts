@@ -30,6 +30,8 @@ export type Basis =
   | { type: 'own' }
   /** A committer, even if an operator approves it. */
   | { type: 'commit' }
+  /** The owner of a catalog, even if an admin installs the app. */
+  | { type: 'template' }
   /**
    * Any deployer, except for the files in `seen`, which a grant may cover, and the databases of `jobs`. `changed`: the
    * paths whose new content must take effect. `overrides` replace those of the stack.
@@ -52,6 +54,9 @@ export type Basis =
       narrow?: (planned: readonly Change[], replan: Replan) => Promise<Change[]>;
       review?: (writes: Writes) => Promise<void>;
     };
+
+/** Checks whether a bundle is made of the content that the history keeps. */
+export const isKept = ({ type }: Basis): boolean => type === 'edit' || type === 'rollback';
 
 /** All that a deployment without `prune` changes, besides the source and the history of its stack. */
 export interface Writes {
@@ -109,14 +114,13 @@ export function* remarkSettings(
 
 /**
  * Throws `invalid_argument` if a service would get a volume, network, host name or database that a deployer of only
- * this stack could not give it. `variables`: those that a deployer may have set. `isKept`: the files are from the
- * history.
+ * this stack could not give it. `variables`: those that a deployer may have set.
  */
 export async function refuseBeyondStack(
   context: OpContext,
   stack: string,
   changes: readonly Change[],
-  { isKept, variables }: { isKept: boolean; variables: readonly string[] },
+  { basis, variables }: { basis: Basis; variables: readonly string[] },
 ): Promise<void> {
   // The jobs of its databases belong to the stack of their server.
   const services = changes.filter(
@@ -131,16 +135,21 @@ export async function refuseBeyondStack(
   for (const { base, manifest, record } of services) {
     const refusal = scope.serviceRefusal(record as Service, base as Service | undefined);
     if (refusal === undefined) continue;
-    const why = isKept
-      ? `Any deployer of the stack may have written its kept files. Get them with photoncloud-ctl stack export ${stack}, check them`
-      : variables.length > 0
-        ? `A deployer may have set ${listed(variables)}. Set each yourself with photoncloud-ctl stack set-env ${stack} NAME`
-        : 'A deployer may have given the stack a domain or a database. Remove it with domain remove or db detach';
     throw new PhotonError('invalid_argument', `${refusal}; nothing was written`, {
       where: manifest.name,
-      next: `${why}, and run stack deploy`,
+      next: adviseOnRefusal(stack, basis, variables),
     });
   }
+}
+
+function adviseOnRefusal(stack: string, basis: Basis, variables: readonly string[]): string {
+  if (basis.type === 'template')
+    return 'An app of a catalog gets only what a deployer of its stack may use. Choose another --host or --as, or deploy a compose file that you have checked';
+  if (isKept(basis))
+    return `Any deployer of the stack may have written its kept files. Get them with photoncloud-ctl stack export ${stack}, check them, and run stack deploy`;
+  if (variables.length > 0)
+    return `A deployer may have set ${listed(variables)}. Set each yourself with photoncloud-ctl stack set-env ${stack} NAME, and run stack deploy`;
+  return 'A deployer may have given the stack a domain or a database. Remove it with domain remove or db detach, and run stack deploy';
 }
 
 /**

@@ -79,9 +79,7 @@ function Progress({ deployment: { stack, deployed, events }, back }: { deploymen
       actions={actions}
     >
       {error && <Failure error={error} />}
-      {result?.pending?.advice && (
-        <Notice tone={tone} title={<Sentence text={result.pending.advice} isAdvice isReported />} />
-      )}
+      {result?.pending?.advice && <Notice tone={tone} title={<Sentence text={result.pending.advice} isAdvice />} />}
       {rows ? (
         <ul className="card list" aria-label="Progress">
           {rows.map(({ name, state, text }) => (

@@ -96,7 +96,7 @@ function Cause({ alike: [first, ...others] }: { alike: readonly Obstacle[] }) {
       <h2>
         <Sentence text={first.message} />
       </h2>
-      <Paragraph text={first.advice} isAdvice isReported={first.is_reported} />
+      <Paragraph text={first.advice} isAdvice actsOn={first.is_reported ? undefined : 'any'} />
       {others.length > 0 && (
         <details>
           <summary>{others.length} more of this kind</summary>

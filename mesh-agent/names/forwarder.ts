@@ -43,7 +43,7 @@ export class Forwarder {
 
   /** Returns the answer, or undefined if no server has one. */
   async forward(question: Question): Promise<Buffer | undefined> {
-    const servers = await this.#options.resolvers.current();
+    const servers = this.#options.resolvers.current();
     for (const server of this.#silent.keys()) if (!servers.includes(server)) this.#silent.delete(server);
     const now = this.#options.clock.monotonic();
     const isSilent = (server: string): number => ((this.#silent.get(server) ?? 0) > now ? 1 : 0);

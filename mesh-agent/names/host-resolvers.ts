@@ -1,8 +1,9 @@
 // The DNS servers of this machine, from its resolv.conf.
 // Guarantees: a change takes effect within a second; an unreadable file changes nothing; never includes our own DNS
 // server, which would ask itself.
-import { readFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { Clock } from '#platform/ports.ts';
 
 export interface HostResolversOptions {
@@ -20,21 +21,19 @@ const usual = ['127.0.0.1'];
 export class HostResolvers {
   readonly #options: HostResolversOptions;
   #readAt = Number.NEGATIVE_INFINITY;
-  #current: Promise<readonly string[]> = Promise.resolve(usual);
+  #current: readonly string[] = usual;
 
   constructor(options: HostResolversOptions) {
     this.#options = options;
   }
 
-  current(): Promise<readonly string[]> {
+  current(): readonly string[] {
     const now = this.#options.clock.monotonic();
     if (now - this.#readAt >= readAgainMs) {
       this.#readAt = now;
-      const previous = this.#current;
-      this.#current = readFile(this.#options.file, 'utf8').then(
-        (text) => serversIn(text).filter((server) => !this.#options.isOwn(server)),
-        () => previous,
-      );
+      // While a disk hangs, all threads of the pool may wait for their writes.
+      const text = unlessThrown(() => readFileSync(this.#options.file, 'utf8'));
+      if (text !== undefined) this.#current = serversIn(text).filter((server) => !this.#options.isOwn(server));
     }
     return this.#current;
   }

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
+import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { PhotonError } from '#model/core/errors.ts';
 import { createLog, type LogFormat } from './log.ts';
@@ -39,18 +41,44 @@ test('fields that hold secrets are masked', () => {
   assert.doesNotMatch(lines.join(''), /hunter2/);
 });
 
+/** Returns the arguments of Node.js for a program that has a `log`. */
+const programWith = (code: string): string[] => [
+  '--input-type=module-typescript',
+  '-e',
+  `import { createLog } from ${JSON.stringify(new URL('./log.ts', import.meta.url).href)};
+   const log = createLog({ name: 'x', format: 'json', level: 'info' });
+   ${code}`,
+];
+
 test('a full disk loses log lines, and nothing throws', () => {
-  const code = `
-    import { createLog } from ${JSON.stringify(new URL('./log.ts', import.meta.url).href)};
-    const log = createLog({ name: 'x', format: 'json', level: 'info' });
-    log.info({}, 'one'); log.info({}, 'two');
+  const code = `log.info({}, 'one'); log.info({}, 'two');
     process.once('beforeExit', () => process.stdout.write('continued'));`;
   const full = openSync('/dev/full', 'w');
-  const { stdout, status } = spawnSync(process.execPath, ['--input-type=module-typescript', '-e', code], {
+  const { stdout, status } = spawnSync(process.execPath, programWith(code), {
     stdio: ['ignore', 'pipe', full],
   });
   closeSync(full);
   assert.deepEqual([String(stdout), status], ['continued', 0]);
+});
+
+test('an output that hangs blocks no call, and the log then says how many lines it lacks', async (t) => {
+  const code = `for (let at = 0; at < 10_000; at++) log.info({ text: 'x'.repeat(1000) }, 'line');
+    process.stdout.write('continued');`;
+  const child = spawn(process.execPath, programWith(code));
+  t.after(() => child.kill('SIGKILL'));
+  await once(child.stdout, 'data');
+
+  const lines = (await text(child.stderr)).trim().split('\n');
+  const { lines: dropped, msg } = JSON.parse(lines.pop() ?? '');
+  assert.match(msg, /^dropped log lines/);
+  assert.equal(lines.length + dropped, 10_000);
+  assert.ok(lines.length < 2000, 'the buffer is limited');
+});
+
+test('lines that still wait are written at the exit', () => {
+  const code = "for (const word of ['one', 'two', 'three']) log.info({}, word); process.exit(1);";
+  const { stderr } = spawnSync(process.execPath, programWith(code), { encoding: 'utf8' });
+  assert.deepEqual(stderr.match(/one|two|three/g)?.sort(), ['one', 'three', 'two']);
 });
 
 test('a seed repeats its numbers, within the range', () => {

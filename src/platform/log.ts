@@ -1,10 +1,13 @@
 // The log of every program: pino, one JSON object per line on stderr, or `pretty` for people.
 // Guarantees: an error in the field `err` is written with code, message and cause; fields that commonly hold secrets
-// are masked on the first two levels; a line that cannot be written (disk full) is lost, and nothing throws.
+// are masked on the first two levels; no call waits for the output or throws: lines that it does not take are dropped,
+// and a later line says how many.
 // Callers must: never log a secret under another name.
+import { openSync } from 'node:fs';
 import { type DestinationStream, type Logger, pino } from 'pino';
-import pretty from 'pino-pretty';
+import { prettyFactory } from 'pino-pretty';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { LogOutput } from './log-output.ts';
 import type { Log } from './ports.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
@@ -48,25 +51,27 @@ function wrap(logger: Logger): Log {
   };
 }
 
-function sink(to: { fd: number } | { dest: string; mode: number }): DestinationStream {
-  const stream = pino.destination({ ...to, sync: true });
-  stream.on('error', () => undefined);
-  return stream;
+function prettified(destination: DestinationStream): DestinationStream {
+  const prettify = prettyFactory({ ignore: 'pid,hostname' });
+  return { write: (line) => destination.write(prettify(line)) };
 }
 
 /** The real `Log`. Creates the file `copy` with mode 0600. */
 export function createLog(options: LogOptions): Log {
-  const plain = options.destination ?? sink({ fd: 2 });
-  const shown =
-    options.format === 'pretty' ? pretty({ destination: plain, sync: true, ignore: 'pid,hostname' }) : plain;
+  const outputTo = (descriptor: number, output: string): LogOutput =>
+    new LogOutput(descriptor, (lines) =>
+      logger.warn({ lines, output }, 'dropped log lines, because their output did not take them'),
+    );
+  const plain = options.destination ?? outputTo(2, 'stderr');
+  const shown = options.format === 'pretty' ? prettified(plain) : plain;
   const { copy, level } = options;
   const both = (file: string): DestinationStream =>
     pino.multistream([
       { level, stream: shown },
-      { level, stream: sink({ dest: file, mode: 0o600 }) },
+      { level, stream: outputTo(openSync(file, 'a', 0o600), file) },
     ]);
   const destination = copy === undefined ? shown : both(copy);
-  const logger = pino(
+  const logger: Logger = pino(
     {
       name: options.name,
       level,

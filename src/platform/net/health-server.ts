@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { collectDefaultMetrics, Counter, Registry } from 'prom-client';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { containEach, exceptionCounts } from '#platform/exceptions.ts';
+import { droppedLogLines } from '#platform/log-output.ts';
 import { startListening } from './listen.ts';
 import type { Clock, Log, Timer } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
@@ -47,7 +48,7 @@ class LazyRegistry extends Registry {
   }
 }
 
-/** A registry with the default process metrics and the number of exceptions. */
+/** A registry with the default process metrics, and the numbers of exceptions and of dropped log lines. */
 export function createRegistry(): Registry {
   const registry = new LazyRegistry();
   const exceptions: Counter<'what'> = new Counter({
@@ -58,6 +59,15 @@ export function createRegistry(): Registry {
     collect: () => {
       exceptions.reset();
       for (const [what, count] of exceptionCounts()) exceptions.inc({ what }, count);
+    },
+  });
+  const dropped: Counter = new Counter({
+    name: 'photoncloud_log_lines_dropped_total',
+    help: "Lines of the program's own log that were dropped, because the disk or the journal hung or failed.",
+    registers: [registry],
+    collect: () => {
+      dropped.reset();
+      dropped.inc(droppedLogLines());
     },
   });
   return registry;

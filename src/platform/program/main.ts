@@ -6,6 +6,7 @@
 // program has started.
 import { asPhotonError, exitCodes } from '#model/core/errors.ts';
 import { continuesAfter } from '#platform/exceptions.ts';
+import { flushLogs } from '#platform/log-output.ts';
 import { asFileError } from '#platform/system/files.ts';
 import { collectWhenIdle } from './idle-gc.ts';
 
@@ -27,6 +28,8 @@ export interface MainOptions {
 
 function reportFailure(name: string, thrown: unknown): number {
   const error = asPhotonError(asFileError(thrown));
+  // The reason must be the last line.
+  flushLogs();
   process.stderr.write(`${name}: ${error.explain()}\n`);
   if (error.code === 'internal' && error.cause instanceof Error) process.stderr.write(`${error.cause.stack ?? ''}\n`);
   return error.exitCode;

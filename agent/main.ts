@@ -63,6 +63,7 @@ import { SavedImages } from './images/saved-images.ts';
 import { ImageTransfers } from './images/transfers.ts';
 import { joinCluster } from './join/join.ts';
 import type { MachineFacts } from '#agent/core/interfaces.ts';
+import { HangWatch } from '#agent/loops/hang-watch.ts';
 import type { LoopInterfaces } from '#agent/loops/interfaces.ts';
 import { rebootMachine } from '#agent/reboots/reboots.ts';
 import { openOsUpdater, runUpdateStep } from '#agent/reboots/updater.ts';
@@ -103,6 +104,8 @@ import { copyFinder } from '#agent/volumes/find-copy.ts';
 import { whenAborted } from '#platform/promises.ts';
 
 const stopGraceMs = 15_000;
+/** A pass is due every 30 s. An agent whose passes wait for a disk that hangs must not keep its node's lease. */
+const stalledAfterMs = 45_000;
 /** Environment variables that the agent passes to the sidecar and Caddy. */
 const passedOn = ['PATH', 'LANG', 'TZ', 'MTLS_FORCE_DISABLED', 'NODE_EXTRA_CA_CERTS'];
 
@@ -125,7 +128,7 @@ const ofMachine = (config: AgentConfig) => ({
 });
 
 async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfaces> {
-  const watchdog = createWatchdog(systemClock, log);
+  const watchdog = createWatchdog(systemClock, log, stalledAfterMs);
   const paths = pathsOf(config.data_dir);
   const { cluster, node, controller, caddy } = config;
   const ids = { clusterId: cluster.cluster_id, nodeId: node.node_id };
@@ -184,6 +187,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     ...own,
     ...api,
     watchdog,
+    watchHangs: (events) => new HangWatch({ clock: systemClock, config, events, log }),
     clock: systemClock,
     random: systemRandom,
     log,

@@ -83,6 +83,17 @@ test('a killed process is restarted, and calls continue meanwhile', async () => 
   );
 });
 
+test('a process that hangs is replaced, and the other one stays', async () => {
+  const [first = 0, second = 0] = await children();
+  process.kill(first, 'SIGSTOP');
+  await waitFor('its end', async () => !(await children()).includes(first));
+  await waitFor(
+    'all processes to serve again',
+    async () => (await ask({ port: program.health }, '/readyz')).status === 200,
+  );
+  assert.ok((await children()).includes(second));
+});
+
 test('SIGTERM to the workers alone ends none of them', async () => {
   const all = await children();
   for (const pid of all) process.kill(pid, 'SIGTERM');

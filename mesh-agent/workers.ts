@@ -1,12 +1,13 @@
 // Runs several processes with the same services on the same ports, to use several cores. The kernel distributes
 // connections among them (SO_REUSEPORT); each has its own copy of the records, its own connections and its own
 // balancing.
-// Guarantees: a service counts as served if every process serves it; an ended process is restarted; if this process
-// ends or is killed, all others end too, after their open streams.
+// Guarantees: a service counts as served if every process serves it; an ended or hung process is restarted; if this
+// process ends or is killed, all others end too, after their open streams.
 import { type ChildProcess, fork } from 'node:child_process';
 import { AggregatorRegistry, type Registry } from 'prom-client';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log } from '#platform/ports.ts';
+import { watchForHang } from '#platform/system/hangs.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
 import type { CountedRequests } from '#plan/explain/usage/requests.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
@@ -174,6 +175,23 @@ export class Workers implements Serving {
     // A process that could not be forked has no exit event.
     child.on('error', (error) => (child.pid === undefined ? this.#ended(index, { err: error }) : undefined));
     child.once('exit', (code, signal) => this.#ended(index, { code, signal }));
+    // The start of a process may take any time.
+    void line.ask('unready').then(() => this.#killIfHung(index, { child, line }));
+  }
+
+  /** The kernel would still give a hung process its share of the connections. */
+  #killIfHung(index: number, { child, line }: Worker): void {
+    const { clock, log } = this.#options;
+    if (child.pid === undefined || !child.connected) return;
+    const watch = watchForHang(clock, {
+      pid: child.pid,
+      responds: () => line.ask('unready').then(() => true),
+      onHang: () => {
+        log.error({ worker: index }, 'killed a process of the mesh agent, because it hung');
+        child.kill('SIGKILL');
+      },
+    });
+    child.once('exit', () => watch.cancel());
   }
 
   #ended(index: number, how: object): void {

@@ -144,6 +144,7 @@ export async function managedCaddy(
     args: [...first, 'run', '--config', start],
     env: { ...env, HOME: paths.caddy, XDG_DATA_HOME: storageOf(paths), XDG_CONFIG_HOME: `${paths.caddy}/config` },
     cwd: paths.caddy,
+    hasLogRelay: true,
     ...user,
   };
 }

@@ -1,13 +1,17 @@
 // Renders the configuration of keepalived, and the script that it runs. Neither needs the agent (ADR 35).
-// Guarantees: all nodes have the same priority while nothing is wrong, so a node that returns takes nothing over.
+// Guarantees: all nodes have the same priority while nothing is wrong, so a node that returns takes nothing over. No
+// check releases the address by itself, so one node keeps it even if all fail. A check that hangs has failed.
 import { sha256Hex } from '#model/core/digest.ts';
+import { proxyCheck } from '#model/ingress/proxy-check.ts';
 import { noRoute, routeErrorHeader } from '#model/ingress/route-options.ts';
+import { installPorts } from '#model/install/installation.ts';
 import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
 import { unroutedHost } from '#plan/explain/doctor/ingress.ts';
+import { busyWriteCalls } from '#platform/system/hangs.ts';
 import { commandLine } from '#agent/processes/command-line.ts';
 
 /** A node keeps the address in spite of these, unless another one is better. */
-const weights = { controller: 10, draining: -20, sidecar: -40, moves: -40, receives: -80 };
+const weights = { controller: 10, draining: -20, disk: -35, sidecar: -50, moves: -50, receives: -80, answers: -90 };
 const usualPriority = 200;
 
 /** Returns the configuration. `script`: the path of the text of `keepalivedScript`. */
@@ -16,11 +20,12 @@ export function keepalivedConf(config: KeepalivedConfig, script: string): string
   // keepalived refuses a path through a symlink, such as /bin.
   const run = (step: string): string => `"/usr/bin/env bash '${script}' ${step}"`;
   const checks = [
-    // Without a weight, a failure releases the address in any case.
-    { name: 'answers', weight: 0, fall: 2, rise: 2 },
+    { name: 'answers', weight: weights.answers, fall: 2, rise: 2 },
+    // The proxies serve without a disk, but get no new routes or certificates. A snapshot freezes it only briefly.
+    { name: 'disk', weight: weights.disk, fall: 3, rise: 1, interval: 5 },
     // VRRP alone leaves the address with a node that sends, but receives nothing.
     ...(peers.length > 0 ? [{ name: 'receives', weight: weights.receives, fall: 2, rise: 1 }] : []),
-    ...(sidecarPort === undefined ? [] : [{ name: 'sidecar', weight: weights.sidecar, fall: 5, rise: 1 }]),
+    ...(sidecarPort === undefined ? [] : [{ name: 'sidecar', weight: weights.sidecar, fall: 3, rise: 2 }]),
     // A restart of the controller moves nothing.
     ...(controllerPort === undefined ? [] : [{ name: 'controller', weight: weights.controller, fall: 10, rise: 10 }]),
     ...(command ? [{ name: 'moves', weight: weights.moves, fall: 1, rise: 1 }] : []),
@@ -44,10 +49,9 @@ export function keepalivedConf(config: KeepalivedConfig, script: string): string
     ]),
     ...checks.flatMap(({ name, ...numbers }) =>
       block(`vrrp_script ${name}`, [
-        `script ${run(name)}`,
-        'interval 1',
-        'timeout 4',
-        ...Object.entries(numbers).map((one) => one.join(' ')),
+        `script ${run(`check ${name}`)}`,
+        'timeout 8',
+        ...Object.entries({ interval: 1, ...numbers }).map((one) => one.join(' ')),
       ]),
     ),
     ...block('vrrp_instance photoncloud', [
@@ -75,8 +79,8 @@ export function keepalivedConf(config: KeepalivedConfig, script: string): string
 }
 
 /**
- * Returns the script. In its directory, it keeps keepalived's `state`, and the result of the command as `moved` or
- * `failed`.
+ * Returns the script. In its directory, it keeps keepalived's `state`, `NAME.passed` for each check that last passed,
+ * and the result of the command as `moved` or `failed`.
  */
 export function keepalivedScript({
   address,
@@ -92,11 +96,62 @@ export LC_ALL=C
 peers=(${commandLine(peers.map((peer) => peer.address))})
 command=(${commandLine(command ?? [])})
 
-answers() {
-  exec 3<>/dev/tcp/127.0.0.1/${caddyPort} || exit
-  printf 'GET / HTTP/1.0\\r\\nHost: ${unroutedHost}\\r\\n\\r\\n' >&3
-  grep -qi '^${routeErrorHeader}: ${noRoute}' <&3
+# No signal ends a process that waits for a disk, and keepalived would wait for its end. So only a child waits for the
+# disk, and only one at a time.
+on_disk() { { flock -w 1 9 && "$@"; } 9<.; }
+disk() { on_disk touch .; }
+
+check() {
+  if "$1"; then
+    [[ -e $1.passed ]] || on_disk touch "$1.passed" &
+  else
+    [[ ! -e $1.passed ]] || on_disk rm -f "$1.passed" &
+    return 1
+  fi
+}
+
+# request PORT HOST HEADER: succeeds if a line of the response begins with HEADER.
+request() {
+  exec 3<>"/dev/tcp/127.0.0.1/$1" || return
+  printf 'GET / HTTP/1.0\\r\\nHost: %s\\r\\n\\r\\n' "$2" >&3
+  while read -r line; do [[ $line == "$3"* ]] && return; done <&3
+  return 1
 } 2>/dev/null
+
+within() { timeout "$1" bash "$0" "\${@:2}"; }
+timed_out() { (($1 == 124)); }
+
+# An overloaded proxy may not get to a check, but it still writes to its clients. The argument is one of its ports.
+is_busy() {
+  counters=($(ss -Hltnp "sport = :$1" | grep -oP 'pid=\\K\\d+' | sort -u | sed 's,.*,/proc/&/io,'))
+  before=$(write_calls)
+  sleep 1
+  (($(write_calls) - before >= ${busyWriteCalls}))
+}
+write_calls() { echo $(($(sed -n 's/^syscw:\\(.*\\)/\\1 +/p' "\${counters[@]}" </dev/null) 0)); }
+
+ask_caddy() { within "$1" request ${caddyPort} ${unroutedHost} '${routeErrorHeader}: ${noRoute}'; }
+
+answers() {
+  ask_caddy 3 && return
+  timed_out $? && is_busy ${caddyPort}
+}
+
+sidecar() {
+  within 3 request ${caddyPort} ${proxyCheck.host} ${proxyCheck.header}: && return
+  timed_out $? || return
+  is_busy ${sidecarPort ?? 0} && return
+  # An overloaded Caddy may not have passed the request on.
+  ask_caddy 1
+  timed_out $? && is_busy ${caddyPort}
+}
+
+# The operator may have moved the port for health checks, so only silence there is a failure.
+controller() {
+  [[ $(ss -Hltn "sport = :${controllerPort ?? 0}") ]] || return
+  within 2 request ${installPorts.controllerHealth} localhost HTTP/
+  ! timed_out $? || within 2 request ${installPorts.otherControllerHealth} localhost HTTP/
+}
 
 receives() {
   for peer in "\${peers[@]}"; do
@@ -105,9 +160,6 @@ receives() {
   return 1
 }
 
-listens() { [[ $(ss -Hltn "sport = :$1") ]]; }
-controller() { listens ${controllerPort ?? 0}; }
-sidecar() { listens ${sidecarPort ?? 0}; }
 moves() { [[ ! -e failed || $(find failed -mmin +1) ]]; }
 
 move() {

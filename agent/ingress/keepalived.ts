@@ -103,6 +103,7 @@ export class Keepalived implements Part {
       command: 'keepalived',
       args: ['--vrrp', '--dont-fork', '--log-console', '--no-syslog', ...paths],
       env: { PATH: defaultPath },
+      hasLogRelay: true,
       labels: { address: config.address, held: config.held.address, device: config.held.device },
     });
     this.#loaded = config;
@@ -156,9 +157,12 @@ export class Keepalived implements Part {
         atMs: nowMs,
       };
     }
-    const [state, moved, failed] = await Promise.all(
-      ['state', 'moved', 'failed'].map((name) => files.read(`${this.#directory}/${name}`)),
+    const [state, moved, failed, caddyCheck, sidecarCheck] = await Promise.all(
+      ['state', 'moved', 'failed', 'answers.passed', 'sidecar.passed'].map((name) =>
+        files.read(`${this.#directory}/${name}`),
+      ),
     );
+    const serves = caddyCheck !== undefined && (sidecarCheck !== undefined || this.#loaded?.sidecarPort === undefined);
     const started = startedFor(process);
     return {
       command: config.floating?.command,
@@ -168,7 +172,7 @@ export class Keepalived implements Part {
       started,
       loaded: this.#loaded,
       hasAddress: started !== undefined && (await floatingNetwork?.has(started.held)) === true,
-      isFit: state === 'MASTER\n' || state === 'BACKUP\n',
+      isFit: serves && (state === 'MASTER\n' || state === 'BACKUP\n'),
       isMoved: moved !== undefined,
       failure: failed?.trim().replaceAll(/\s+/g, ' ').slice(-300),
     };

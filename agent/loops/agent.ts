@@ -192,6 +192,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     interfaces.ufw,
     // Before `actions`: they follow without a wait, and their timers end before the grace time begins.
     new PassEvents(interfaces, named.events),
+    interfaces.watchHangs?.(named.events),
     named.probes,
     named.context.postStarts,
     named.listening,

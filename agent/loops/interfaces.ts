@@ -1,4 +1,5 @@
 // What the agent's loop is built from.
+import type { EventRecorder } from '#store/events.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part } from '#agent/core/part.ts';
 import type { RecorderOptions } from '#agent/explain/usage/recorder.ts';
@@ -14,5 +15,7 @@ export interface LoopInterfaces extends AgentInterfaces {
   pushed?: Pick<PushedImages, 'ids' | 'part'>;
   /** Creates the part that records the history. Absent without the API, through which users read it. */
   recordHistory?: (sidecars: RecorderOptions['sidecars']) => Part;
+  /** Creates the part that kills hung proxies. Absent if the agent's processes are not real ones. */
+  watchHangs?: (events: EventRecorder) => Part;
   transfers?: Pick<ImageTransfers, 'fetch'> | undefined;
 }

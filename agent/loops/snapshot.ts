@@ -396,7 +396,7 @@ export class SnapshotMaker {
     let ended = this.#ended.get(process.name);
     if (process.state === 'running') {
       if (ended && now - ended.failedAt >= processBackoff.forgetAfterMs) this.#ended.delete(process.name);
-      return { state: 'running', failures: this.#ended.get(process.name)?.failures ?? 0 };
+      return { state: 'running', pid: process.pid, failures: this.#ended.get(process.name)?.failures ?? 0 };
     }
     // It has not crashed.
     if (process.isOfLastBoot || this.#isShuttingDown) return { state: 'absent' };

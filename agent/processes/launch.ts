@@ -6,6 +6,7 @@ import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, isAbsolute, join } from 'node:path';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Launch, ProcessSpec } from '#platform/ports.ts';
+import { withLogRelay } from './log-relay.ts';
 import { asUser } from './users.ts';
 
 export const defaultPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
@@ -43,7 +44,8 @@ export function launchOf(spec: ProcessSpec, { env, marks }: Variables): Launch {
   const waiter = spec.keepExit ? exitKeeper : [];
   if (!spec.isApp) {
     const user = spec.uid === undefined ? [] : [helper('setpriv'), ...asUser(spec)];
-    return launch([...user, ...waiter, ...program], { ...env, ...marks });
+    const relay = spec.hasLogRelay ? [helper('bash'), ...withLogRelay] : [];
+    return launch([...user, ...relay, ...waiter, ...program], { ...env, ...marks });
   }
   const packed = Object.fromEntries(
     Object.entries({ ...env, ...marks }).map((pair, at) => [`PHOTONCLOUD_ENV_${at}`, pair.join('=')]),
@@ -76,7 +78,7 @@ function helper(name: string): string {
   const found = placesOf(name, defaultPath).find(isExecutable);
   if (found !== undefined) return found;
   throw new PhotonError('process_failed', `the node has no program ${name}, which the agent needs to start processes`, {
-    next: 'Install the packages util-linux and coreutils there',
+    next: 'Install the packages util-linux, coreutils and bash there',
   });
 }
 

@@ -47,9 +47,24 @@ export function detectInbound(clock: Clock, stream: Duplex, timeoutMs: number): 
   return detectBy((bytes) => (beginsPreamble(bytes) ? whole(bytes) : classify(bytes)), { clock, stream, timeoutMs });
 }
 
+/** Checks whether a stream begins with these bytes. Never rejects. Leaves the stream paused, with all its bytes. */
+export async function beginsWith(start: Buffer, source: Source): Promise<boolean> {
+  const compare = (bytes: Uint8Array): 'same' | 'opaque' | undefined => {
+    if (!start.subarray(0, bytes.length).equals(bytes.subarray(0, start.length))) return 'opaque';
+    return bytes.length >= start.length ? 'same' : undefined;
+  };
+  return (await detectBy(compare, source)) === 'same';
+}
+
+interface Source {
+  clock: Clock;
+  stream: Duplex;
+  timeoutMs: number;
+}
+
 function detectBy<T extends string>(
   kindOf: (bytes: Uint8Array) => T | undefined,
-  { clock, stream, timeoutMs }: { clock: Clock; stream: Duplex; timeoutMs: number },
+  { clock, stream, timeoutMs }: Source,
 ): Promise<T | DetectedProtocol> {
   // A stream that ended earlier does not emit its end again.
   if (stream.readableEnded || stream.destroyed) return Promise.resolve('closed');

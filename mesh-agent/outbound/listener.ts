@@ -30,6 +30,7 @@ import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import type { RequestHistory } from '#mesh-agent/telemetry/request-history.ts';
 import type { StackNames } from '#mesh-agent/names/address-table.ts';
 import { connectTarget, type Destination, destinationOf } from './destination.ts';
+import { answerProxyCheck } from './proxy-check.ts';
 import type { HostScope } from '#mesh-agent/names/host-names.ts';
 import { ownInRequests } from '#mesh-agent/http1/reserved-headers.ts';
 import { type Joined, resetStream, splice } from '#mesh-agent/io/splice.ts';
@@ -111,6 +112,8 @@ export class Outbound {
 
   /** Serves a connection on the fixed port of a service, or another one to it whose caller was already checked. */
   async upstream(socket: Socket, { service, isChecked }: { service: string; isChecked: boolean }): Promise<void> {
+    const { clock, limits, service: caller } = this.#options;
+    if (caller === reservedService && (await answerProxyCheck(clock, socket, limits.detectMs))) return;
     if (!this.#admit(socket, { isHttp: false, isChecked })) return;
     try {
       const spoken = await this.#spokenTo(service, socket);

@@ -287,6 +287,8 @@ export interface ProcessSpec extends Launch {
   memoryBytes?: number;
   /** Keeps the exit code for an agent that starts later. */
   keepExit?: boolean;
+  /** It never waits for its log file, and loses lines while the disk hangs. Not for apps. */
+  hasLogRelay?: boolean;
 }
 
 /** How a process other than the agent starts this one. */

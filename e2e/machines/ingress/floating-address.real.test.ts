@@ -222,7 +222,7 @@ test('without the store, the address survives a power cut and a shutdown, and a 
   await dashboardAnswers();
 });
 
-test('with three controllers, the dashboard and the API follow the address, also away from a dead controller', async () => {
+test('with three controllers, the dashboard and the API follow the address, also away from a dead or hung controller', async () => {
   await trustSsh(one, [two, three]);
   await one.must(
     `PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl control-plane add ${two.ip} ${three.ip} --etcd ${etcdProgram}`,
@@ -234,9 +234,15 @@ test('with three controllers, the dashboard and the API follow the address, also
   const listNodes = `PHOTONCLOUD_URL=https://${address}:8443 PHOTONCLOUD_CA_FILE=/srv/ca.pem PHOTONCLOUD_TOKEN=${token} photoncloud-ctl get nodes`;
   assert.match(await three.must(listNodes), /node-3/);
   await first.must('systemctl stop photoncloud-controller');
-  await heldByOneOf(others, [first]);
+  const second = await heldByOneOf(others, [first]);
   await dashboardAnswers();
   assert.match(await three.must(listNodes), /node-3/);
+  await second.must('systemctl kill --kill-who=main --signal=STOP photoncloud-controller');
+  await heldByOneOf(
+    others.filter((machine) => machine !== second),
+    [first, second],
+  );
+  await dashboardAnswers();
   await first.must('systemctl start photoncloud-controller');
 });
 

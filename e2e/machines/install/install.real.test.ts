@@ -104,7 +104,7 @@ test('the store and the controller are hardened, and only the agent is in its cg
 test('systemd restarts an agent that no longer reports', async () => {
   const pid = await mainPid('photoncloud-agent');
   await one.must(`systemctl show -p WatchdogTimestampMonotonic photoncloud-agent | grep -v =0; kill -STOP ${pid}`);
-  // In the name of the agent, which would otherwise have three minutes.
+  // In the name of the agent, which would otherwise have 30 seconds.
   await one.must(`NOTIFY_SOCKET=/run/systemd/notify systemd-notify --pid=${pid} WATCHDOG_USEC=1000`);
   await waitFor('another agent', async () => !['0', pid].includes(await mainPid('photoncloud-agent')));
   await waitFor('its first pass', async () => (await one.run('systemctl is-active photoncloud-agent')).code === 0);

@@ -129,6 +129,10 @@ export const networkReasons = {
   ),
   sidecar_started: fact({ process: 'text' }, ({ process }) => `${process} started`),
   sidecar_restarted: fact({ process: 'text' }, ({ process }) => `${process} had exited and was restarted`),
+  process_hung: fact(
+    { process: 'text', seconds: 'number' },
+    ({ process, seconds }) => `${process} did not respond for ${seconds} s, and was killed`,
+  ),
   local_calls_off: row(
     { cause: 'text' },
     ({ cause }) => {

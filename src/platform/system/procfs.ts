@@ -32,6 +32,8 @@ export interface KernelProcess {
   session: number;
   /** Processor time, with that of children that have ended. */
   cpuS: number;
+  /** Page faults of the children that have ended. Each program causes some. */
+  childFaults: number;
 }
 
 /** /proc/PID/stat; `fields` begins with the third one of proc(5). */
@@ -50,7 +52,14 @@ export function kernelProcess(pid: number): KernelProcess | undefined {
   const { fields, title } = stat;
   const [parent = 0, , session = 0] = fields.slice(1, 4).map(Number);
   const cpuS = fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0) / ticksPerSecond;
-  return { pid, title, startTime: fields[19] ?? '', state: fields[0] ?? '', parent, session, cpuS };
+  const childFaults = Number(fields[8]);
+  return { pid, title, startTime: fields[19] ?? '', state: fields[0] ?? '', parent, session, cpuS, childFaults };
+}
+
+/** Returns how often a process has written to a file, a pipe or a socket; 0 if the kernel does not say. */
+export function writeCallsOf(pid: number): number {
+  const counters = unlessThrown(() => readFileSync(`/proc/${pid}/io`, 'utf8')) ?? '';
+  return Number(/^syscw: (\d+)$/m.exec(counters)?.[1] ?? 0);
 }
 
 /** False for a zombie, and for another process that has reused the pid. */

@@ -66,6 +66,8 @@ async function takeOver(): Promise<void> {
   asNode = openEtcd({ endpoints: cluster.endpoints, identity: () => files });
   const liveness = key(cluster, 'liveness/node-2');
   const { kv } = await asNode.get(liveness);
+  // Otherwise systemd would replace the stopped agent.
+  await lost.must('systemctl service-watchdogs no');
   await lost.must('kill -STOP "$(systemctl show --property=MainPID --value photoncloud-agent)"');
   report = (await readRecord<NodeReport>(cluster, 'reports/node-2/node')) ?? assert.fail();
   await asNode.transact(

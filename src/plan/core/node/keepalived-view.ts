@@ -38,7 +38,7 @@ export interface KeepalivedView {
   loaded: KeepalivedConfig | undefined;
   /** The machine has the `held` address of `started`. */
   hasAddress: boolean;
-  /** By keepalived's own state, Caddy answers and the interface is up. */
+  /** By keepalived's own state and checks, the interface is up, and Caddy and the sidecar respond. */
   isFit: boolean;
   /** The command has succeeded since this node became the holder. */
   isMoved: boolean;

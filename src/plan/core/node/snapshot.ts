@@ -211,6 +211,8 @@ export interface ServedView {
 /** A program that the agent runs for itself, such as a sidecar. */
 export interface ProcessView {
   state: 'running' | 'exited' | 'absent';
+  /** Only while it runs. */
+  pid?: number;
   /** The agent would now start it with another program or other settings. */
   isOutdated?: boolean;
   /** It can't start its replacement, which needs another user. */

@@ -11,6 +11,7 @@ import type { AccountSource } from './basic-auth.ts';
 import { proxySettings, routeHandlers } from './route-handlers.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { dashboardRoutes } from './dashboard.ts';
+import { proxyCheckRoutes } from './proxy-check.ts';
 import { desiredTls, httpsServer } from './https.ts';
 import {
   type CaddySnapshot,
@@ -62,11 +63,12 @@ export function desiredServer(table: IngressTable, caddy: Serving, taken: readon
     terminal: true,
   }));
   const https = httpsServer(table, caddy, listen, desiredPems(table, caddy));
+  const checks = table.floating ? proxyCheckRoutes(table, taken) : [];
   return {
     listen,
     ...https,
     ...proxySettings(table, caddy),
-    routes: [...https.routes, ...dashboardRoutes(table, caddy), ...routes, catchAll],
+    routes: [...https.routes, ...dashboardRoutes(table, caddy), ...routes, ...checks, catchAll],
   };
 }
 

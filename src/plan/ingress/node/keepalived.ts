@@ -43,7 +43,7 @@ function isHostIn(address: string, cidr: string): boolean {
 }
 
 /** Returns the port at which Caddy serves plain HTTP at each address of the machine. */
-function plainPortOf(listen: readonly string[]): number | undefined {
+export function plainPortOf(listen: readonly string[]): number | undefined {
   const ports = listen.filter((one) => /^(0\.0\.0\.0|\[::\])?:\d+$/.test(one)).map(portOf);
   return ports.find((port) => port === installPorts.routes || !secureAddress(listen));
 }

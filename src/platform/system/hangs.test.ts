@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { test, type TestContext } from 'node:test';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
+import { busyWriteCalls, hangsAfterMs, watchForHang } from './hangs.ts';
+
+const never = (): Promise<boolean> => new Promise(() => undefined);
+
+/** Watches a real process, which completes a request for each call of `work`. */
+async function watch(t: TestContext, responds: (clock: SimulatedClock) => Promise<boolean>) {
+  const [clock, child, seen] = [new SimulatedClock(), spawn('cat'), { hangs: 0 }];
+  t.after(() => child.kill());
+  await once(child, 'spawn');
+  watchForHang(clock, { pid: child.pid ?? 0, responds: () => responds(clock), onHang: () => seen.hangs++ });
+  const work = async (): Promise<void> => {
+    child.stdin.write('request');
+    await once(child.stdout, 'data');
+  };
+  return { clock, seen, work };
+}
+
+test('a process that neither responds nor works hangs, and is reported once', async (t) => {
+  const { clock, seen } = await watch(t, never);
+  await clock.advance(hangsAfterMs);
+  assert.equal(seen.hangs, 0);
+  await clock.advance(10 * hangsAfterMs);
+  assert.equal(seen.hangs, 1);
+});
+
+test('a process that responds late does not hang', async (t) => {
+  const { clock, seen } = await watch(t, (time) => time.sleep(hangsAfterMs - 1).then(() => true));
+  await clock.advance(10 * hangsAfterMs);
+  assert.equal(seen.hangs, 0);
+});
+
+test('an overloaded process that misses each check does not hang while it completes requests', async (t) => {
+  const { clock, seen, work } = await watch(t, never);
+  for (let round = 0; round < 5; round++) {
+    for (let request = 0; request <= busyWriteCalls; request++) await work();
+    await clock.advance(hangsAfterMs);
+  }
+  assert.equal(seen.hangs, 0);
+  await clock.advance(2 * hangsAfterMs);
+  assert.equal(seen.hangs, 1);
+});

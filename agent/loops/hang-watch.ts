@@ -91,7 +91,7 @@ export class HangWatch implements Part {
       if (!isAlive(pid, startTime)) return;
       // Not by the starter, which would first wait for an operation that waits for this process.
       tryKill(-pid);
-      log.warn({ process: name, pid }, 'killed a process of the agent, because it hung');
+      log.warn({ process: name }, 'killed a process of the agent, because it hung');
       const hung = explain('process_hung', { process: name, seconds: hangsAfterMs / 1000 });
       events.note([{ kind: 'node', id: config.node.node_id, ...hung }]);
     };

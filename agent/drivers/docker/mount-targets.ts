@@ -12,7 +12,7 @@ import { runtimeName } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { networkFiles } from '#model/apps/joins.ts';
 import { adviceOn } from '#model/explain/advice.ts';
-import { type TargetMount, targetProblem, userFileProblem } from '#plan/grants/mount-targets.ts';
+import { type ContainerFiles, type TargetMount, targetProblem, userFileProblem } from '#plan/grants/mount-targets.ts';
 import { isRuncFixed, runcVersionOf } from '#plan/grants/runc.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import { orderOf } from './container-spec.ts';
@@ -32,6 +32,8 @@ interface Mount extends TargetMount {
 }
 
 const initFile = '/sbin/docker-init';
+/** Podman mounts files of its own there. */
+const podmanFiles = ['/run/.containerenv', '/run/podman-init', '/run/secrets'];
 /** Docker keeps a whole line of /etc/group in memory. */
 const mostUserBytes = 16 * 1024 * 1024;
 
@@ -73,7 +75,7 @@ export class MountTargets {
     if (orderOf(found.Config.Labels) !== undefined && joinedId(found) !== undefined)
       return this.#inTurn(volumes, async () => {
         const shared = mounts.map((mount) => ({ ...mount, isShared: mount.volume !== undefined }));
-        await this.#check(found, shared, await this.#oldRunc());
+        await this.#check(found, shared, true);
         await start();
       });
     await this.#noteJoined(found, volumes);
@@ -82,7 +84,7 @@ export class MountTargets {
     const hasTargets = this.#options.isPodman || hasOwn || existsSync(join(sharedDirectory, found.Id));
     return this.#inTurn(volumes, async () => {
       await this.#noteShared(found.Id, volumes);
-      await this.#check(found, mounts, hasTargets ? await this.#oldRunc() : undefined);
+      await this.#check(found, mounts, hasTargets);
       await start();
     });
   }
@@ -135,15 +137,16 @@ export class MountTargets {
     return isRuncFixed(version) ? undefined : version;
   }
 
-  /** Checks the targets of the mounts only with `oldRunc`. */
-  async #check(found: Docker.ContainerInspectInfo, mounts: Mount[], oldRunc: string | undefined): Promise<void> {
+  /** `hasTargets`: the app can influence where a mount ends up. */
+  async #check(found: Docker.ContainerInspectInfo, mounts: Mount[], hasTargets: boolean): Promise<void> {
+    const oldRunc = hasTargets || found.Config.WorkingDir ? await this.#oldRunc() : undefined;
     const layers = await this.#options.storage.layersOf(found);
-    if (!layers) return this.#admitUnchecked(found, oldRunc);
+    if (!layers) return this.#admitUnchecked(found, hasTargets ? oldRunc : undefined);
     const [upper, lower] = layers;
     // Through such a file, the other container could change the layer after the check.
     if (found.State.Status !== 'created' && upper && lower && (await isLayerInUse(upper, lower)))
       throw new PhotonError('unit_broken', 'could not start the container safely: another one keeps its files open');
-    const refusal = await this.#unsafeImageError(found.Id, layers, mounts, oldRunc).catch((error: Error) =>
+    const refusal = await this.#unsafeImageError(found, layers, mounts, oldRunc).catch((error: Error) =>
       unsafe(`the agent can't check its files: ${error.message}`, oldRunc),
     );
     if (refusal) throw refusal;
@@ -167,7 +170,7 @@ export class MountTargets {
   }
 
   async #unsafeImageError(
-    id: string,
+    { Config: config, Id: id }: Docker.ContainerInspectInfo,
     layers: readonly string[],
     mounts: Mount[],
     oldRunc: string | undefined,
@@ -185,14 +188,16 @@ export class MountTargets {
           mount.volume === undefined ? undefined : await this.#options.volumes.directoryOf(mount.volume);
         if (directory !== undefined) mount.source = directory;
       }
-      const ofTargets = await targetProblem(mounts, {
+      const files: ContainerFiles<Mount> = {
         linkAt: async (mount, path) => {
           const directory = mount ? mount.source : root;
           return directory ? linkAt(`${directory}/${path}`) : undefined;
         },
         isShared: ({ isShared, volume }) =>
           isShared === true || (volume !== undefined && existsSync(join(sharedDirectory, volume))),
-      });
+      };
+      const paths = [config.WorkingDir, ...(this.#options.isPodman ? podmanFiles : [])];
+      const ofTargets = await targetProblem(mounts, files, paths);
       return ofTargets === undefined ? undefined : unsafe(ofTargets, oldRunc);
     });
   }

@@ -10,12 +10,17 @@ function problemOf(
   targets: string[],
   links: Record<string, string> = {},
   shared: string[] = [],
+  paths: string[] = [],
 ): Promise<string | undefined> {
   const mounts = targets.map((target) => ({ target: target.replace('!', ''), isGranted: target.startsWith('!') }));
-  return targetProblem(mounts, {
-    linkAt: (mount, path) => Promise.resolve(links[`${mount?.target ?? ''}:${path}`]),
-    isShared: ({ target }) => shared.includes(target),
-  });
+  return targetProblem(
+    mounts,
+    {
+      linkAt: (mount, path) => Promise.resolve(links[`${mount?.target ?? ''}:${path}`]),
+      isShared: ({ target }) => shared.includes(target),
+    },
+    paths,
+  );
 }
 
 test('ordinary targets and links are accepted', async () => {
@@ -52,6 +57,16 @@ test('each way to /dev, /proc, /sys or over the whole container is refused', asy
   ];
   for (const [targets, links, expected] of cases)
     assert.match((await problemOf(targets, links)) ?? '', expected, targets.join());
+});
+
+test('a working directory may lie in a shared volume, but must not lead into /proc or /dev', async () => {
+  const links = { ':top': '/', ':fd': '/proc/self/fd/7', '/own:fd': '/dev/fd/7' };
+  const problemIn = (path: string) => problemOf(['/own', '/shared'], links, ['/shared'], [path]);
+  for (const path of ['', '/', '/top', '/../app', '/shared/app', '/dev/shm'])
+    assert.equal(await problemIn(path), undefined, path);
+  assert.equal(await problemIn('/proc/self/fd/7'), '/proc/self/fd/7 leads into /proc');
+  assert.equal(await problemIn('/fd/x'), '/fd/x leads into /proc');
+  assert.equal(await problemIn('/own/fd'), '/own/fd leads into /dev/fd');
 });
 
 test('a target is refused if its way leads through a shared volume', async () => {

@@ -28,20 +28,27 @@ export interface ContainerFiles<Mount> {
   isShared(mount: Mount): boolean;
 }
 
-interface Placed<Mount> {
-  mount: Mount;
-  /** Where runc mounts it, without links. */
+interface Route {
+  /** Where a path leads, without links. */
   place: string;
   /** Each path that runc looks at on the way there. */
   way: string[];
 }
 
+interface Placed<Mount> extends Route {
+  mount: Mount;
+}
+
 const mostLinks = 40;
 
-/** Returns why the container must not start with an old runc; undefined if it may. */
+/**
+ * Returns why the container must not start with an old runc; undefined if it may. `paths`: others that runc resolves as
+ * root, such as the working directory.
+ */
 export async function targetProblem<Mount extends TargetMount>(
   mounts: readonly Mount[],
   files: ContainerFiles<Mount>,
+  paths: readonly string[] = [],
 ): Promise<string | undefined> {
   for (const name of ['dev', 'proc', 'sys'])
     if ((await files.linkAt(undefined, name)) !== undefined) return `/${name} is a link`;
@@ -56,11 +63,22 @@ export async function targetProblem<Mount extends TargetMount>(
     for (const mount of level) {
       const found = await follow(mount, placed, files);
       if (typeof found === 'string') return `the mount at ${mount.target} ${found}`;
+      if (found.place === '/') return `the mount at ${mount.target} leads into /`;
       const other = next.find((one) => passes(one, found) || passes(found, one));
       if (other) return `a symlink leads the mounts at ${other.mount.target} and ${mount.target} into each other`;
-      next.push(found);
+      next.push({ ...found, mount });
     }
     placed.push(...next);
+  }
+
+  // Apps often work in a shared volume. Its symlinks can change after any check, so they are not read.
+  const steady: ContainerFiles<Mount> = {
+    linkAt: async (mount, path) => (mount && files.isShared(mount) ? undefined : files.linkAt(mount, path)),
+    isShared: () => false,
+  };
+  for (const path of paths) {
+    const found = await follow({ target: normalizePath(path), isGranted: false }, placed, steady);
+    if (typeof found === 'string') return `${path} ${found}`;
   }
   return undefined;
 }
@@ -86,16 +104,16 @@ export async function userFileProblem(
   return undefined;
 }
 
-function passes<Mount>({ way }: Placed<Mount>, { place }: Placed<Mount>): boolean {
+function passes({ way }: Route, { place }: Route): boolean {
   return way.some((path) => isWithin(path, place));
 }
 
 /** Returns where a mount ends up, or its problem. */
 async function follow<Mount extends TargetMount>(
-  mount: Mount,
+  mount: TargetMount,
   before: readonly Placed<Mount>[],
   files: ContainerFiles<Mount>,
-): Promise<Placed<Mount> | string> {
+): Promise<Route | string> {
   const names = mount.target.split('/');
   // runc resolves it both before and after links.
   if (names.includes('..')) return 'has .. in its path';
@@ -122,5 +140,5 @@ async function follow<Mount extends TargetMount>(
       if (link.startsWith('/')) place = '/';
     }
   }
-  return place !== '/' && isAllowed(place) ? { mount, place, way } : `leads into ${place}`;
+  return isAllowed(place) ? { place, way } : `leads into ${place}`;
 }

@@ -1,10 +1,11 @@
 // Creates, starts, inspects and removes containers of Podman, as Docker does.
 // Guarantees: Podman mounts nothing of a container before its start, which the agent checks, and starts no other
-// container with it.
+// container with it. At a start, it follows no symlink of the container on the machine.
 import { mkdir, writeFile } from 'node:fs/promises';
 import { type Duplex, duplexPair } from 'node:stream';
 import type Docker from 'dockerode';
 import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { loadAppArmorProfile } from './apparmor.ts';
@@ -14,6 +15,7 @@ import { type Apis, failure, type Request } from './requests.ts';
 import { podmanProfile } from './seccomp.ts';
 import { isOnBridge, podmanSpec } from './spec.ts';
 import { createVolume, podmanImage } from './storage.ts';
+import { prepareWorkingDirectory, resolveWorkingDirectory } from './working-directory.ts';
 
 const seccompDirectory = '/run/photoncloud-seccomp';
 const cleanup = { tries: 50, everyMs: 100 };
@@ -30,7 +32,17 @@ export async function createContainer(apis: Apis, { options }: Request): Promise
   // Podman would create them without labels.
   for (const { Source: name, Type: type, VolumeOptions: volume } of body.HostConfig?.Mounts ?? [])
     if (type === 'volume') await createVolume(apis, { Name: name, Labels: volume?.Labels ?? {} });
-  return apis.libpod({ method: 'POST', path: '/containers/create', options: { _body: spec } });
+
+  const create = (_body: object): Promise<{ Id: string }> =>
+    apis.libpod({ method: 'POST', path: '/containers/create', options: { _body } });
+  const created = await create(spec);
+  const found = await readContainer(apis, created.Id);
+  const directory = await resolveWorkingDirectory(apis, found);
+  if (directory === undefined || directory === found.Config.WorkingDir) return created;
+
+  // Only a container shows the symlinks of its image, and its working directory can't change.
+  await apis.libpod({ method: 'DELETE', path: `/containers/${created.Id}?`, options: { volumes: true } });
+  return create({ ...spec, work_dir: directory });
 }
 
 async function seccompFile(): Promise<string> {
@@ -74,7 +86,12 @@ export function attachLater({ docker }: Apis, request: Request, id: string): Dup
 export async function startContainer(apis: Apis, request: Request, id: string): Promise<unknown> {
   // The kernel forgets its profiles at a reboot.
   await loadAppArmorProfile();
-  await limitHealthUnit(await readContainer(apis, id));
+  const before = await readContainer(apis, id);
+  if (!before.State.Running) {
+    refuseUserLookup(before);
+    await prepareWorkingDirectory(apis, before);
+  }
+  await limitHealthUnit(before);
   await apis.libpod({ method: 'POST', path: `/containers/${id}/init` });
   const found = await readContainer(apis, id);
   if (found.State.Running) return apis.docker(request);
@@ -84,6 +101,12 @@ export async function startContainer(apis: Apis, request: Request, id: string): 
   attaching.delete(id);
   await attach?.();
   return apis.docker(request);
+}
+
+/** Throws `unit_broken` for a container of release 2.0.0 with a mount at /etc: see `destinationOf` in spec.ts. */
+function refuseUserLookup({ Mounts: mounts }: Docker.ContainerInspectInfo): void {
+  if (mounts.some(({ Destination: target }) => target === '/etc'))
+    throw new PhotonError('unit_broken', 'could not start the container safely: Podman would read its mount at /etc');
 }
 
 /**

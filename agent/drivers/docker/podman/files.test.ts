@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { DockerFrames } from '#plan/logs/docker-frames.ts';
-import { directoryIn } from '#agent/drivers/docker/podman-fill.ts';
 import { type LogsQuery, openLogFile } from './logs.ts';
+import { resolveIn } from './root.ts';
 
 async function scratch(t: TestContext): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'podman-'));
@@ -53,6 +53,6 @@ test('no link of an image leads out of its root', async (t) => {
   await mkdir(join(root, 'etc'));
   for (const [name, target] of Object.entries({ absolute: '/etc', above: '../../../etc', other: '/usr', loop: 'loop' }))
     await symlink(target, join(root, name));
-  const found = await Promise.all(['/absolute', '/above', '/other', '/loop'].map((path) => directoryIn(root, path)));
-  assert.deepEqual(found, [join(root, 'etc'), join(root, 'etc'), undefined, undefined]);
+  const found = await Promise.all(['/absolute', '/above', '/other', '/loop'].map((path) => resolveIn(root, path)));
+  assert.deepEqual(found, ['/etc', '/etc', '/usr', undefined]);
 });

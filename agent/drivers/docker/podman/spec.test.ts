@@ -88,3 +88,22 @@ test("a container gets the agent's AppArmor profile, unless it is privileged or 
   const profiles = hosts.map((HostConfig) => specOf({ HostConfig })['apparmor_profile']);
   assert.deepEqual(profiles, ['own', 'own', 'unconfined', undefined]);
 });
+
+test('Podman never creates a working directory, and gets none with ..', () => {
+  const image = { Config: { WorkingDir: 'app/../../../etc/y' } };
+  const specs = [specOf({}), specOf({ WorkingDir: '/../../../etc/x' }, image), specOf({}, image)];
+  assert.deepEqual(
+    specs.map((spec) => [spec['work_dir'], spec['create_working_dir']]),
+    ['/', '/etc/x', '/etc/y'].map((path) => [path, false]),
+  );
+});
+
+test('no mount has the target in which Podman would look users up', () => {
+  const image = { Config: { Volumes: { '//etc/.': {}, '/data': {} } } };
+  const mounted = (Type: 'bind' | 'volume') =>
+    specOf({ HostConfig: { Mounts: [{ Type, Source: 'own', Target: '/etc' }] } }, image);
+  assert.deepEqual(specOf({ Volumes: { '/etc': {} } }, image)['volumes'], [{ Dest: '/etc/' }]);
+  assert.deepEqual(specOf({}, image)['volumes'], [{ Dest: '/etc/' }]);
+  assert.deepEqual(mounted('volume')['volumes'], [{ Name: 'own', Dest: '/etc/', Options: ['nocopy', 'rw'] }]);
+  assert.partialDeepStrictEqual(mounted('bind'), { mounts: [{ destination: '/etc/' }] });
+});

@@ -6,13 +6,14 @@ import { constants } from 'node:os';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
 import { dockerCapabilities } from '#model/apps/run.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { normalizePath } from '#model/core/path.ts';
 import { capabilities } from '#model/apps/startable.ts';
 
 /** What Podman knows of an image. */
 export interface PodmanImage {
   Id: string;
   User?: string;
-  Config?: { Env?: string[] | null };
+  Config?: { Env?: string[] | null; Volumes?: object | null; WorkingDir?: string };
   Healthcheck?: HealthConfig | null;
   Annotations?: Record<string, string> | null;
 }
@@ -89,8 +90,9 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
     terminal: body.Tty,
     stdin: body.OpenStdin,
     hostname: body.Hostname,
-    work_dir: body.WorkingDir,
-    create_working_dir: true,
+    // Never empty, or Podman would create that of the image: see working-directory.ts.
+    work_dir: normalizePath(body.WorkingDir || image.Config?.WorkingDir || '/'),
+    create_working_dir: false,
     stop_signal: body.StopSignal === undefined ? undefined : signalNumber(body.StopSignal),
     healthconfig: healthOf(body.Healthcheck, image.Healthcheck),
     log_configuration: logsOf(host),
@@ -104,7 +106,7 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
     ...rightsOf(host, body.User || image.User || '0'),
     ...profilesOf(options, host.Privileged ? {} : profiles),
     mask: host.Privileged ? [] : dockerMasks,
-    ...storageOf(host, Object.keys(body.Volumes ?? {})),
+    ...storageOf(host, unnamedVolumesOf(body, image)),
     ...namespacesOf(body),
     ...limitsOf(host),
   };
@@ -176,6 +178,23 @@ function profilesOf(options: readonly string[], { apparmor, seccompFile }: Parti
   };
 }
 
+/**
+ * Returns the target of a mount for Podman. If that is exactly `/etc`, Podman looks users up in the mount's source, and
+ * follows its symlinks on the machine. Docker reads only the container's own files.
+ */
+function destinationOf(target: string): string {
+  return isEtc(target) ? '/etc/' : target;
+}
+
+function isEtc(target: string): boolean {
+  return normalizePath(target) === '/etc';
+}
+
+/** Returns the targets of volumes without a name. Podman adds those of the image, but /etc needs `destinationOf`. */
+function unnamedVolumesOf(body: ContainerCreateOptions, image: PodmanImage): string[] {
+  return [...Object.keys(body.Volumes ?? {}), ...Object.keys(image.Config?.Volumes ?? {}).filter(isEtc)];
+}
+
 function storageOf(host: HostConfig, unnamed: readonly string[]): object {
   const { Mounts: mounts = [], Tmpfs: tmpfs = {} } = host;
   const access = ({ ReadOnly }: MountSettings): string => (ReadOnly ? 'ro' : 'rw');
@@ -186,7 +205,7 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
       return {
         type: 'bind',
         source: mount.Source,
-        destination: mount.Target,
+        destination: destinationOf(mount.Target),
         options: [isFlat ? 'bind' : 'rbind', access(mount)],
       };
     });
@@ -197,12 +216,17 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
     options: tmpfsOptionsOf(text),
   }));
   const named = mounts.filter(({ Type }) => Type === 'volume');
-  const isFree = (path: string): boolean => !(path in tmpfs) && !mounts.some(({ Target }) => Target === path);
+  const taken = [...Object.keys(tmpfs), ...mounts.map(({ Target }) => Target)].map(destinationOf);
+  const free = new Set(unnamed.map(destinationOf)).difference(new Set(taken));
   return {
     mounts: [...binds, ...inMemory],
     volumes: [
-      ...named.map((mount) => ({ Name: mount.Source, Dest: mount.Target, Options: ['nocopy', access(mount)] })),
-      ...unnamed.filter(isFree).map((path) => ({ Dest: path })),
+      ...named.map((mount) => ({
+        Name: mount.Source,
+        Dest: destinationOf(mount.Target),
+        Options: ['nocopy', access(mount)],
+      })),
+      ...[...free].map((path) => ({ Dest: path })),
     ],
     devices: devicesOf(host).map((path) => ({ path })),
     device_cgroup_rule: host.DeviceCgroupRules?.map(deviceRuleOf),

@@ -91,6 +91,8 @@ import { DirectorySizes } from '#agent/explain/usage/directory-sizes.ts';
 import { createMeasure, engineDiskOf, unusableDisksOf } from '#agent/explain/usage/measure.ts';
 import { HistoryFile } from '#agent/explain/usage/history-file.ts';
 import { UsageMeter } from '#agent/explain/usage/meter.ts';
+import { createKernelMemory } from '#agent/apps/memory/kernel.ts';
+import { MemoryWatch } from '#agent/apps/memory/watch.ts';
 import { HistoryRecorder, type RecorderOptions } from '#agent/explain/usage/recorder.ts';
 import { localNetwork } from '#agent/ingress/local-names/network.ts';
 import { createUsageMetrics } from '#agent/explain/usage/metrics.ts';
@@ -195,6 +197,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     memory: openMemoryFiles(config.data_dir),
     facts,
     usage,
+    watchMemory: (onChange) => new MemoryWatch({ clock: systemClock, kernel: createKernelMemory(drivers), onChange }),
     engineDisk: (content) => engineDiskOf(drivers, content),
     unusableDisks: () => unusableDisksOf(config.data_dir, drivers),
     addresses: machineAddresses,

@@ -4,6 +4,7 @@
 // Guarantees: such a program sees only the machine's programs and the given directories, and opens no device there. So
 // no symlink of an app or of a snapshot leads it to another file. It starts only after every step has succeeded.
 import { realpathSync, lstatSync, statSync } from 'node:fs';
+import { killedFirst } from '#model/apps/oom-score.ts';
 import { commandLine } from '#agent/processes/command-line.ts';
 import type { OpenCopy } from '#agent/volumes/orders/copies.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -55,10 +56,14 @@ export async function runOnEach(
   // unshare ignores SIGTERM, so it ends with a shell.
   const isolate = 'setpriv --pdeathsig=KILL unshare --net --ipc --pid --kill-child "$@"; exit';
   const output = await withOpen(shown, false, (opened) =>
-    runProgram('setpriv', ['--pdeathsig=KILL', 'sh', '-c', isolate, 'sh', ...confined(opened, '/bin/sh', command)], {
-      input: paths.join('\0'),
-      signal,
-    }),
+    runProgram(
+      'setpriv',
+      ['--pdeathsig=KILL', ...killedFirst, 'sh', '-c', isolate, 'sh', ...confined(opened, '/bin/sh', command)],
+      {
+        input: paths.join('\0'),
+        signal,
+      },
+    ),
   );
   const results = output.split('\0').map((result) => result.split(/[\s\p{Cc}]+/u).filter(Boolean));
   return paths.flatMap((path, at) => {

@@ -126,6 +126,8 @@ export interface Driver {
   readLogs(instanceId: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined>;
   /** Measures running units of this driver, in their order. Never rejects: what can't be read is absent. */
   measure(units: readonly Unit[]): Promise<Usage[]>;
+  /** Lists the pids of running units, in their order; none for a unit on another machine. Never rejects. */
+  listProcesses(units: readonly Unit[]): Promise<number[][]>;
   /**
    * Prepares commands beside apps, and removes those that a previous agent has left. Called once, if the agent serves
    * its API.

@@ -145,6 +145,8 @@ export interface AgentInterfaces extends BasePorts {
   tunnels?: Part;
   /** Learns which instances run here. */
   usage?: Part;
+  /** Creates the part that ranks the apps for the kernel, and reports that the machine has run out of memory. */
+  watchMemory?: (onChange: () => void) => Part & { conditions(): ConditionView[] };
   /** The disk with the engines' images, or their volumes; undefined if it is on another machine, or not known yet. */
   engineDisk?: (content: 'images' | 'volumes') => Promise<DiskSpace | undefined>;
   /** Of the disks with `data_dir` and with the engines' storage. Never rejects. */

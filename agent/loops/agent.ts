@@ -200,6 +200,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     watchSubsets(interfaces.clock, (services) => named.snapshots.askSidecars(services)),
     named.dependencies,
     interfaces.tunnels,
+    named.memory,
     interfaces.usage,
     // After `usage`, which learns the instances first.
     interfaces.recordHistory?.(sidecars),

@@ -88,6 +88,7 @@ export function createNamedParts(wiring: Wiring) {
   const osUpdates =
     common.osUpdater && new OsUpdates({ ...common, updater: common.osUpdater, onChange: () => mark('report') });
   const localNames = new LocalNames({ ...common, onChange: () => mark('report') });
+  const memory = common.watchMemory?.(() => mark('report'));
   const reports: NodeReports = new NodeReports({
     context,
     observer,
@@ -97,7 +98,9 @@ export function createNamedParts(wiring: Wiring) {
     localNames: (before) => localNames.report(before),
     osUpdate: () => osUpdates?.report(),
     conditions: () =>
-      [saved, reboots, common.wireguard, common.ufw, common.forwarder].flatMap((part) => part?.conditions() ?? []),
+      [saved, reboots, memory, common.wireguard, common.ufw, common.forwarder].flatMap(
+        (part) => part?.conditions() ?? [],
+      ),
     onDue: (isHeartbeat) => mark(isHeartbeat ? heartbeatKey : 'report'),
   });
   const session = new NodeSession({
@@ -135,6 +138,7 @@ export function createNamedParts(wiring: Wiring) {
     identity,
     listening,
     localNames,
+    memory,
     orders,
     osUpdates,
     probes,

@@ -5,6 +5,7 @@
 import { spawn } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
+import { killedFirst } from '#model/apps/oom-score.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { hasTool } from '#platform/system/exec.ts';
 import type { OpenCopy } from '#agent/volumes/orders/copies.ts';
@@ -47,7 +48,17 @@ exec chroot "$root" env -C /volume rsync "$@"`;
 
 /** In place of ssh: passes on to the descriptor 3, which the agent joins to its connection. rsync waits for its end. */
 const relay = `sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3'`;
-const isolated = ['--pdeathsig', 'KILL', 'unshare', '--mount', '--net', '--pid', '--fork', '--kill-child'];
+const isolated = [
+  '--pdeathsig',
+  'KILL',
+  ...killedFirst,
+  'unshare',
+  '--mount',
+  '--net',
+  '--pid',
+  '--fork',
+  '--kill-child',
+];
 const env = { PATH: '/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin', LC_ALL: 'C' };
 const longestErrors = 4000;
 

@@ -4,6 +4,7 @@
 // LD_PRELOAD. They are in no argument list.
 import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, isAbsolute, join } from 'node:path';
+import { killedFirst } from '#model/apps/oom-score.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Launch, ProcessSpec } from '#platform/ports.ts';
 import { withLogRelay } from './log-relay.ts';
@@ -53,7 +54,7 @@ export function launchOf(spec: ProcessSpec, { env, marks }: Variables): Launch {
   const unpack = [helper('env'), '-S', ['-i', '--', ...Object.keys(packed).map((name) => `\${${name}}`)].join(' ')];
   // `env` would read a path with this sign as a variable.
   const exec = program[0]?.includes('=') ? withoutPrivileges([]) : [];
-  return launch([...withoutPrivileges(userFlags(spec)), ...waiter, ...unpack, ...exec, ...program], {
+  return launch([...killedFirst, ...withoutPrivileges(userFlags(spec)), ...waiter, ...unpack, ...exec, ...program], {
     PATH: defaultPath,
     ...packed,
     ...marks,

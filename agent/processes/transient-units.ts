@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, statSync, watch, writeFile
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { commandLine } from './command-line.ts';
+import { initialOomScore } from '#model/apps/oom-score.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { appJournal } from '#model/install/installation.ts';
@@ -44,6 +45,8 @@ const ofEveryUnit = [
   // As for detached processes.
   'IgnoreSIGPIPE=no',
   'OOMPolicy=continue',
+  // Set by systemd, it is also the lowest score that the app can give itself.
+  `OOMScoreAdjust=${initialOomScore}`,
   'TasksMax=infinity',
   'NoNewPrivileges=yes',
   'LockPersonality=yes',

@@ -1,11 +1,13 @@
 // Tests that every driver must pass, for all that its row in the table of drivers claims. A simulated driver is only an
 // engine.
 import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
 import { afterEach, describe, it, type TestContext } from 'node:test';
 import type { Driver } from '#agent/core/driver.ts';
 import type { Engine, Unit, UnitSpec } from '#platform/ports.ts';
 import type { CheckFailure } from '#plan/core/unit.ts';
 import type { PhotonError } from '#model/core/errors.ts';
+import { initialOomScore } from '#model/apps/oom-score.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { DriverName } from '#model/core/generated.ts';
 
@@ -326,6 +328,17 @@ export function driverConformance(name: DriverName, make: () => DriverUnderTest)
         assert.deepEqual(gone, {});
         return cpu > 0 && memory > 0;
       });
+    });
+
+    it('lists the processes of a running unit, which the kernel kills before the daemons', async (t) => {
+      const { test, driver, unit } = await run(t, 'score-1');
+      const running = await unit();
+      const [gone, pids = []] = await driver.listProcesses([{ ...running, id: '0'.repeat(64) }, running]);
+      assert.deepEqual([gone, pids.includes(running.pid ?? 0)], [[], true]);
+      await test.until(
+        'its score',
+        async () => Number(await readFile(`/proc/${running.pid}/oom_score_adj`, 'utf8')) === initialOomScore,
+      );
     });
 
     ifNative('runs a command beside an app, and beside no other instance', async (t) => {

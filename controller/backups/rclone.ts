@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { Agent, type RequestOptions } from 'node:http';
 import { createInterface } from 'node:readline';
+import { killedFirst } from '#model/apps/oom-score.ts';
 import type { TargetKeys } from '#model/backups/backups.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, BackupStorage } from '#model/core/generated.ts';
@@ -78,7 +79,11 @@ class Rclone {
       ...remote,
     ];
     const env = { ...loginEnvironment(keys), HOME: '/', RCLONE_USER: 'controller', RCLONE_PASS: password };
-    const child = spawn('nice', [...before, ...command], { env, cwd: '/', stdio: ['ignore', 'ignore', 'pipe'] });
+    const child = spawn('nice', [...killedFirst, ...before, ...command], {
+      env,
+      cwd: '/',
+      stdio: ['ignore', 'ignore', 'pipe'],
+    });
     const agent = new Agent({ keepAlive: true, timeout: idleMs / 2 });
     const late = clock.after(startMs, () => this.end());
     this.#ended.signal.addEventListener('abort', () => {

@@ -281,6 +281,16 @@ export class Machine extends Shell {
     return () => this.reconnect().then(() => writeFileSync(file, thawed));
   }
 
+  /** Limits the memory of this boot. Beyond it, the kernel kills processes of this machine only. */
+  limitMemory(bytes: number): void {
+    const files = this.running.cgroups
+      .split('\n')
+      .flatMap((group) => [join(group, 'memory.limit_in_bytes'), join(group, 'memory.max')]);
+    const file = files.find(existsSync);
+    if (file === undefined) throw new Error(`${this.name} has no cgroup controller for memory`);
+    writeFileSync(file, String(bytes));
+  }
+
   /** Makes the cable slow and lossy. Returns a function that repairs it: call that before the machine goes off. */
   degradeCable(faults: CableFaults): Promise<() => Promise<void>> {
     return this.#hardware.net.degrade(this.running.port, faults);

@@ -2,6 +2,7 @@
 // Guarantees: a container gets only the capabilities, privileges, processes, memory and swap that its spec names, as
 // far as the machine can limit them. With the `json-file` log driver, its logs have a size limit, so that they do not
 // fill the disk.
+import { initialOomScore } from '#model/apps/oom-score.ts';
 import type { UnitLabels, UnitSpec } from '#platform/ports.ts';
 import { shortened } from '#model/apps/unit-names.ts';
 import { type ContainerOptions, dockerCapabilities } from '#model/apps/run.ts';
@@ -426,6 +427,7 @@ function requestedBody(
     HostConfig: {
       // Only the agent restarts apps: an engine would ignore health, backoff and the desired state.
       RestartPolicy: { Name: 'no' },
+      OomScoreAdj: initialOomScore,
       ...(logs === 'json-file' ? boundedLogs(container) : {}),
       ...(container.attached && withoutLogs),
       CapDrop: ['ALL'],
@@ -606,6 +608,7 @@ export function debugContainerBody({
       // Otherwise the firewall would take a shell on the host network for root.
       ...(app.HostConfig.CgroupParent && { CgroupParent: app.HostConfig.CgroupParent }),
       RestartPolicy: { Name: 'no' },
+      OomScoreAdj: initialOomScore,
       ...withoutLogs,
       CapDrop: ['ALL'],
       CapAdd: capabilities,

@@ -13,7 +13,7 @@ import { DockerEngine } from './engine.ts';
 import { DockerLogs } from './logs.ts';
 import { DockerOldContainers } from './old-containers.ts';
 import { DockerStats } from './stats.ts';
-import { usageOfContainer } from './usage.ts';
+import { processesOfContainer, usageOfContainer } from './usage.ts';
 
 /**
  * Opens the driver; undefined if `docker.enabled` is false. Throws `invalid_config` if the pool of networks is invalid.
@@ -57,6 +57,7 @@ export function openDockerDriver({ clock, config, files, log }: Omit<DriverConte
     ...(!socket.isPodman && { builder: engine.builder }),
     readLogs: (instanceId, query, signal) => logs.read(instanceId, query, signal),
     measure: (units) => Promise.all(units.map((unit) => usageOfContainer(unit, stats))),
+    listProcesses: (units) => Promise.all(units.map(processesOfContainer)),
     openDebug: (policy, mayUse) => {
       const containers = new DebugContainers({ ...common, image: docker.debug_image, engine, mayUse, policy });
       void containers.clean();

@@ -1,5 +1,5 @@
 // Measures containers: from the kernel if they run on this machine, otherwise from the engine.
-import { readKernelFile, usageOfCgroup } from '#agent/processes/kernel-files.ts';
+import { processesOfCgroup, readKernelFile, usageOfCgroup } from '#agent/processes/kernel-files.ts';
 import { networkUsageOf } from '#plan/explain/usage/files.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';
 import type { Unit } from '#platform/ports.ts';
@@ -13,4 +13,9 @@ export async function usageOfContainer({ hasHostNetwork, id, pid }: Unit, stats:
   // Its counters are those of the whole machine.
   if (hasHostNetwork) return usage;
   return { ...usage, ...networkUsageOf(await readKernelFile(`/proc/${pid}/net/dev`)) };
+}
+
+/** Lists the processes of a container; none if it runs on another machine. */
+export async function processesOfContainer({ id, pid }: Unit): Promise<number[]> {
+  return pid === undefined ? [] : processesOfCgroup(pid, id);
 }

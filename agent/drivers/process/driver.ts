@@ -6,7 +6,7 @@ import { appProcessPrefix } from '#model/apps/unit-names.ts';
 import { findProcess } from './debug.ts';
 import { ProcessEngine } from './engine.ts';
 import { ExistingUnits } from './existing-units.ts';
-import { usageOfProcesses } from './usage.ts';
+import { listProcesses, usageOfProcesses } from './usage.ts';
 
 /**
  * Opens the driver. If `process.enabled` is false it has no engine; its processes may still run then, and users can
@@ -27,6 +27,7 @@ export function openProcessDriver({ clock, config, files, starter }: Omit<Driver
         : starter.readLogs(appProcessPrefix + instanceId, query, signal);
     },
     measure: usageOfProcesses,
+    listProcesses,
     openDebug: () => async (service, instanceId) =>
       (await existing.serviceOf(instanceId)) === service
         ? { start: refuseShell }

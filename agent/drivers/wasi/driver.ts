@@ -7,7 +7,7 @@ import { pathsOf } from '#agent/config/config.ts';
 import type { Driver, DriverContext } from '#agent/core/driver.ts';
 import { findProcess } from '#agent/drivers/process/debug.ts';
 import { ProcessEngine } from '#agent/drivers/process/engine.ts';
-import { usageOfProcesses } from '#agent/drivers/process/usage.ts';
+import { listProcesses, usageOfProcesses } from '#agent/drivers/process/usage.ts';
 import { defaultPath } from '#agent/processes/launch.ts';
 import { LogFiles } from '#agent/processes/log-file.ts';
 import { LocalStarter } from '#agent/processes/supervisor.ts';
@@ -44,6 +44,7 @@ export function openWasiDriver({ clock, config, files }: DriverContext): Driver 
     engine: moduleEngine(processes, starter),
     readLogs: (instanceId, query, signal) => logs.read(appProcessPrefix + instanceId, query, signal),
     measure: usageOfProcesses,
+    listProcesses,
     openDebug: () => async (service, instanceId) =>
       (await findProcess(starter, service, instanceId)) && { start: refuseShell },
   };

@@ -30,7 +30,6 @@ cd /
 # `search .` means no search domain.
 fact search "$(sed -n '/^search \.$/d; s/^search //p' /etc/resolv.conf) $(grep -o 'ndots:[1-9]' /etc/resolv.conf)"
 fact hosts "$(grep ^192.0.2 /etc/hosts)"
-fact oom "$(cat /proc/$$/oom_score_adj)"
 fact interfaces "$(ls /sys/class/net | grep -c '^eth\|^docker')"
 fact root "$(awk '$5 == "/" { print substr($6, 1, 2) }' /proc/$$/mountinfo)"
 fact shm "$(df -k /dev/shm | awk 'NR == 2 { print $2 }')"

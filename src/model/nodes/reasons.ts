@@ -1,7 +1,7 @@
 // Reasons that are about a node: why it takes no work, or can't do it.
 import { runtimeName } from './container-engines.ts';
 import { failure } from '#model/core/failures.ts';
-import { nodeLogsCommand } from '#model/core/phrases.ts';
+import { memoryKeys, nodeLogsCommand } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { deleteCommand, uncordonCommand } from '#model/core/commands.ts';
 
@@ -136,6 +136,12 @@ export const nodeReasons = {
     { services: 'texts' },
     ({ services }) => `containers of ${services.join(', ')} run without some of their limits`,
     `${enableControllers}; or choose other nodes with placement`,
+  ),
+  memory_exhausted: row(
+    { users: 'texts', killed: 'text?' },
+    ({ users, killed }) =>
+      `the machine ran out of memory, and the kernel killed ${killed ?? 'processes'}; last measured: ${users.join(', ')}`,
+    `give the app that used it a memory limit (${memoryKeys}), move apps to other nodes, or add memory`,
   ),
   runc_old: row(
     { version: 'text' },

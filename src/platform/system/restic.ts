@@ -4,6 +4,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { stat } from 'node:fs/promises';
+import { killedFirst } from '#model/apps/oom-score.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository } from '#model/core/generated.ts';
 import { parseJson } from '#model/core/json.ts';
@@ -330,7 +331,7 @@ export class Restic {
   ): Promise<Ended> {
     const { clock = systemClock, server } = this.#options;
     const signal = AbortSignal.any([this.#options.signal ?? [], ofCommand ?? []].flat());
-    const [program = '', ...rest] = [...dependent, ...confine(await this.#command(args))];
+    const [program = '', ...rest] = [...killedFirst, ...dependent, ...confine(await this.#command(args))];
     if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
     const child = spawn(program, rest, { env: this.#environment(location), detached: true, cwd: '/' });
     const ended: Ended = { code: null, output: Buffer.alloc(0), lines: [], summary: undefined, hasUnread: false };

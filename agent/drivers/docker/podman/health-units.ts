@@ -3,6 +3,7 @@
 // Guarantees: the limits exist before the first check. Changes only files that are named after the container's id.
 import { mkdir, rm } from 'node:fs/promises';
 import type Docker from 'dockerode';
+import { initialOomScore } from '#model/apps/oom-score.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { healthLimitMs } from './described.ts';
 
@@ -20,6 +21,8 @@ export async function limitHealthUnit(found: Docker.ContainerInspectInfo): Promi
     // Podman keeps all output of the command.
     'MemoryMax=192M',
     'MemorySwapMax=0',
+    // With crun, the command inherits this score, and not that of its container.
+    `OOMScoreAdjust=${initialOomScore}`,
     // Podman opens /etc/passwd of the container, which the app can replace with a device.
     'DevicePolicy=closed',
   ];

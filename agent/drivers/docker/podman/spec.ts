@@ -323,6 +323,7 @@ function limitsOf(host: HostConfig): object {
   const limit = (value: number | undefined): unknown => (value === -1 ? unlimited : value);
   return {
     cgroup_parent: host.CgroupParent,
+    oom_score_adj: host.OomScoreAdj,
     resource_limits: {
       memory: { limit: host.Memory, swap: host.MemorySwap, reservation: host.MemoryReservation },
       cpu: {

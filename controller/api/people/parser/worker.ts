@@ -5,6 +5,7 @@
 // Callers must: call `close`.
 import { type ChildProcess, spawn } from 'node:child_process';
 import PQueue from 'p-queue';
+import { killedFirst } from '#model/apps/oom-score.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
 import { tooCostly } from './time-limit.ts';
@@ -91,7 +92,7 @@ export class ParserWorker {
       workerProgram,
       workerArgument,
     ];
-    const child = spawn('/bin/sh', ['-c', limited, 'sh', ...command], {
+    const child = spawn('/bin/sh', ['-c', limited, 'sh', ...killedFirst, ...command], {
       env: {},
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
       serialization: 'advanced',

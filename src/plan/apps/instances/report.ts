@@ -356,6 +356,7 @@ export const agentConditions = [
   'live_restore_off',
   'limits_off',
   'limits_ignored',
+  'memory_exhausted',
   'disk_full',
   'disk_low',
   'disk_read_only',

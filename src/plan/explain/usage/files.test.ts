@@ -3,6 +3,8 @@ import { test } from 'node:test';
 import {
   processesOfSession,
   groupFiles,
+  limitOfGroup,
+  memoryOfMachine,
   networkUsageOf,
   usageOfFamily,
   usageOfGroup,
@@ -169,4 +171,17 @@ test('a machine counts the traffic of its hardware once', () => {
     usageOfMachine({ stat: undefined, meminfo: '', net: '', diskstats: '', disks: [], virtual: [] }),
     {},
   );
+});
+
+test("a machine's memory includes its swap, and ends at the limit of its topmost cgroup", () => {
+  const meminfo = 'MemTotal: 8 kB\nMemAvailable: 6 kB\nSwapTotal: 2 kB\nSwapFree: 1 kB\n';
+  const memoryWith = (group?: { limitBytes: number; usedBytes: number }) =>
+    memoryOfMachine({ meminfo, vmstat: 'pgfault 9\noom_kill 3\n', group });
+  assert.deepEqual(memoryWith(), { totalBytes: 10_240, availableBytes: 7168, kills: 3 });
+  assert.deepEqual(memoryWith({ limitBytes: 100, usedBytes: 90 }), {
+    totalBytes: 2148,
+    availableBytes: 1034,
+    kills: 3,
+  });
+  assert.deepEqual(['max\n', '9223372036854771712\n', '4096\n'].map(limitOfGroup), [undefined, undefined, 4096]);
 });

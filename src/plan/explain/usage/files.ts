@@ -1,5 +1,6 @@
 // Reads usage from the texts of files in /proc and /sys/fs/cgroup, version 1 or 2, and from Docker's answers. Pure.
 // Guarantees: what a missing file would have stated is absent. Memory has no cache that the kernel can drop.
+import type { MachineMemory } from '#plan/apps/instances/memory.ts';
 import type { Usage } from './usage.ts';
 
 type Text = string | undefined;
@@ -20,14 +21,26 @@ const files: Readonly<Record<string, readonly string[]>> = {
  * in it, or in a group below it. None if the process is not in such a group.
  */
 export function groupFiles(text: Text, name: string): string[] {
+  return groupsNamed(text, name).flatMap(({ controllers, directory }) =>
+    controllers.flatMap((one) => files[one] ?? []).map((file) => `${directory}/${file}`),
+  );
+}
+
+/** Returns the directories that may list the processes of that cgroup. A hybrid system has version 2 in `unified`. */
+export function groupDirectories(text: Text, name: string): string[] {
+  return groupsNamed(text, name).flatMap(({ controllers, directory }) => {
+    if (controllers.includes('')) return [directory, `unified/${directory}`];
+    return controllers.includes('memory') || controllers.includes('pids') ? [directory] : [];
+  });
+}
+
+function groupsNamed(text: Text, name: string): { controllers: string[]; directory: string }[] {
   return (text ?? '').split('\n').flatMap((line) => {
     const [, controllers = '', path = ''] = /^\d+:([^:]*):\/(.*)$/.exec(line) ?? [];
     const parts = path.split('/');
     const depth = parts.findIndex((part) => part.includes(name)) + 1;
-    const found = depth === 0 ? [] : controllers.split(',').flatMap((one) => files[one] ?? []);
-    return found.map((file) =>
-      [...(controllers === '' ? [] : [controllers]), ...parts.slice(0, depth), file].join('/'),
-    );
+    const directory = [...(controllers === '' ? [] : [controllers]), ...parts.slice(0, depth)].join('/');
+    return depth === 0 ? [] : [{ controllers: controllers.split(','), directory }];
   });
 }
 
@@ -170,6 +183,35 @@ export function usageOfMachine({ disks, diskstats, meminfo, net, stat, virtual }
     // In a system container, the only interface is a virtual one.
     ...(traffic.receivedBytes === undefined ? networkUsageOf(net, (name) => /^e(th|n)/.test(name)) : traffic),
   };
+}
+
+/** Returns the memory limit of a cgroup; undefined if it has none, which version 1 states as a huge number. */
+export function limitOfGroup(text: Text): number | undefined {
+  const bytes = integer(text);
+  return Number.isSafeInteger(bytes) ? bytes : undefined;
+}
+
+/** Returns the memory of a machine. `group`: its topmost cgroup, if that has a limit. */
+export function memoryOfMachine({
+  group,
+  meminfo,
+  vmstat,
+}: {
+  meminfo: Text;
+  vmstat: Text;
+  group: { limitBytes: number; usedBytes: number } | undefined;
+}): MachineMemory | undefined {
+  const bytes = (name: string): number => field(meminfo, name) * 1024;
+  const totalBytes = Math.min(bytes('MemTotal'), group?.limitBytes ?? Infinity) + bytes('SwapTotal');
+  const inGroup = group ? Math.max(0, group.limitBytes - group.usedBytes) : Infinity;
+  const availableBytes = Math.min(bytes('MemAvailable'), inGroup) + bytes('SwapFree');
+  if (Number.isNaN(totalBytes + availableBytes)) return undefined;
+  return { totalBytes, availableBytes, kills: field(vmstat, 'oom_kill') || 0 };
+}
+
+/** Returns the memory of a process, without that of files. `status`: /proc/PID/status. */
+export function memoryOfProcess(status: Text): number {
+  return (field(status, 'RssAnon') + field(status, 'RssShmem') || 0) * 1024;
 }
 
 /** Drops unknown values, which are NaN. */

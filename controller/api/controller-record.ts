@@ -19,6 +19,7 @@ export interface PresenceOptions extends ClusterPorts {
   masterKeyIds: () => string[];
   /** Which CAs the store accepts and uses. */
   storeTrust: () => Controller['store'];
+  downMembers: () => string[];
   distrust: () => Controller['distrust'];
   missingPrograms: () => Promise<string[]>;
 }
@@ -45,6 +46,7 @@ export function announce(options: PresenceOptions): Presence {
     const missing = await options.missingPrograms();
     const lease = holder.current();
     const trust = options.storeTrust();
+    const down = options.downMembers();
     const distrust = options.distrust();
     const record = {
       controller_id: id,
@@ -55,6 +57,7 @@ export function announce(options: PresenceOptions): Presence {
       endpoints: [...options.endpoints()],
       node_addresses: options.nodeAddresses(),
       ...(trust && { store: trust }),
+      ...(down.length > 0 && { down_members: down }),
       ...(distrust && { distrust }),
       ...(backup && { backup }),
       ...(missing.length > 0 && { missing_programs: missing }),

@@ -24,6 +24,7 @@ import { SecretsApi } from '#controller/secrets/secrets-api.ts';
 import { KeyApi } from '#controller/secrets/key-api.ts';
 import { Keyring } from '#controller/secrets/keyring.ts';
 import { EtcdTlsCheck } from '#controller/store/check-etcd-tls.ts';
+import { watchMembers } from '#controller/store/watch-members.ts';
 import { missingPrograms, Repositories } from '#controller/backups/repositories.ts';
 import { startSweeping } from '#controller/access/expired-tokens.ts';
 
@@ -116,6 +117,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   });
   const endpoints = options.members ?? options.endpoints;
   const etcdTlsCheck = new EtcdTlsCheck({ endpoints, authorities, clusterId, clock, onChange: () => presence.tell() });
+  const memberWatch = watchMembers(options, () => presence.tell());
   const presence = announce({
     ...options,
     ofOurStore: () => (isOlderFormat(refusal) ? undefined : known.ofOurStore()),
@@ -124,12 +126,13 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     caIds: () => authorities.caIds(),
     masterKeyIds: () => keyring.reported(),
     storeTrust: () => etcdTlsCheck.current(),
+    downMembers: memberWatch.down,
     distrust: () => refusal && explainDistrust(refusal),
     missingPrograms,
   });
   keyring.start(() => presence.tell());
   known.onAddressesChange(() => presence.tell());
-  const tasks = [authorities.onChange(() => presence.tell()), startSweeping(options)];
+  const tasks = [authorities.onChange(() => presence.tell()), startSweeping(options), memberWatch];
   return {
     address: listener.address,
     vault,

@@ -2970,6 +2970,14 @@ export interface Controller {
     shows: string[];
   };
   /**
+   * Members of the store that serve no reads for this controller; absent if all do.
+   *
+   * @maxItems 32
+   *
+   * Items: Address or host name.
+   */
+  down_members?: string[];
+  /**
    * Why this controller does not trust the store, and does not act; absent if it does.
    */
   distrust?: {

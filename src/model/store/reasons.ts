@@ -87,6 +87,12 @@ export const storeReasons = {
     ({ node }) =>
       `if the machine is compromised: photoncloud-ctl node delete ${node} --force. To free the history now: photoncloud-ctl store compact. For larger shares, raise --quota of the store`,
   ),
+  store_member_down: row(
+    { host: 'text' },
+    ({ host }) => `its member at ${host} is down, hangs or is cut off; if most members are, the store stops`,
+    (_, { host }) =>
+      `check the machine ${host}, its disk and its network. There, read journalctl -u photoncloud-etcd, and run: systemctl restart photoncloud-etcd. For a machine that is lost permanently: docs/guides/control-plane.md`,
+  ),
   store_open: row(
     { store: 'text' },
     ({ store }) => `${store} has no access control: anyone who can reach it has full access`,

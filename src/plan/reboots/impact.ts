@@ -21,6 +21,15 @@ export function runsOn({ hosts }: Voter, { hostname = '', ip }: Node): boolean {
   return hosts.includes(ip) || hosts.includes(hostname);
 }
 
+/**
+ * Returns the hosts of the members that are down; undefined if most seem to be. Then either the store is down, or the
+ * caller cannot reach the members at their own addresses, as behind a proxy.
+ */
+export function downMembersOf(voters: readonly Voter[]): string[] | undefined {
+  const down = voters.filter(({ isHealthy }) => !isHealthy);
+  return down.length < voters.length / 2 ? down.flatMap(({ hosts }) => hosts.slice(0, 1)).sort() : undefined;
+}
+
 export function stopsStore(voters: readonly Voter[], node: Node): boolean {
   const others = voters.filter((voter) => !runsOn(voter, node));
   return others.length < voters.length && others.filter(({ isHealthy }) => isHealthy).length <= voters.length / 2;

@@ -14,6 +14,7 @@ import {
   GRPCInvalidArgumentError,
 } from 'etcd3';
 import { asPhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
 import type { StoreFacts } from '#plan/access/etcd-caveats.ts';
 import type { StoreSpace } from '#plan/explain/doctor/facts.ts';
 import { parseShareAlarm } from '#plan/store/share-limits.ts';
@@ -31,7 +32,7 @@ import {
   stepsToRestore,
   stepsToRevoke,
 } from '#plan/access/user-changes.ts';
-import { type Call, EtcdConnection } from './connection.ts';
+import { type Call, EtcdConnection, servesReads } from './connection.ts';
 import { rangeRequest } from './convert.ts';
 import { readStatus } from './status.ts';
 import type { StoreOptions } from '#store/options.ts';
@@ -160,7 +161,7 @@ export class StoreAccess {
     });
   }
 
-  /** Asks each member with a vote whether it has a leader, and for its version. */
+  /** Asks each member with a vote whether it serves reads, and for its version. */
   async voters(): Promise<Voter[]> {
     const { members } = await this.#call('list the members', '', ({ cluster }, limit) => cluster.memberList({}, limit));
     const voters = members.filter(({ isLearner }) => !isLearner);
@@ -177,9 +178,13 @@ export class StoreAccess {
   async #askMember(endpoints: string[]): Promise<Omit<Voter, 'hosts'>> {
     const { contact: _contact, currentEndpoints: _current, ...options } = this.#options;
     const member = new EtcdConnection({ ...options, endpoints });
-    const call = { what: 'ask a member for its leader', where: '', attemptMs: callMs.attemptMs };
-    const { leader, version } = await member.call(call, readStatus).finally(() => member.close());
-    return { isHealthy: leader !== '0', version };
+    const call = { what: 'check a member', where: '', attemptMs: callMs.attemptMs };
+    const key = Buffer.from(keyOf(this.#clusterId, 'cluster'));
+    const check: Call<Omit<Voter, 'hosts'>> = async (client, limit, endpoint) => {
+      const { leader, version } = await readStatus(client, limit, endpoint);
+      return { isHealthy: leader !== '0' && (await servesReads(client, key, limit)), version };
+    };
+    return member.call(call, check).finally(() => member.close());
   }
 
   close(): void {

@@ -52,6 +52,20 @@ const pauseMs = { first: 50, most: 1_000 };
 /** How often calls check whether certificates were renewed. */
 const checkEveryMs = 1_000;
 
+/** How often the member of a stream is checked, and how long it may take to respond. */
+const memberCheckMs = { every: 10_000, timeout: 5_000 };
+
+/** The client to open a stream with, and functions to report its state. */
+interface StreamSource {
+  client: Etcd3;
+  endpoint: string;
+  opened(): void;
+  failed(): void;
+  unreachable(error: PhotonError): void;
+  /** Checks whether this member serves no reads while another one does. `key`: one that the caller may read. */
+  isLeftBehind(key: Buffer): Promise<boolean>;
+}
+
 /** The constructor throws `invalid_config` for unreadable credentials. The caller must call `close`. */
 export class EtcdConnection {
   readonly #options: StoreOptions;
@@ -68,6 +82,8 @@ export class EtcdConnection {
   /** Cancels the deadline for the first response; set while calls wait and none has succeeded. */
   #cancelWait: (() => void) | undefined;
   #silent = false;
+  /** By endpoint: the last check, which its streams share. */
+  readonly #memberChecks = new Map<string, { atMs: number; isLeftBehind: Promise<boolean> }>();
 
   constructor(options: StoreOptions) {
     this.#options = options;
@@ -98,11 +114,8 @@ export class EtcdConnection {
     }
   }
 
-  /**
-   * Returns the client to open a stream with, and functions to report its state: an idle program has only streams to
-   * notice an outage.
-   */
-  stream(): { client: Etcd3; endpoint: string; opened(): void; failed(): void; unreachable(error: PhotonError): void } {
+  /** Returns the source of a stream, which reports its state: an idle program has only streams to notice an outage. */
+  stream(): StreamSource {
     this.#checkOpen();
     this.#renew();
     const at = this.#at;
@@ -118,6 +131,7 @@ export class EtcdConnection {
         this.#failure = this.#withAdvice(error);
         this.#asked();
       },
+      isLeftBehind: (key) => this.#isLeftBehind(endpoint, key),
     };
   }
 
@@ -151,6 +165,25 @@ export class EtcdConnection {
       else if (error.code !== 'store_denied') this.#answered();
       throw error;
     }
+  }
+
+  #isLeftBehind(endpoint: string, key: Buffer): Promise<boolean> {
+    const last = this.#memberChecks.get(endpoint);
+    if (last && performance.now() - last.atMs < memberCheckMs.every) return last.isLeftBehind;
+
+    const isLeftBehind = this.#compareMembers(endpoint, key);
+    this.#memberChecks.set(endpoint, { atMs: performance.now(), isLeftBehind });
+    return isLeftBehind;
+  }
+
+  async #compareMembers(endpoint: string, key: Buffer): Promise<boolean> {
+    const serves = ({ client }: { client: Etcd3 }): Promise<boolean> =>
+      servesReads(client, key, { deadline: Date.now() + memberCheckMs.timeout });
+    const own = this.#clients.find((member) => member.endpoint === endpoint);
+    if (!own || this.#clients.length === 1 || (await serves(own))) return false;
+
+    const others = this.#clients.filter((member) => member.endpoint !== endpoint);
+    return (await Promise.all(others.map(serves))).includes(true);
   }
 
   #secured(endpoints: readonly string[]): readonly string[] {
@@ -229,6 +262,20 @@ export class EtcdConnection {
 
   #checkOpen(): void {
     if (this.#closed.signal.aborted) throw new PhotonError('aborted', 'the connection to etcd was closed');
+  }
+}
+
+/**
+ * Checks whether a member has all committed changes. One with a frozen disk, or without its peers, still responds to
+ * pings and with its status, but cannot serve a linearizable read.
+ */
+export async function servesReads({ kv }: Etcd3, key: Buffer, limit: { deadline: number }): Promise<boolean> {
+  try {
+    await kv.range({ key, count_only: true }, limit);
+    return true;
+  } catch (thrown) {
+    // etcd checks permissions only once it is up to date.
+    return !isTransient(storeError(thrown, 'read', ''));
   }
 }
 

@@ -1,8 +1,8 @@
 // One watch of one range, with its own gRPC stream, which never resumes.
 // Guarantees: whole revisions, in order, each once; `onEnd` once unless cancelled, and nothing after it. A stopped
-// server, a half-open connection, and a store that was rolled back below `fromRevision` end the watch. etcd3's own
-// watcher resumes from the header's revision, which can be far ahead of the events (mvcc/watcher_group.go), so it is
-// not used.
+// server, a half-open connection, a member that the others have left behind, and a store that was rolled back below
+// `fromRevision` end the watch. etcd3's own watcher resumes from the header's revision, which can be far ahead of the
+// events (mvcc/watcher_group.go), so it is not used.
 import type { IEvent, IWatchRequest, IWatchResponse } from 'etcd3';
 import type { WatchEvent, WatchHandlers } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -129,7 +129,10 @@ export class EtcdWatch {
   #created(revision: number): void {
     this.#isCreated = true;
     this.#endTicks();
-    this.#endTicks = shareTicks(() => this.#tick());
+    this.#endTicks = shareTicks(() => {
+      this.#tick();
+      this.#checkMember().catch((error: unknown) => this.#fail(error));
+    });
     this.#source.opened();
     if (revision >= this.#fromRevision - 1) return this.#handlers.onEvents([], this.#revision);
     // This member is behind a known revision. Either it lags, or the store was emptied or restored and would stay
@@ -182,6 +185,14 @@ export class EtcdWatch {
       this.#source.failed();
       this.#end('lost', `no response from ${this.#source.endpoint} for ${((silentTicks - 1) * tickMs) / 1000} s`);
     } else this.#stream?.write({ progress_request: {} });
+  }
+
+  /** A member that gets no more changes still responds to the requests for progress. */
+  async #checkMember(): Promise<void> {
+    const isLeftBehind = await this.#source.isLeftBehind(rangeRequest(this.#prefix).key);
+    if (!isLeftBehind || this.#over) return;
+    this.#source.failed();
+    this.#end('lost', `${this.#source.endpoint} serves no reads, but another member does`);
   }
 
   #fail(thrown: unknown): void {

@@ -29,12 +29,16 @@ function ofTroubles(subject: string, troubles: readonly Trouble[]): ClusterProbl
 }
 
 /**
- * Finds the store's problems: lack of space, and why it is not trusted, according to controllers and the previous meta
- * record.
+ * Finds the store's problems: lack of space, members that are down, and why it is not trusted, according to controllers
+ * and the previous meta record.
  */
 export function storeProblems({ access, all, previousMeta }: ProblemFacts): ClusterProblem[] {
   const [meta] = validRecordsOf(all, 'cluster');
-  const reported: ExplainedReason[] = validRecordsOf(all, 'controller').flatMap(({ distrust }) => distrust ?? []);
+  const controllers = validRecordsOf(all, 'controller');
+  const down = controllers
+    .flatMap(({ down_members: hosts = [] }) => hosts)
+    .map((host) => clusterProblemOf('store', explain('store_member_down', { host })));
+  const reported: ExplainedReason[] = controllers.flatMap(({ distrust }) => distrust ?? []);
   const view = { revision: 0, meta: meta ?? ('invalid' as const), history: 'invalid' as const };
   const trust = trustStore(parseStoreMemory({ epoch: 0, revision: 0, ...previousMeta }), view);
   if (!trust.trusted) reported.push(explainReason(trust.refusal));
@@ -42,7 +46,7 @@ export function storeProblems({ access, all, previousMeta }: ProblemFacts): Clus
   const frozen = new Map(
     reported.map((one) => [one.reason, { ...clusterProblemOf('store', one), severity: 'critical' as const }]),
   );
-  return [...ofTroubles('store', access ? spaceTroubles(access) : []), ...frozen.values()];
+  return [...ofTroubles('store', access ? spaceTroubles(access) : []), ...frozen.values(), ...down];
 }
 
 /** Finds missing controllers, problems with their master keys and backups, and machines that wait for them. */

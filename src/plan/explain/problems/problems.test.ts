@@ -236,3 +236,13 @@ test('while a restored cluster is frozen, its silent nodes are no problem', () =
     assert.equal(lines(cluster).join().includes('node_doubt'), confirmed);
   }
 });
+
+test('a member of the store that controllers report as down is one problem', () => {
+  const cluster = running();
+  for (const id of ['c-1', 'c-2']) {
+    const lists = { api: [], ca_ids: [], master_key_ids: [], endpoints: [], node_addresses: [] };
+    cluster.put('controller', { controller_id: id, ...lists, version: '2.1.0', down_members: ['10.0.0.2'] }, id);
+  }
+  assert.deepEqual(lines(cluster), ['warning store store_member_down']);
+  assert.match(problemsOf(cluster)[0]?.message ?? '', /10\.0\.0\.2/);
+});

@@ -150,6 +150,8 @@ export interface Shop {
   survive(fault: keyof typeof faults, machine: Machine): Promise<void>;
   /** Does that on each machine. The first one has the primary, so that at least one failover happens. */
   surviveOnEach(fault: keyof typeof faults): Promise<void>;
+  /** Waits until the cluster would survive a fault. */
+  healed(): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -255,7 +257,7 @@ export async function openShop(name: string): Promise<Shop> {
       for (const machine of machines.toSorted((a, b) => Number(b.name === primary) - Number(a.name === primary)))
         await survive(fault, machine);
     };
-    return { cluster, writer, survive, surviveOnEach, stop };
+    return { cluster, writer, survive, surviveOnEach, healed, stop };
   } catch (error) {
     await stop();
     throw error;

@@ -1,142 +1,33 @@
-// The members of a replicated PostgreSQL server, as plain containers on one network: their script, with Debian's
-// Patroni and etcd. MEMBER_IMAGE names an archive of `docker save` with other versions, whose image is
-// `localhost/member:1`.
+// The script of the members of a replicated PostgreSQL server, through starts, stops and losses.
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { createReadStream } from 'node:fs';
-import { rm, writeFile } from 'node:fs/promises';
-import { basename, join } from 'node:path';
-import type { Readable } from 'node:stream';
-import { after, afterEach, before, test } from 'node:test';
-import { promisify } from 'node:util';
-import { noteContainers, removeLabelled } from '#e2e/harness/containers.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { ownDirectory } from '#e2e/harness/owned.ts';
+import { test } from 'node:test';
+import {
+  acknowledged,
+  allReady,
+  docker,
+  health,
+  id,
+  image,
+  isReady,
+  logs,
+  nameOf,
+  primaryAmong,
+  remove,
+  run,
+  server,
+  slots,
+  sql,
+  start,
+  useMembers,
+  wipe,
+  without,
+  write,
+} from '#e2e/machines/member-containers.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { aptPostgresImage, aptPostgresImport, serveApt } from '#e2e/machines/apt.ts';
 import { partHost } from '#model/network/subsets.ts';
-import { newServer, serverOf } from '#plan/databases/records.ts';
-import { memberBuild, withReplicas } from '#plan/databases/replicas.ts';
 import { planDatabaseUpgrade } from '#plan/databases/upgrade.ts';
 
-const id = `members-${process.pid}`;
-const [image, label] = ['localhost/member:1', `photoncloud.test=${id}`];
-const server =
-  serverOf(withReplicas(newServer({ name: 'main' }, aptPostgresImage, {}) ?? assert.fail(), 3)) ?? assert.fail();
-const { health, run = {} } = server.service;
-const { files = [] } = run;
-const slots = [0, 1, 2];
-const nameOf = (slot: number): string => `${id}-${slot}`;
-const acknowledged: number[] = [];
-let engine: DockerEngineHandle;
-let dir: string;
-let writes = 0;
-
-async function docker(args: readonly string[], input?: Readable): Promise<string> {
-  const running = promisify(execFile)('docker', ['-H', `unix://${engine.socketPath}`, ...args], { maxBuffer: 2 ** 26 });
-  if (running.child.stdin) input?.pipe(running.child.stdin);
-  const { stderr, stdout } = await running;
-  return (args[0] === 'logs' ? stdout + stderr : stdout).trim();
-}
-
-const sql = (slot: number, text: string, seconds = 200): Promise<string> =>
-  docker([
-    'exec',
-    nameOf(slot),
-    'timeout',
-    '--signal=KILL',
-    `${seconds}`,
-    'psql',
-    '-XAtq',
-    '-U',
-    'postgres',
-    '-c',
-    text,
-  ]);
-const logs = (slot: number): Promise<string> => docker(['logs', '--tail=60', nameOf(slot)]);
-const remove = (slot: number): Promise<string> => docker(['rm', '--force', nameOf(slot)]);
-const wipe = (slot: number): Promise<string> => remove(slot).then(() => docker(['volume', 'rm', nameOf(slot)]));
-const isReady = (slot: number): Promise<string> => docker(['exec', nameOf(slot), ...(health?.command ?? [])]);
-const allReady = (): Promise<unknown> => waitFor('all members to be ready', () => Promise.all(slots.map(isReady)));
-
-/** Starts a new container for a slot. `role`: `single`, or the id of a seed. */
-async function start(slot: number, role?: string): Promise<void> {
-  const env = role === 'single' ? {} : { ...run.env, PHOTONCLOUD_SLOT: slot, ...(role && { PHOTONCLOUD_SEED: role }) };
-  const variables = Object.entries({ ...env, POSTGRES_PASSWORD: 'secret' }).map(
-    ([name, value]) => `--env=${name}=${value}`,
-  );
-  const network = [`--network=${id}`, `--network-alias=${partHost('main', slot)}`, '--dns=127.0.0.1'];
-  const scripts = files.map(({ path }) => `--volume=${join(dir, basename(path))}:${path}:ro`);
-  const volumes = [`--volume=${nameOf(slot)}:${run.volumes?.[0]?.target}`, ...scripts];
-  const options = [`--name=${nameOf(slot)}`, `--label=${label}`, '--entrypoint=', ...variables, ...network, ...volumes];
-  await docker(['run', '--detach', ...options, image, ...(run.command ?? [])]);
-}
-
-async function write(slot: number): Promise<boolean> {
-  const number = ++writes;
-  const isDone = await sql(slot, `INSERT INTO writes VALUES (${number})`, 10).then(
-    () => true,
-    () => false,
-  );
-  if (isDone) acknowledged.push(number);
-  return isDone;
-}
-
-/** Waits until one of these members acknowledges a write, and returns its slot once it has all earlier ones. */
-async function primaryAmong(candidates = slots): Promise<number> {
-  const { slot } = await waitFor('a primary', async () => {
-    for (const one of candidates) if (await write(one)) return { slot: one };
-    return undefined;
-  });
-  assert.equal(
-    await sql(slot, `SELECT count(*) FROM writes WHERE id IN (${acknowledged.join()})`),
-    String(acknowledged.length),
-  );
-  return slot;
-}
-
-const without = (slot: number): number[] => slots.filter((one) => one !== slot);
-
-async function buildImage(): Promise<void> {
-  const apt = await serveApt(await docker(['network', 'inspect', id, '--format={{(index .IPAM.Config 0).Gateway}}']));
-  try {
-    const { args, input } = await aptPostgresImport(apt);
-    await docker(args, input);
-    await docker([
-      'run',
-      `--name=${id}`,
-      `--label=${label}`,
-      `--network=${id}`,
-      aptPostgresImage,
-      'sh',
-      '-ec',
-      memberBuild,
-    ]);
-    await docker(['commit', id, image]);
-  } finally {
-    await apt.stop();
-  }
-}
-
-before(async () => {
-  [engine, dir] = [await ensureDocker(), await ownDirectory('run')];
-  noteContainers(dir, engine.socketPath, label);
-  for (const { content, path } of files) await writeFile(join(dir, basename(path)), content ?? '');
-  await docker(['network', 'create', `--label=${label}`, id]);
-  const archive = process.env['MEMBER_IMAGE'];
-  await (archive === undefined ? buildImage() : docker(['load'], createReadStream(archive)));
-});
-afterEach(async (t) => {
-  if ('passed' in t && !t.passed)
-    for (const slot of slots) console.log(`--- member ${slot}\n${await logs(slot).catch(String)}`);
-});
-after(async () => {
-  await removeLabelled(engine.socketPath, label);
-  await docker(['volume', 'rm', '--force', ...slots.map(nameOf)]);
-  await docker(['rmi', '--force', image, aptPostgresImage]).catch(() => undefined);
-  await engine.stop();
-  await rm(dir, { recursive: true });
-});
+useMembers();
 
 test('a member that has waited for a clone never creates a database, even as the seed in slot 0, but a new seed does', async () => {
   await start(0);

@@ -85,6 +85,13 @@ export const volumeReasons = {
       `only ${ready} of its ${members} members are ready, so it would not survive the loss of another one`,
     ({ service }) => `bring back or repair the other members; for their state: photoncloud-ctl why ${service}`,
   ),
+  no_writable_primary: row(
+    { problem: 'text' },
+    ({ problem }) => `it has no writable primary: ${problem}`,
+    ({ service }) =>
+      `a failover takes up to a minute. If this lasts, see the members with photoncloud-ctl why ${service}, and their output: photoncloud-ctl logs ${service}`,
+    'critical',
+  ),
   dump_member_absent: row(
     { service: 'text', node: 'text' },
     ({ service, node }) => `no backup of ${service}/0 is made while its member on node ${node} is down`,

@@ -1,7 +1,8 @@
 // The program of each member of a replicated PostgreSQL server: it starts the server's etcd and Patroni (ADR 33). Pure.
 // Guarantees: it elects and promotes no primary. Only a seed without peers founds an etcd, and runs initdb only in a
 // new slot 0: Patroni has no `bootstrap` section. It deletes only the files of a standby, and only while a primary runs
-// that does not count on that standby.
+// that does not count on that standby. It restarts what hangs, but releases the role of the primary only if Patroni has
+// a successor with all acknowledged writes (ADR 46).
 
 /** Patroni's settings at the founding. A user changes them later with `patronictl edit-config`. */
 export const patroniSettings = {
@@ -38,7 +39,14 @@ export const memberFiles = {
   patroni: '/tmp/patroni.json',
   /** Exists once the member has been the primary, or has caught up with it. */
   caughtUp: '/tmp/caught-up',
+  /** Exists while the member's etcd serves no reads. */
+  etcdDown: '/tmp/etcd-down',
+  /** Exists while PostgreSQL hangs, and may not be killed. */
+  hangs: '/tmp/postgres-hangs',
 };
+
+/** The note of the health check on a primary that has lost its synchronous standbys. */
+export const commitsWaitNote = 'commits wait for a standby';
 
 /**
  * Clones a member. The data directory appears only once it is on the disk: a torn one might start, and become the
@@ -50,7 +58,7 @@ pg_basebackup --no-password --checkpoint=fast --dbname="$from" --pgdata="$to.new
 mv -T "$to.new" "$to"
 sync "$to/.."`;
 
-const common = String.raw`import glob, http.client, json, os, pwd, re, shutil, signal, subprocess, sys, time
+const common = String.raw`import glob, http.client, json, os, pwd, re, shutil, signal, subprocess, sys, threading, time
 
 HOSTS = os.environ['MEMBER_HOSTS'].split()
 SLOT = int(os.environ['PHOTONCLOUD_SLOT'])
@@ -71,7 +79,7 @@ def say(text):
     said = text
 
 def pause(seconds=1):
-    for name, program in programs.items():
+    for name, program in list(programs.items()):
         if program.poll() is not None: sys.exit(f'{name} exited with code {program.returncode}')
     time.sleep(seconds)
 
@@ -85,6 +93,9 @@ def write(path, text, mode='w'):
         file.write(text)
         file.flush()
         os.fsync(file.fileno())
+
+def remove(path):
+    if os.path.exists(path): os.remove(path)
 
 def output(*command, **env):
     done = subprocess.run(command, capture_output=True, text=True, env={**os.environ, **env})
@@ -151,8 +162,8 @@ def prepare():
         for name in sorted(os.listdir(ROOT), key=lambda name: name == 'PG_VERSION'):
             if f'{ROOT}/{name}' != DATA: os.rename(f'{ROOT}/{name}', f'{DATA}/{name}')
     # In a new container, another process may have the number of the previous server.
-    for path in ('${memberFiles.caughtUp}', f'{DATA}/postmaster.pid'):
-        if os.path.exists(path): os.remove(path)
+    remove(f'{DATA}/postmaster.pid')
+    for path in ('${memberFiles.caughtUp}', '${memberFiles.etcdDown}', '${memberFiles.hangs}'): remove(path)
 
 def initialize():
     if SLOT != 0 or os.path.exists(f'{ROOT}/etcd'):
@@ -256,7 +267,144 @@ def start_patroni():
     }))
     logins = {f'PATRONI_{user}_{field}': value for user in ('SUPERUSER', 'REPLICATION')
               for field, value in (('USERNAME', 'postgres'), ('PASSWORD', PASSWORD))}
-    programs['patroni'] = subprocess.Popen(['patroni', '${memberFiles.patroni}'], env={**os.environ, **logins})
+    # Its process group has its helpers, such as a clone, but not PostgreSQL.
+    programs['patroni'] = subprocess.Popen(['patroni', '${memberFiles.patroni}'], env={**os.environ, **logins}, start_new_session=True)
+`;
+
+/**
+ * Prints whether the server is a standby and, if processes wait for the WAL or for a standby, how far that has come. A
+ * sender that works drops a silent standby after `wal_sender_timeout`, so one that stays for longer hangs itself.
+ */
+const progressQuery = `SELECT pg_is_in_recovery(), CASE WHEN pg_is_in_recovery() THEN NULL
+  WHEN EXISTS (SELECT FROM pg_stat_activity WHERE wait_event_type IN ('IO', 'LWLock') AND wait_event ~* '^wal(buf|init|insert|sync|write)')
+    THEN 'its WAL stays at ' || pg_current_wal_flush_lsn()
+  WHEN EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep')
+    AND CAST(current_setting('wal_sender_timeout') AS interval) BETWEEN '1ms' AND '10s'
+    THEN (SELECT 'sender ' || pid || ' has read no reply since ' || reply_time
+      FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum') ORDER BY flush_lsn, pid LIMIT 1) END`;
+
+/**
+ * Each program has a thread that watches it, as any call may block on a frozen disk. A symptom includes a measure of
+ * progress, so that of a busy program changes. A program hangs if its symptom stays the same.
+ */
+const guards = String.raw`
+PAUSE_S, TIMEOUT_S, HUNG_AFTER_S = 2, 3, 15
+stopping, is_standby = threading.Event(), False
+
+def symptoms(observe):
+    previous, seconds, observed = None, 0, time.monotonic()
+    while not stopping.wait(PAUSE_S):
+        # Without memory or a free process, nothing is known.
+        try: symptom = observe()
+        except OSError: symptom = None
+        # The time for which the whole machine was paused does not count.
+        elapsed, observed = min(time.monotonic() - observed, PAUSE_S + TIMEOUT_S), time.monotonic()
+        seconds = seconds + elapsed if symptom and symptom == previous else 0
+        previous = symptom
+        if not stopping.is_set(): yield symptom, seconds
+
+def silence_of(pid):
+    fields = pid and read(f'/proc/{pid}/stat').rpartition(')')[2].split()
+    # It runs, or waits for a processor.
+    if not fields or fields[0] == 'R': return None
+    faults_and_times = ' '.join(fields[7:13])
+    return f'process {pid} neither responds nor works ({faults_and_times})'
+
+def status_of(host, port, path):
+    connection = http.client.HTTPConnection(host, port, timeout=TIMEOUT_S)
+    try:
+        connection.request('GET', path)
+        return connection.getresponse().status
+    except ConnectionError: return 'closed'
+    except (OSError, http.client.HTTPException): return 'silent'
+    finally: connection.close()
+
+def serves_reads(host):
+    return status_of(host, ${memberPorts.etcd}, '/health') == 200
+
+def guard_etcd():
+    for symptom, seconds in symptoms(lambda: not serves_reads(LOCAL) and programs['etcd'].pid):
+        if not symptom: remove('${memberFiles.etcdDown}')
+        # An election takes less.
+        if seconds >= 5: write('${memberFiles.etcdDown}', '')
+        if seconds < HUNG_AFTER_S: continue
+        # A restart brings back no majority.
+        responds = status_of(LOCAL, ${memberPorts.etcd}, '/version') == 200
+        if responds and not any(serves_reads(f'{host}.') for host in HOSTS if host != HOST): continue
+        hung = programs.pop('etcd')
+        hung.kill()
+        print('restarting etcd: it serves no reads', flush=True)
+        hung.wait()
+        start_etcd()
+
+def observe_patroni():
+    # It is absent while a hung PostgreSQL is replaced.
+    program = programs.get('patroni')
+    status = program and status_of(LOCAL, ${memberPorts.patroni}, '/liveness')
+    if status == 503: return f'the loop of process {program.pid} has stopped'
+    # Its port is closed while it starts.
+    return status in ('silent', 'closed') and not os.path.exists('${memberFiles.etcdDown}') and silence_of(program.pid)
+
+def kill_patroni():
+    program = programs.pop('patroni', None)
+    if program: os.killpg(program.pid, signal.SIGKILL)
+    return program
+
+def guard_patroni():
+    for symptom, seconds in symptoms(observe_patroni):
+        hung = seconds >= HUNG_AFTER_S and kill_patroni()
+        if not hung: continue
+        print(f'restarting Patroni: {symptom}', flush=True)
+        hung.wait()
+        if not stopping.is_set(): start_patroni()
+
+def observe_postgres():
+    global is_standby
+    command = ['psql', '-XAtw', '-U', 'postgres', '-c', ${JSON.stringify(progressQuery)}]
+    # A server that starts, recovers or has too many clients refuses at once.
+    try: answer = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S).stdout.strip()
+    except subprocess.TimeoutExpired: return silence_of(read(f'{DATA}/postmaster.pid').partition('\n')[0])
+    in_recovery, _, symptom = answer.partition('|')
+    is_standby = in_recovery == 't'
+    return symptom
+
+def is_paused():
+    return '"pause": true' in read(f'{DATA}/patroni.dynamic.json')
+
+def has_successor():
+    return any(find_peer(path, TIMEOUT_S)[0] for path in ('/sync', '/quorum', '/primary'))
+
+def kill(pid):
+    try: os.kill(int(pid), signal.SIGKILL)
+    except OSError: pass
+
+def note_hang(symptom):
+    # The write may block, and a standby may still return.
+    name = 'note'
+    if not any(thread.name == name for thread in threading.enumerate()):
+        threading.Thread(target=write, args=('${memberFiles.hangs}', symptom), name=name, daemon=True).start()
+
+def guard_postgres():
+    for symptom, seconds in symptoms(observe_postgres):
+        if seconds < HUNG_AFTER_S: remove('${memberFiles.hangs}')
+        elif is_paused(): note_hang(symptom)
+        elif symptom.startswith('sender '):
+            # Patroni no longer counts on the standby of that sender, so it would promote none.
+            kill(symptom.split()[1])
+            print(f'PostgreSQL restarts, because commits wait: {symptom}', flush=True)
+        elif is_standby or has_successor(): end_member(symptom)
+        else: note_hang(symptom)
+
+def end_member(symptom):
+    stopping.set()
+    kill_patroni()
+    for path in glob.glob('/proc/[0-9]*/comm'):
+        if read(path) == 'postgres\n': kill(path.split('/')[2])
+    print(f'killed PostgreSQL, which hangs: {symptom}', flush=True)
+    # A new Patroni would renew the lock of this member. Meanwhile the successor may need the vote of this etcd.
+    deadline = time.monotonic() + ${2 * patroniSettings.ttl}
+    while time.monotonic() < deadline and not find_peer(timeout=TIMEOUT_S)[0]: time.sleep(1)
+    os._exit(1)
 `;
 
 const run = String.raw`
@@ -304,17 +452,17 @@ def watch():
 
 def switch_over():
     deadline = time.monotonic() + 30
-    while time.monotonic() < deadline and all(program.poll() is None for program in programs.values()):
+    while time.monotonic() < deadline and all(program.poll() is None for program in list(programs.values())):
         if not streaming(patroni(LOCAL, '/primary') or {}): return
         say('asking Patroni for a switchover')
         if patroni(LOCAL, '/switchover', 'POST', {'leader': NAME}, 30): return say('Patroni has switched over')
         time.sleep(1)
 
 def stop(name):
-    if name in programs:
-        programs[name].send_signal(signal.SIGINT if name == 'postgres' else signal.SIGTERM)
-        programs[name].wait()
-        del programs[name]
+    program = programs.pop(name, None)
+    if program:
+        program.send_signal(signal.SIGINT if name == 'postgres' else signal.SIGTERM)
+        program.wait()
 
 def on_signals(handler):
     for number in (signal.SIGINT, signal.SIGTERM): signal.signal(number, handler)
@@ -330,31 +478,35 @@ try:
         await_primary()
         shutil.rmtree(DATA, ignore_errors=True)
     start_patroni()
+    for guard in (guard_etcd, guard_patroni, guard_postgres): threading.Thread(target=guard, daemon=True).start()
     watch()
 finally:
+    stopping.set()
     on_signals(lambda *_: None)
     if 'patroni' in programs: switch_over()
     for name in ('postgres', 'patroni', 'etcd'): stop(name)
 `;
 
-export const memberScript = common + start + run;
+export const memberScript = common + start + guards + run;
 
 /**
  * Passes on the primary, and on a standby that streams. A standby prints a limit of its lag, so that the text seldom
  * changes.
- * It warns of settings with which a failover loses writes, or does not happen.
+ * It warns of settings with which a failover loses writes, or does not happen, and of an etcd that is down.
  */
 export const memberCheck = `[ -e ${memberFiles.caughtUp} ] || { echo 'it is starting, or has not caught up with a primary'; exit 1; }
-ask() { PATH=/usr/lib/postgresql/$PG_MAJOR/bin:$PATH psql -XAt -U postgres -c "$1"; }
+[ ! -e ${memberFiles.hangs} ] || { echo "PostgreSQL hangs, and no standby can take over: $(cat ${memberFiles.hangs})"; exit 1; }
+ask() { PGCONNECT_TIMEOUT=30 PATH=/usr/lib/postgresql/$PG_MAJOR/bin:$PATH psql -XAt -U postgres -c "$1"; }
 lag=$(ask "SELECT 'lag up to ' || (4 ^ ceil(log(4, greatest((latest_end_lsn - pg_last_wal_replay_lsn()) / 2 ^ 20, 1)::numeric)))::bigint || ' MiB'
   FROM pg_stat_wal_receiver, CAST(current_setting('wal_receiver_timeout') AS interval) patience
   WHERE status = 'streaming' AND (patience = '0' OR now() - last_msg_receipt_time < 2 * patience)
   UNION ALL SELECT CASE WHEN current_setting('synchronous_standby_names') = '' OR EXISTS (SELECT FROM pg_stat_replication
-    WHERE sync_state IN ('sync', 'quorum')) THEN 'accepts writes' ELSE 'commits wait for a standby' END WHERE NOT pg_is_in_recovery()") || exit 1
+    WHERE sync_state IN ('sync', 'quorum')) THEN 'accepts writes' ELSE '${commitsWaitNote}' END WHERE NOT pg_is_in_recovery()") || exit 1
 [ "$lag" ] || { echo 'it does not stream from a primary'; exit 1; }
 risk=$(ask "SELECT 'synchronous_commit is off' WHERE current_setting('synchronous_commit') IN ('off', 'local')
   OR EXISTS (SELECT FROM pg_db_role_setting, unnest(setconfig) one WHERE one ~* '^synchronous_commit=(off|local|false|no|0)$')") || exit 1
 settings=$PGDATA/patroni.dynamic.json
 [ ! -s "$settings" ] || grep -qE '"synchronous_mode": (true|"on"|"quorum")' "$settings" || risk='synchronous_mode is off'
 ! grep -qs '"pause": true' "$settings" || risk='Patroni is paused'
+[ ! -e ${memberFiles.etcdDown} ] || risk="etcd of slot $PHOTONCLOUD_SLOT is down"
 echo "note: $lag\${risk:+; warning: $risk}"`;

@@ -3,6 +3,10 @@ import { test } from 'node:test';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { reasonFieldsOf } from '#model/explain/reasons.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
+import { commitsWaitNote } from '#plan/databases/member-script.ts';
+import { findProblems } from '#plan/explain/problems/problems.ts';
+import { clusterId } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { lossWrites } from '#plan/install/recovery/total-loss.ts';
 import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
@@ -232,6 +236,60 @@ test('two primaries are critical once neither report can be outdated, and a subs
   cluster.settle();
   for (const slot of [0, 1, 2]) cluster.change(slot, { subset: 'synced' });
   assert.deepEqual(after(600), ['subset_empty']);
+});
+
+function criticalReasonsOf({ nowMs, store }: Members): string[] {
+  const all = [...store].flatMap(([key, kv]) => parseEntry(clusterId, { ...kv, key, lease: '1' }) ?? []);
+  const facts = { all, nowMs, leader: 'c', strays: [], waiting: 0, previousMeta: undefined, access: undefined };
+  const ofService = findProblems(facts).filter(({ subject }) => subject === 'service/db');
+  return ofService.flatMap(({ reason, severity }) => (severity === 'critical' ? reason : []));
+}
+
+test('a server without a writable primary is critical, although other members are ready', () => {
+  const after = (change: (cluster: Members) => void): string[] => {
+    const cluster = new Members(3);
+    cluster.elects = false;
+    change(cluster);
+    cluster.wait(60);
+    return criticalReasonsOf(cluster);
+  };
+  const waits = { health_note: commitsWaitNote };
+
+  assert.deepEqual(
+    after((cluster) => cluster.damage(0)),
+    ['no_writable_primary'],
+  );
+  assert.deepEqual(
+    after((cluster) => cluster.change(0, { subset: 'standby' })),
+    ['subset_empty', 'no_writable_primary'],
+  );
+  assert.deepEqual(
+    after((cluster) => cluster.change(1, { subset: 'primary' })),
+    ['two_primaries'],
+  );
+  assert.deepEqual(
+    after((cluster) => {
+      cluster.damage(1, 2);
+      cluster.change(0, waits);
+    }),
+    ['no_writable_primary'],
+  );
+
+  assert.deepEqual(
+    after((cluster) => cluster.damage(1)),
+    [],
+    'a standby fails',
+  );
+  assert.deepEqual(
+    after((cluster) => cluster.change(0, waits)),
+    [],
+    'the note is outdated',
+  );
+  assert.deepEqual(
+    after((cluster) => cluster.die(cluster.nodeOf(0))),
+    [],
+    'the primary may run without its agent',
+  );
 });
 
 test('a member whose copy is missing starts empty on its node', () => {

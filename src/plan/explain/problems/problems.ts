@@ -2,7 +2,7 @@
 // of `checks`.
 // Guarantees: pure; linear in the number of records; each problem once, the most severe first. A normal rollout is no
 // problem.
-import { explain, explainReason } from '#model/explain/reasons.ts';
+import { explain, explainReason, type ReasonCode } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
@@ -63,6 +63,15 @@ const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
   floatingProblems,
 ];
 
+/** Ready instances do not help with these: they have other data, or another role. */
+const criticalDespiteReplicas: ReadonlySet<string> = new Set<ReasonCode>([
+  'copy_missing',
+  'data_on_deleted_node',
+  'no_writable_primary',
+  'subset_empty',
+  'two_primaries',
+]);
+
 export function findProblems(facts: ProblemFacts): ClusterProblem[] {
   const { all, stacks } = facts;
   // Records of another format may look invalid here, and must not be repaired.
@@ -81,10 +90,8 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
     if (found.has(key) || (stacks && (stack === undefined || !stacks.includes(stack)))) continue;
     const status = statuses.get(name);
     const isDown = status !== undefined && status.desired > 0 && status.ready + (status.completed ?? 0) === 0;
-    // Other replicas have other data.
-    const lacksData = reason === 'copy_missing' || reason === 'data_on_deleted_node';
-    const severity =
-      !status || problem.severity === 'notice' ? problem.severity : isDown || lacksData ? 'critical' : 'warning';
+    const isCritical = isDown || criticalDespiteReplicas.has(reason);
+    const severity = !status || problem.severity === 'notice' ? problem.severity : isCritical ? 'critical' : 'warning';
     const service = services.get(name);
     const advice = service
       ? adviceAfterLoss({ meta, service, stack: stackRecords.get(stack ?? ''), data }, reason, problem.advice)

@@ -27,6 +27,8 @@ import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { runFailure } from '#plan/explain/why/run.ts';
 import { type ClusterProblem, type ProblemFacts, clusterProblemOf } from './problem.ts';
 import { changeFailure } from '#plan/databases/change.ts';
+import { commitsWaitNote } from '#plan/databases/member-script.ts';
+import { subsetOf } from '#plan/core/observed-instance.ts';
 import { followingObstacles } from '#plan/stacks/following.ts';
 import { takeoverFailure } from '#plan/stacks/takeover-steps.ts';
 import { rebootFailure } from '#plan/reboots/advance.ts';
@@ -122,7 +124,31 @@ export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
   });
 }
 
-/** Finds what the absent members of a replicated service cost it. One that restarts in a rollout is not absent. */
+/** Returns why a replicated service accepts no writes; undefined if it does, if it only starts, or if that is unknown. */
+function whyNotWritable(
+  { subsets }: Service,
+  instances: readonly ServiceInstance[],
+  silent: ReadonlySet<string>,
+): string | undefined {
+  const running = instances.filter(({ state }) => state !== 'gone');
+  const known = running.filter(({ node_id: id }) => !silent.has(id));
+  const ready = known.filter(({ state }) => state === 'ready');
+  const isPrimary = (instance: ServiceInstance): boolean => subsetOf(instance) === subsets?.[0]?.name;
+  const primary = ready.find(isPrimary) ?? known.find(isPrimary);
+
+  // The note may be older than the readiness of a standby.
+  if (primary?.state === 'ready' && ready.length === 1 && primary.health_note?.startsWith(commitsWaitNote))
+    return `the commits of ${primary.instance_id} wait for a standby`;
+  if (primary) return primary.state === 'unhealthy' ? `${primary.instance_id} fails its health check` : undefined;
+  // The primary may run without its agent.
+  if (known.length < running.length && ready.length > 0) return undefined;
+  return known.some(({ state }) => state === 'ready' || state === 'unhealthy') ? 'no member is the primary' : undefined;
+}
+
+/**
+ * Finds a replicated service that accepts no writes, and what its absent members cost it. One that restarts in a
+ * rollout is not absent.
+ */
 export function memberProblems({ all }: ProblemFacts): ClusterProblem[] {
   const services = validRecordsOf(all, 'service').filter((one) => replicatedVolumeOf(one.run) && replicasOf(one) > 0);
   if (services.length === 0) return [];
@@ -137,6 +163,9 @@ export function memberProblems({ all }: ProblemFacts): ClusterProblem[] {
       ...(statuses.get(service)?.blocked.filter(({ reason }) => reason === 'member_absent') ?? []),
     ].filter(({ slot }) => !ready.some((one) => one.slot === slot));
     const found: ClusterProblem[] = [];
+    const problem = whyNotWritable(record, instances, silent);
+    if (problem !== undefined)
+      found.push(clusterProblemOf(`service/${service}`, explain('no_writable_primary', { problem }), { service }));
     if (absent.length > 0 && ready.length > 0 && ready.length - 1 <= members / 2)
       found.push(
         clusterProblemOf(`service/${service}`, explain('no_spare_member', { ready: ready.length, members }), {

@@ -1,0 +1,175 @@
+// The script of the members of a replicated PostgreSQL server, while their processes and disks hang. Each hang prints
+// the time until the next acknowledged write.
+import assert from 'node:assert/strict';
+import { after, beforeEach, test, type TestContext } from 'node:test';
+import { createDisk, type Disk } from '#e2e/harness/disk.ts';
+import {
+  allReady,
+  docker,
+  isReady,
+  nameOf,
+  primaryAmong,
+  slots,
+  sql,
+  start,
+  useMembers,
+  without,
+  write,
+} from '#e2e/machines/member-containers.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { memberFiles } from '#plan/databases/member-script.ts';
+
+/** Of slot 0. */
+let disk: Disk;
+
+const inMember = (slot: number, script: string): Promise<string> => docker(['exec', nameOf(slot), 'sh', '-ec', script]);
+const output = (slot: number): Promise<string> => docker(['logs', nameOf(slot)]);
+const startedAt = (slot: number): Promise<string> => sql(slot, 'SELECT pg_postmaster_start_time()');
+const postmaster = '$(head -n 1 $PGDATA/postmaster.pid)';
+const processNamed = (name: string): string => `$(grep -lx ${name} /proc/[0-9]*/comm | cut -d/ -f3)`;
+
+async function synchronousStandbyOf(primary: number): Promise<number> {
+  const { slot } = await waitFor('a synchronous standby', async () => {
+    const state = await inMember(primary, 'etcdctl get /service/postgres/sync --print-value-only');
+    return { slot: Number(/"sync_standby":"member(\d)"/.exec(state)?.[1] ?? assert.fail(state)) };
+  });
+  return slot;
+}
+
+/** Causes a hang, and returns the one of these members that then acknowledges a write. */
+async function writesAfter(t: TestContext, hang: () => Promise<unknown>, candidates: number[]): Promise<number> {
+  await hang();
+  const beganMs = performance.now();
+  const slot = await primaryAmong(candidates);
+  t.diagnostic(`a write was acknowledged after ${((performance.now() - beganMs) / 1000).toFixed(0)} s`);
+  return slot;
+}
+
+/** Does what the agent does with a container that has exited. */
+async function restartAfterExit(slot: number): Promise<void> {
+  const state = (): Promise<string> => docker(['inspect', '--format={{.State.Status}}', nameOf(slot)]);
+  await waitFor('the member to exit', async () => (await state()) === 'exited');
+  await docker(['start', nameOf(slot)]);
+}
+
+/** Keeps clients writing at a member, as the hang of a commit shows only while one waits. */
+const keepWriting = (slot: number): Promise<string> =>
+  docker([
+    'exec',
+    '--detach',
+    nameOf(slot),
+    'sh',
+    '-c',
+    `while psql -U postgres -c 'INSERT INTO writes VALUES (0)'; do sleep 1; done`,
+  ]);
+
+useMembers(async () => {
+  disk = await createDisk();
+  await docker(['volume', 'create', '--opt=type=ext4', `--opt=device=${disk.device}`, nameOf(0)]);
+  await start(0, 'first');
+  await waitFor('the seed', () => isReady(0));
+  await sql(0, 'CREATE TABLE writes (id int)');
+  await Promise.all([start(1), start(2)]);
+});
+beforeEach(async () => {
+  await allReady();
+  await synchronousStandbyOf(await primaryAmong());
+});
+after(() => disk.remove());
+
+test("the primary's disk is frozen: a standby takes over with every write", async (t) => {
+  await keepWriting(0);
+  try {
+    await writesAfter(t, () => disk.freeze(), [1, 2]);
+  } finally {
+    await disk.thaw();
+  }
+  await restartAfterExit(0);
+});
+
+test("the primary's postmaster hangs: a standby takes over with every write", async (t) => {
+  const primary = await primaryAmong();
+  await writesAfter(t, () => inMember(primary, `kill -STOP ${postmaster}`), without(primary));
+  assert.match(await output(primary), /killed PostgreSQL, which hangs: process \d+ neither responds nor works/);
+  await restartAfterExit(primary);
+});
+
+test('the sender to the synchronous standby hangs: the primary restarts, with every write', async (t) => {
+  const primary = await primaryAmong();
+  const sender = await sql(primary, "SELECT pid FROM pg_stat_replication WHERE sync_state = 'sync'");
+  await keepWriting(primary);
+  await writesAfter(t, () => inMember(primary, `kill -STOP ${sender}`), slots);
+  assert.match(await output(primary), /PostgreSQL restarts, because commits wait: sender \d+/);
+});
+
+test('the synchronous standby is paused, and then its postmaster hangs: the primary continues, and the standby restarts', async (t) => {
+  const primary = await primaryAmong();
+  const [standby, started] = [await synchronousStandbyOf(primary), await startedAt(primary)];
+  await writesAfter(t, () => docker(['pause', nameOf(standby)]), [primary]);
+  await docker(['unpause', nameOf(standby)]);
+  await inMember(standby, `kill -STOP ${postmaster}`);
+  await restartAfterExit(standby);
+  assert.equal(await startedAt(primary), started);
+});
+
+test("the primary's etcd hangs: the check warns until it has restarted, and PostgreSQL does not restart", async () => {
+  const primary = await primaryAmong();
+  const started = await startedAt(primary);
+  await inMember(primary, `kill -STOP ${processNamed('etcd')}`);
+  const warning = `warning: etcd of slot ${primary} is down`;
+  await waitFor('the warning', async () => (await isReady(primary)).endsWith(warning));
+  await waitFor('its end', async () => !(await isReady(primary)).includes('warning'));
+  assert.equal(await startedAt(primary), started);
+});
+
+test("the primary's Patroni hangs: it restarts, and the server has one primary again", async (t) => {
+  const primary = await primaryAmong();
+  await inMember(primary, `kill -STOP ${processNamed('patroni')}`);
+  const beganMs = performance.now();
+  await waitFor('a Patroni that leads', async () => {
+    const script = `python3 -c 'import urllib.request as r; r.urlopen("http://127.0.0.1:8008/primary", timeout=2)'`;
+    return Promise.any(slots.map((slot) => inMember(slot, script).then(() => true)));
+  });
+  t.diagnostic(`a primary got calls after ${((performance.now() - beganMs) / 1000).toFixed(0)} s`);
+  await waitFor('its restart', async () => (await output(primary)).includes('restarting Patroni'));
+  await waitFor('one primary', async () => {
+    const roles = await Promise.all(slots.map((slot) => sql(slot, 'SELECT pg_is_in_recovery()')));
+    return roles.sort().join() === 'f,t,t';
+  });
+});
+
+test('a primary that is busy, and then out of connections, is not killed', async () => {
+  const primary = await primaryAmong();
+  const started = await startedAt(primary);
+  const clients = (count: number, text: string): Promise<string> =>
+    inMember(primary, `for _ in $(seq ${count}); do nice psql -U postgres -c '${text}' >/dev/null 2>&1 & done; wait`);
+  await docker(['update', '--cpus=0.5', nameOf(primary)]);
+  // Each load lasts twice as long as a hang may.
+  await clients(60, 'DO $x$ BEGIN WHILE clock_timestamp() < now() + interval $y$30s$y$ LOOP END LOOP; END $x$');
+  const sleeping = clients(110, 'SELECT pg_sleep(30)');
+  await waitFor('a refusal', () => assert.rejects(sql(primary, 'SELECT'), /too many clients/).then(() => true));
+  await sleeping;
+  await docker(['update', '--cpus=1', nameOf(primary)]);
+  assert.equal(await startedAt(primary), started);
+  assert.ok(await write(primary));
+});
+
+test('a hung primary without a synchronous standby is not killed, and its check says why', async () => {
+  const primary = await primaryAmong();
+  const started = await startedAt(primary);
+  const setStandbys = (signal: string): Promise<unknown> =>
+    Promise.all(
+      without(primary).map((slot) =>
+        inMember(slot, `kill -${signal} $(grep -l 'walreceive[r]' /proc/[0-9]*/cmdline | cut -d/ -f3)`),
+      ),
+    );
+  await setStandbys('STOP');
+  await waitFor('the loss of both', async () => (await sql(primary, 'SHOW synchronous_standby_names')) === '*');
+  await inMember(primary, `kill -STOP ${postmaster}`);
+  const check = `timeout 2 sh ${memberFiles.check} || :`;
+  await waitFor('the check', async () => (await inMember(primary, check)).includes('no standby can take over'));
+  await inMember(primary, `kill -CONT ${postmaster}`);
+  await setStandbys('CONT');
+  await allReady();
+  assert.equal(await startedAt(primary), started);
+});

@@ -103,6 +103,7 @@ import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
 import { wireguardUnit } from '#model/install/installation.ts';
 import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { copyFinder } from '#agent/volumes/find-copy.ts';
+import { findDatabases } from '#agent/volumes/find-databases.ts';
 import { whenAborted } from '#platform/promises.ts';
 
 const stopGraceMs = 15_000;
@@ -206,6 +207,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     policy,
     engines,
     findCopy,
+    findDatabases,
     openHandlers: (tools) =>
       openHandlers({ ...forOrders, findCopy, queue, pushed: api?.pushed, saved: api?.saved }, tools),
     processes: starter,

@@ -3,6 +3,7 @@ import type { LoginRequest } from '#api/protocol.ts';
 import type { NodeReport, OsUpdate } from '#model/core/generated.ts';
 import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
 import type { NodeRange } from '#plan/core/node/network-view.ts';
+import type { DatabaseView } from '#plan/core/node/snapshot.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
 import type { BootedSlot } from '#plan/reboots/os-update.ts';
 import type { FoundCopy } from '#plan/volumes/copy-ids.ts';
@@ -155,6 +156,8 @@ export interface AgentInterfaces extends BasePorts {
   volumes?: Part;
   /** Without it, the agent neither identifies nor checks copies of volumes. */
   findCopy?: FindCopy;
+  /** Without it, an app may use any database. */
+  findDatabases?: FindDatabases;
   /** Port of this agent's API; absent if it serves none. */
   apiPort?: number;
   /** Environment of the sidecar and Caddy. */
@@ -194,3 +197,13 @@ export interface HostChecks {
  * if that is unknown.
  */
 export type FindCopy = (source: string, identifies: boolean) => Promise<FoundCopy | undefined>;
+
+/**
+ * Returns the databases of a running app; undefined if the agent does not see its processes. `address`: that of its
+ * own network. `searched`: its directories that may have older databases.
+ */
+export type FindDatabases = (app: {
+  pid: number;
+  address: string | undefined;
+  searched: readonly string[];
+}) => Promise<DatabaseView | undefined>;

@@ -196,6 +196,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     named.probes,
     named.context.postStarts,
     named.listening,
+    named.databases,
     named.drains,
     watchSubsets(interfaces.clock, (services) => named.snapshots.askSidecars(services)),
     named.dependencies,

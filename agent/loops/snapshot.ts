@@ -44,6 +44,7 @@ import type { Revocations } from '#agent/certificates/revocations.ts';
 import { adminSocket, namesFlagsOf, sidecarLabels, sidecarProcess } from '#agent/network/sidecars/sidecar.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
 import { usedRouteSecrets } from '#plan/ingress/node/route-secrets.ts';
+import type { DatabaseWatch } from '#agent/volumes/database-watch.ts';
 import type { Drains } from '#agent/apps/drains.ts';
 
 const takenAfterMs = 10_000;
@@ -61,6 +62,7 @@ export interface SnapshotRequest {
 
 export class SnapshotMaker {
   readonly #context: ApplyContext;
+  readonly #databases: DatabaseWatch;
   readonly #drains: Drains;
   readonly #listening: ListeningPorts;
   readonly #observer: Observer;
@@ -81,12 +83,14 @@ export class SnapshotMaker {
 
   constructor(options: {
     context: ApplyContext;
+    databases: DatabaseWatch;
     drains: Drains;
     listening: ListeningPorts;
     observer: Observer;
     revocations: Revocations;
   }) {
     this.#context = options.context;
+    this.#databases = options.databases;
     this.#drains = options.drains;
     this.#listening = options.listening;
     this.#observer = options.observer;
@@ -164,10 +168,8 @@ export class SnapshotMaker {
       busy,
       waits,
     };
-    const work = this.#listening.observe(
-      localInstancesOf(base).map((one) => this.#drains.withCount(one)),
-      probes,
-    );
+    const counted = localInstancesOf(base).map((one) => this.#drains.withCount(one));
+    const work = await this.#databases.observe(this.#listening.observe(counted, probes));
     this.#memory = remember(base, work, probes, () => interfaces.random.next());
     return {
       ...base,

@@ -36,6 +36,7 @@ import { ServiceUsers } from '#agent/processes/service-users.ts';
 import { AgentIdentity } from '#agent/store/agent-identity.ts';
 import { Dependencies } from '#agent/apps/dependencies.ts';
 import { DesiredStateReader } from '#agent/store/desired.ts';
+import { DatabaseWatch } from '#agent/volumes/database-watch.ts';
 import { DiskWatch } from '#agent/volumes/disk-watch.ts';
 import { TaskOutputs } from '#agent/jobs/job-output.ts';
 import { NodeRecords } from '#agent/store/node-records.ts';
@@ -126,12 +127,14 @@ export function createNamedParts(wiring: Wiring) {
   const actions = new Actions({ context, events, metrics, onFree: mark });
   const listening = new ListeningPorts({ ...common, onChange: mark });
   const drains = createDrains(wiring, context, observer);
-  const snapshots = new SnapshotMaker({ context, drains, listening, observer, revocations });
+  const databases = new DatabaseWatch({ ...common, onChange: mark });
+  const snapshots = new SnapshotMaker({ context, databases, drains, listening, observer, revocations });
   const dependencies = new Dependencies({ ...common, onRead: () => mark('dependencies') });
   const orders = createOrders(wiring, context, records);
   return {
     actions,
     context,
+    databases,
     dependencies,
     drains,
     events,

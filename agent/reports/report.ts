@@ -29,6 +29,7 @@ import {
   instanceVerdictOf,
 } from '#plan/apps/instances/report.ts';
 import type { CopyIds, NodePlan, NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { databasesToReport, isClosed } from '#plan/volumes/new-database.ts';
 import { commit, type Outcome, type Write } from '#store/commit.ts';
 import type { Session } from '#agent/store/session.ts';
 import { getRecord } from '#store/read.ts';
@@ -315,14 +316,16 @@ export class Reporter {
     const before = this.#restartsBefore.get(name) ?? record.restarts ?? 0;
     this.#restartsBefore.set(name, before);
     const image = images.get(imageKey(assignment.image_digest ?? assignment.run?.image ?? '', assignment.stack));
+    const isCallable = hasMeshPorts(view.snapshot.mesh.served, assignment) && !isClosed(work);
     return {
       restarts: before + (restarts.get(name) ?? 0),
       // Callers use these ports also before the instance is ready.
-      ...(memory.listening && hasMeshPorts(view.snapshot.mesh.served, assignment) && { listening: memory.listening }),
+      ...(memory.listening && isCallable && { listening: memory.listening }),
       hasImageVolumes:
         unit.known && (unit.value?.imageVolumes ?? []).some((volume) => isImageVolume(volume, assignment)),
       secretVersions: secretVersionsOf(view.snapshot, work),
       copies: view.copies?.get(name),
+      databases: databasesToReport(work),
       routed: routedAddressOf(view.snapshot, work),
       member: servedSubset(view.snapshot.mesh.served, assignment),
       writtenVolumes: view.written?.get(name),

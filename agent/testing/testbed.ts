@@ -86,6 +86,7 @@ export class Bed {
   apiPort: number | undefined;
   /** What agents that start later find on the disk. Without it, no copy is missing. */
   findCopy: LoopInterfaces['findCopy'];
+  findDatabases: LoopInterfaces['findDatabases'];
   /** Machine id of agents that start later. */
   machineId = 'machine';
   /** The disk with Docker's images. */
@@ -187,6 +188,7 @@ export class Bed {
         },
         ...(this.apiPort !== undefined && { apiPort: this.apiPort }),
         ...(this.findCopy && { findCopy: this.findCopy }),
+        ...(this.findDatabases && { findDatabases: this.findDatabases }),
         uid: this.uid,
         version: 'test',
         policy: {

@@ -2,7 +2,7 @@
 // problem.
 // Tests that wait read ten times a second: a new process for each read would slow down the programs under test.
 import { Client } from '#chainfire/testing/client.ts';
-import { Done, KeyValue, LeaseRevokeRequest, RangeRequest, RangeResponse } from '#chainfire/wire/etcd.ts';
+import { Done, KeyValue, LeaseRevokeRequest, PutRequest, RangeRequest, RangeResponse } from '#chainfire/wire/etcd.ts';
 import { patienceMs, waitFor } from './scratch.ts';
 
 /** PEM files, read. */
@@ -56,6 +56,12 @@ export async function revokeLease(cluster: Stored, path: string): Promise<void> 
   };
   // The members of the store may be electing their leader.
   await waitFor(`the store to revoke the lease of ${path}`, () => ask(cluster, revoke));
+}
+
+/** Writes a record without any check, as `etcdctl` does. */
+export async function putRecord(cluster: Stored, path: string, record: object): Promise<void> {
+  const request = { key: Buffer.from(key(cluster, path)), value: Buffer.from(JSON.stringify(record)) };
+  await ask(cluster, (client) => client.call('KV/Put', PutRequest, Done, request));
 }
 
 /** Stay open: to accept a connection costs the store more than to answer a read. */

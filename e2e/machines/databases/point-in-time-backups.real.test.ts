@@ -108,11 +108,8 @@ test('after the loss of all machines, the archive has the writes after the last 
   await archived();
   await machine.cutPower();
   machine = cluster.machine(2);
-  assert.match(
-    await ctl(`install --restore ${s3.location} --machines-are-off`, s3Input + recoveryKey),
-    /main has the data of its last dump/,
-  );
-  assert.equal(await asApp('shop', count), '167');
+  await ctl(`install --restore ${s3.location} --machines-are-off`, s3Input + recoveryKey);
+  assert.equal(await asApp('shop', "SELECT to_regclass('rows') IS NULL"), 't');
   await archived();
   await ctl(`db restore --yes main --at '${at}'`);
   assert.equal(await asApp('shop', count), '168');

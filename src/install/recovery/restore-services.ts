@@ -10,7 +10,7 @@ import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import { type NewBackupTarget, addBackupTarget } from '#ops/backups/targets.ts';
-import { forEverMs } from '#ops/jobs/runs.ts';
+import { createRun, forEverMs, runRows } from '#ops/jobs/runs.ts';
 import { createMove, moveRows } from '#ops/moves/moves.ts';
 import { changeRecord } from '#ops/store/change.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
@@ -22,8 +22,10 @@ import { isFaulty, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import {
   emptyLostNodes,
+  hasNoNode,
   lossWrites,
   missingData,
+  passwordJobs,
   planRestores,
   type Rerun,
   restoreWarnings,
@@ -33,7 +35,7 @@ import {
   whyNotContinued,
   withMissingPaths,
 } from '#plan/install/recovery/total-loss.ts';
-import { isReplicated, lacksOnlyNodes } from '#plan/volumes/replicated.ts';
+import { lacksOnlyNodes } from '#plan/volumes/replicated.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import { visible } from '#platform/terminal.ts';
 import { adminEnvironment, insist } from '#install/machine/admin.ts';
@@ -104,6 +106,7 @@ export function restoreServices(
     const held = unsavedPaths(tables).filter((path) => tables.meta?.record.restore?.missing?.paths.includes(path));
     await holdMissing(context, successor.nodeId, held);
     const missing = await restoreData(host, context, successor.nodeId);
+    missing.push(...(await setPasswords(host, context)));
     missing.push(...(await awaitServices(host, context, missing)));
     // Only services on other nodes mount the remaining paths, and no later run would end their holds.
     if (missing.length === 0) await holdMissing(context, successor.nodeId, []);
@@ -210,6 +213,18 @@ async function restoreData(host: InstallHost, context: InstallContext, nodeId: s
   return missingData(createContext(snapshot), nodeId);
 }
 
+/** Runs the jobs of `passwordJobs`, and returns those that have not succeeded. */
+async function setPasswords(host: InstallHost, context: InstallContext): Promise<Shortfall[]> {
+  const failed: Shortfall[] = [];
+  for (const job of passwordJobs((await snapshotOf(context)).tables)) {
+    const { run } = await createRun(context, job);
+    const left = await awaitAll(host, context, runRows(context, [run]), servicesMs);
+    const advice = `set the password of its database: photoncloud-ctl job run ${job}`;
+    failed.push(...left.map(([, { text }]) => ({ name: job, services: [], problem: text, advice })));
+  }
+  return failed;
+}
+
 /** Waits for the services that have their data, and returns those that are not ready. */
 async function awaitServices(
   host: InstallHost,
@@ -223,7 +238,7 @@ async function awaitServices(
   );
   context.terminal.out(`waiting for ${count(targets.length, 'service')}\n`);
   const { rows, watched } = serviceRows(context, targets);
-  const restored = rows.map((row) => untilRestored(context, row, isReplicated(tables, row.name)));
+  const restored = rows.map((row) => untilRestored(context, row));
   const left = await awaitAll(host, context, { rows: restored, watched }, servicesMs);
   return left.map(([{ name }, { advice = `photoncloud-ctl why ${name}`, text }]) => ({
     name,
@@ -234,14 +249,15 @@ async function awaitServices(
 }
 
 /**
- * Makes a row count as restored once its instances are ready, except members that have no node. A rollout that was
- * paused or had failed before the loss stays so.
+ * Makes a row count as restored once its instances are ready, except replicas that have no node. If none has a node, it
+ * has failed. A rollout that was paused or had failed before the loss stays so.
  */
-function untilRestored({ clusterId }: InstallContext, row: Row, hasMembers: boolean): Row {
+function untilRestored({ clusterId }: InstallContext, row: Row): Row {
   const evaluate: Row['evaluate'] = (mirror) => {
     const status = mirroredEntry(clusterId, mirror, 'service-status', row.name)?.record;
-    if (hasMembers && status?.observed_mod_revision && lacksOnlyNodes(status))
-      return { state: 'done', text: `${status.ready}/${status.desired} ready; the other members wait for nodes` };
+    if (status?.observed_mod_revision && lacksOnlyNodes(status))
+      return { state: 'done', text: `${status.ready}/${status.desired} ready; the others wait for nodes` };
+    if (status?.observed_mod_revision && hasNoNode(status)) return { ...row.evaluate(mirror), state: 'failed' };
     if (!status?.observed_mod_revision || ['complete', 'progressing', undefined].includes(status.rollout?.state))
       return row.evaluate(mirror);
     const { completed = 0, desired, ready } = status;

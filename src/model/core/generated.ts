@@ -54,6 +54,12 @@ export type HostAccess = string[];
  */
 export type CopyId = string;
 /**
+ * The databases of the slot. The app gets no calls if it uses another one in their place.
+ *
+ * @maxItems 16
+ */
+export type KnownDatabases = KnownDatabase[];
+/**
  * An IPv4 or IPv6 address, without port or zone.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -282,6 +288,15 @@ export type HealthNote = string;
  */
 export type HasImageVolumes = boolean;
 /**
+ * The databases of the slot that the app uses, or that it has left for a new one. Observed by the agent.
+ *
+ * @maxItems 16
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "known_databases".
+ */
+export type KnownDatabases1 = KnownDatabase[];
+/**
  * The volumes of `run.image_volumes` that have data. Observed by the agent.
  *
  * @maxItems 32
@@ -501,6 +516,12 @@ export type OldContainers1 = {
    */
   has_kept_hostname?: boolean;
 }[];
+/**
+ * The databases of the slot that the app uses, or that it has left for a new one. Observed by the agent.
+ *
+ * @maxItems 16
+ */
+export type KnownDatabases2 = KnownDatabase[];
 /**
  * The name of a file of WAL.
  *
@@ -1013,6 +1034,7 @@ export interface Assignment {
    */
   desired: 'running' | 'draining' | 'stopped';
   copies?: Copies;
+  databases?: KnownDatabases;
   /**
    * When the controller restored its instance's record after a manual deletion; another instance replaces it as `update` allows.
    */
@@ -1135,6 +1157,26 @@ export interface Assignment {
  */
 export interface Copies {
   [k: string]: CopyId;
+}
+/**
+ * A database in a volume, as its agent finds it on the disk.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "known_database".
+ */
+export interface KnownDatabase {
+  /**
+   * Its kind and a hash of its identity. `any`: the slot accepts the next database that its app uses; with `volume`, only one in that volume.
+   */
+  id: string;
+  /**
+   * Name or path of its volume.
+   */
+  volume?: string;
+  /**
+   * Its directory, as the app last had it.
+   */
+  path?: string;
 }
 /**
  * What it runs. With `spec_id`, the store omits it; `photoncloud-ctl get` shows that of the RunSpec.
@@ -3791,6 +3833,7 @@ export interface InstanceReport {
   health_note?: HealthNote;
   has_image_volumes?: HasImageVolumes;
   copies?: Copies1;
+  databases?: KnownDatabases1;
   written_volumes?: WrittenVolumes;
   /**
    * Last exit code of its app, if it has ended.
@@ -4360,6 +4403,10 @@ export interface Move {
      * The restore fails if a backup lacks a volume or a database. `install --restore` sets it.
      */
     needs_all?: boolean;
+    /**
+     * The restore begins once a node has searched the archives of WAL, which are newer than a restored store knows. It then takes the newest state.
+     */
+    awaits_search?: boolean;
   };
 }
 /**
@@ -6292,6 +6339,7 @@ export interface ServiceInstance {
   health_note?: HealthNote;
   has_image_volumes?: HasImageVolumes;
   copies?: Copies1;
+  databases?: KnownDatabases1;
   written_volumes?: WrittenVolumes;
   /**
    * Nothing of it listens at `port` or `mesh_port`, so it gets no calls, even if its service has a port by now.
@@ -8258,6 +8306,7 @@ export interface Volume {
    */
   sources: string[];
   copies?: Copies2;
+  databases?: KnownDatabases2;
   /**
    * The source of each volume with an `origin`, by origin. It outlives the stack.
    */

@@ -139,6 +139,17 @@ export const volumeReasons = {
     ({ service }) =>
       `mount the disk that has the data, or put a single file back; or restore a backup: ${restoreCommand(service)}; or start with the files that are there now, if any, which stay unchanged: photoncloud-ctl volume start-empty ${service}`,
   ),
+  /** The paths are those of the app. `volume`: the name or path of the one with the previous database. */
+  database_new: row(
+    { slot: 'text', path: 'text', previous_path: 'text?', volume: 'text?' },
+    ({ path, previous_path: previous, slot, volume }) => {
+      const kept = volume === undefined ? '' : `; ${slot} had its database in ${previous}, in the volume ${volume}`;
+      return `it has started on a new database in ${path}, so it gets no calls${kept}; nothing was deleted`;
+    },
+    ({ service }, { slot }) =>
+      `to return to the previous database, deploy the previous image, mounts and settings again, or run: photoncloud-ctl rollout undo ${service}; or continue with the new one, without the previous data: photoncloud-ctl volume start-empty ${slot}`,
+    'critical',
+  ),
   /** `volume`: its name or path. */
   copy_diverged: row(
     { volume: 'text', node: 'text' },

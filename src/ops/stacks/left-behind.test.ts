@@ -1,6 +1,7 @@
 // What a deployment does if a service would leave a database, or the data in a volume of its image.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { KnownDatabase } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
@@ -23,7 +24,7 @@ const noted = /the data in shop_db\.at\.\w+ is no longer used, but kept: shop-db
 /**
  * Deploys `pg:17`, which has written to a volume, by default that of its image. `copy`: the identity of that volume.
  */
-async function cluster(copy: string, db: object = { image: 'pg:17' }, written = source) {
+async function cluster(copy: string, db: object = { image: 'pg:17' }, written = source, databases?: KnownDatabase[]) {
   const context = opContext();
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
   await putAs(context, keyOf('demo', 'node', 'a'), { node_id: 'a', ip: '10.0.0.1', state: 'active' });
@@ -53,6 +54,7 @@ async function cluster(copy: string, db: object = { image: 'pg:17' }, written = 
       slot: '0',
       sources,
       copies: copiesIn(sources),
+      ...(databases && { databases }),
       created_at: at,
     });
     const instance = {
@@ -129,9 +131,6 @@ const edits: Record<string, [before: object, services: object, next: RegExp]> = 
     /mount it as before/,
   ],
   'another target': [named, { db: { ...named, volumes: ['data:/pg'] } }, /mount it at \/pg\/data/],
-  'a new PGDATA': [named, { db: inDirectory }, /PGDATA/],
-  'another PGDATA': [inDirectory, { db: { ...named, environment: { PGDATA: '/pg/data/b' } } }, /PGDATA/],
-  'a removed PGDATA': [inDirectory, { db: named }, /PGDATA/],
 };
 
 for (const [name, [before, services, next]] of Object.entries(edits))
@@ -150,4 +149,13 @@ test('a database in a named volume allows other variables and volumes, and a mou
     { db: { image: 'web' }, second: inDirectory },
   ])
     await (await cluster('1.db', inDirectory, 'shop_data')).deploy(services);
+});
+
+test('if the agent checks the database of a slot, no change is refused, nor the way back', async () => {
+  for (const db of [{ image: 'pg:18' }, { image: 'pg:17', volumes: ['data:/pg/data'] }]) {
+    const { deploy, runOn } = await cluster('1.db', undefined, source, [{ id: 'postgres.1', volume: source }]);
+    assert.equal(await deploy({ db }), 1);
+    await runOn(source, volumeAt('shop_db', '/pg'));
+    await deploy({ db: { image: 'pg:17' } });
+  }
 });

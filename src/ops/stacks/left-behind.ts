@@ -1,5 +1,6 @@
 // Keeps a deployment from silently leaving a database, or the data in the volumes of an image, behind.
-// Guarantees: writes nothing. A database stays behind only if the user ignores its node.
+// Guarantees: writes nothing. A database that no agent checks, such as one of SQLite, stays behind only if the user
+// ignores its node.
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Service } from '#model/core/generated.ts';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
@@ -39,7 +40,9 @@ export async function checkLeftData(context: OpContext, services: readonly Chang
           : service === after.name
             ? `mount that volume at the path of the data, with "name: ${source}" in the top-level volumes`
             : `keep the name that ${service} had in the compose file`;
-      if (isDatabase && node && !ignoreDataOn.includes(id))
+      // The agent sees whether the slot still uses its database, which no guess from an image or a path can know.
+      const isObserved = service === after.name && volume.databases !== undefined;
+      if (isDatabase && !isObserved && node && !ignoreDataOn.includes(id))
         throw refusal(
           `${after.name} ${undo ? 'may' : 'would'} start without the database in the volume ${source} on ${id}`,
           `To use it, ${undo ?? keep}. To deploy anyway, add ${ignoring([node])}; the volume stays`,

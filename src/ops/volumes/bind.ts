@@ -22,6 +22,7 @@ import { groupOfSlot } from '#plan/moves/group.ts';
 import { adoptableOn, conflictsOn, dataFactsOf, mayAdopt, missingOf, whyUnusable } from '#plan/volumes/adoption.ts';
 import { withNewCopies } from '#plan/volumes/copies.ts';
 import { isCopyOfDatabase } from '#plan/volumes/copy-ids.ts';
+import { withDatabases } from '#plan/volumes/database-ids.ts';
 import type { SlotId } from '#plan/volumes/holds.ts';
 import { activeMoveOf } from '#plan/volumes/move-record.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
@@ -126,7 +127,7 @@ async function adopt(context: AgentsContext, slot: SlotId, binding: Binding): Pr
       record.node_id === binding.node
         ? withNewCopies(record, missingOf(dataFactsOf(tables), record))
         : { ...rest, node_id: binding.node, previous_node_id: record.node_id, ...(disks && { disks }) };
-    return { record, write: { key, expect: modRevision, value: encodeRecord(next) } };
+    return { record, write: { key, expect: modRevision, value: encodeRecord(withDatabases(next, [])) } };
   });
   const audited = changes.map(({ record, write }) => changeOf(context, write, encodeRecord(record)));
   const revision = await commitAudited(context, { writes: changes.map(({ write }) => write) }, audited);

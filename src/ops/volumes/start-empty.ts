@@ -1,9 +1,9 @@
-// Lets a service start although its node lacks its data.
+// Lets a service start although its node lacks its data, or on a new database.
 // Guarantees: changes no file, and abandons only the copies that an instance or `install --restore` reports as missing.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import type { Assignment, Volume } from '#model/core/generated.ts';
+import type { Assignment, ServiceInstance, Volume } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -12,22 +12,26 @@ import { changeRecord } from '#ops/store/change.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { slotsNamed } from '#ops/backups/backups.ts';
 import type { OpContext } from '#ops/core/context.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { withMissingPaths } from '#plan/install/recovery/total-loss.ts';
 import { copiesOf, uncheckedCopy } from '#plan/volumes/copy-ids.ts';
 import { isOnlyRead, missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
+import { acceptingNextDatabase, hasNewDatabase } from '#plan/volumes/database-ids.ts';
 import { backupOf } from '#plan/moves/restore-request.ts';
 
 /** The volumes that are no longer expected on a node. */
 export interface StartedEmpty {
   node_id: string;
+  /** Empty if the slot has accepted a new database instead. */
   volumes: string[];
   /** The id of the last backup with that data. Later backups lack it. */
   last_backup?: string;
 }
 
 /**
- * Lets a slot start without its missing data. `slots`: `SERVICE`, `SERVICE/SLOT`, or a path that `install --restore`
- * has listed. Throws `invalid_argument` unless that path, or the data of exactly one of these slots, is missing.
+ * Lets a slot start without its missing data, or on a new database. `slots`: `SERVICE`, `SERVICE/SLOT`, or a path that
+ * `install --restore` has listed. Throws `invalid_argument` unless that path is missing, or exactly one of these slots
+ * waits for such a decision.
  * @role operator, changes
  */
 export async function startEmpty(context: OpContext, { slots }: { slots: string }): Promise<StartedEmpty> {
@@ -36,17 +40,23 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
   const { tables } = (await readSnapshot(context)).snapshot;
   const instances = [...(tables.instances.get(service)?.values() ?? [])].map(({ record }) => record);
   const waiting = instances.filter(
-    (one) => (slot === undefined || String(one.slot) === slot) && missingCopies(one).length > 0,
+    (one) =>
+      (slot === undefined || String(one.slot) === slot) && (missingCopies(one).length > 0 || hasNewDatabase(one)),
   );
   const [first] = waiting;
   if (!first)
-    throw new PhotonError('invalid_argument', `no instance of ${slots} reports missing data; nothing was written`, {
-      next: `See what it waits for: photoncloud-ctl why ${service}`,
-    });
+    throw new PhotonError(
+      'invalid_argument',
+      `no instance of ${slots} reports missing data or a new database; nothing was written`,
+      {
+        next: `See what it waits for: photoncloud-ctl why ${service}`,
+      },
+    );
   if (waiting.some((one) => one.slot !== first.slot))
     throw new PhotonError('invalid_argument', `several slots of ${service} lack their data`, {
       expected: `SERVICE/SLOT, such as ${service}/${first.slot}`,
     });
+  if (hasNewDatabase(first)) return acceptNewDatabase(context, tables, first);
   const { instance_id: id, node_id: node } = first;
   const assignment = tables.assignments.get(service)?.get(keyOf(context.clusterId, 'assignment', node, service, id));
   const volumes = missingCopies(first).filter((source) => copiesOf(assignment?.record).has(source));
@@ -76,6 +86,21 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
   const last =
     (backup?.saved_sources ?? backup?.sources)?.some((source) => volumes.includes(source)) && backup?.snapshots[0];
   return { node_id: node, volumes, ...(last && { last_backup: last.id }) };
+}
+
+/** Lets the slot of a held instance use its new database. The controller then replaces the instance. */
+async function acceptNewDatabase(
+  context: OpContext,
+  tables: ClusterTables,
+  { node_id: node, service, slot = 0 }: ServiceInstance,
+): Promise<StartedEmpty> {
+  // With the new time, an overdue backup waits for the schedule.
+  await changeRecord(context, 'volume', [service, String(slot)], (record) => ({
+    ...acceptingNextDatabase(record),
+    created_at: timestamp(context.clock.now()),
+  }));
+  const [last] = backupOf(tables, { service, slot })?.snapshots ?? [];
+  return { node_id: node, volumes: [], ...(last && { last_backup: last.id }) };
 }
 
 /** Ends the wait of all services for a bind mount that `install --restore` has found missing or empty. */

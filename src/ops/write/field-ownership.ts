@@ -115,6 +115,7 @@ const owners: {
     has_image_volumes: 'agent',
     written_volumes: 'agent',
     copies: 'agent',
+    databases: 'agent',
     image_digest: 'agent',
     has_no_port: 'controller',
     local_ports: 'controller',

@@ -1,10 +1,12 @@
 // Reads the archives of a PostgreSQL server: the times that they restore, and their problems (ADR 34). Pure.
 // Guarantees: a window has only times for which one slot has a base backup and all WAL since, at a target that exists.
-import type { Archive, BackupTarget, VolumeOrder } from '#model/core/generated.ts';
+import type { Archive, BackupTarget, Move, VolumeOrder } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { dayMs, parseTimestamp } from '#model/core/time.ts';
+import type { Entry } from '#model/store/entry.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
+import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
 import { repositoryOf } from './repository.ts';
 import type { SettingsTables } from './settings.ts';
 
@@ -97,8 +99,27 @@ export function pointOf(archives: readonly Archive[], { backupTargets }: Targets
 export function pointAfterDump(tables: ClusterTables, service: string): Point | undefined {
   const archives = archivesOf(tables, service);
   const until = windowsOf(archives, tables).at(-1)?.until;
-  const dumpedAt = tables.backups.get(service)?.get('0')?.record.snapshots[0]?.at;
-  return until !== undefined && msOf(until) > msOf(dumpedAt) ? pointOf(archives, tables, until) : undefined;
+  const { saved_at: begunAt, snapshots: [dump] = [] } = tables.backups.get(service)?.get('0')?.record ?? {};
+  // A dump has the data of its beginning, however long it has taken.
+  const dumpedMs = Math.min(msOf(dump?.at), msOf(begunAt ?? dump?.at));
+  return until !== undefined && msOf(until) > dumpedMs ? pointOf(archives, tables, until) : undefined;
+}
+
+/** Returns the archives of a service that no node has searched since the store was restored. */
+export function unsearchedArchivesOf(tables: ClusterTables, service: string): Archive[] {
+  return archivesOf(tables, service).filter(({ epoch }) => epoch !== (tables.meta?.record.epoch ?? 0));
+}
+
+/** Returns the restores that wait for the search of their server's archives. */
+export function searchingMoves(tables: ClusterTables): Entry<Move>[] {
+  return movesOf(tables).filter(
+    ({ record }) => record.restore?.awaits_search && record.desired !== 'cancelled' && !hasEnded(record),
+  );
+}
+
+/** Checks whether the search of an archive has failed since a restore was requested. */
+export function hasFailedFor({ base }: Archive, { created_at: requestedAt }: Move): boolean {
+  return base?.problem !== undefined && msOf(base.at) >= msOf(requestedAt);
 }
 
 /** Returns the fields of an order that replays to a point. */

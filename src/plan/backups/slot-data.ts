@@ -12,6 +12,7 @@ import { hostAccessOf } from '#plan/grants/host-access.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { grantWait, startWait } from '#plan/apps/services/grants.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { hasNewDatabase } from '#plan/volumes/database-ids.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
 import { orderAppOf, type OrderApp } from './dumps.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
@@ -130,8 +131,10 @@ export function approachOf(
   const isDump = dump ? dump.length > 0 : !settings.stops;
   const needsApp =
     [before, after, dump].some((command) => command?.length) || (isDump && kindOfImage(assignment.run) !== undefined);
-  const { state = 'starting' } =
-    context.snapshot.tables.instances.get(service.name)?.get(assignment.instance_id)?.record ?? {};
+  const instance = context.snapshot.tables.instances.get(service.name)?.get(assignment.instance_id)?.record;
+  // Its backup would be the newest one, and displace those of the previous database.
+  if (task === 'backup' && hasNewDatabase(instance)) return { problem: 'it has started on a new database' };
+  const { state = 'starting' } = instance ?? {};
   const isUsable = needsApp ? state === 'ready' : state !== 'starting';
   if (task === 'backup' && (!isUsable || assignment.desired !== 'running'))
     return { problem: 'its instance is not ready', isPassing: true };
@@ -146,7 +149,7 @@ export function approachOf(
 /**
  * Plans the backup of a slot without a running instance: its files are consistent, and need neither a dump nor hooks.
  */
-function withoutInstance(
+export function withoutInstance(
   context: PlanContext,
   { service, settings, volume }: Subject,
   task: 'backup' | 'verify',

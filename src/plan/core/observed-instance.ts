@@ -47,6 +47,7 @@ const observedFields = [
   'has_image_volumes',
   'written_volumes',
   'copies',
+  'databases',
 ] as const satisfies (keyof ObservedInstance)[];
 
 /** Returns the observed fields of a record or report, without absent ones. */

@@ -6,7 +6,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { archivesOf, msOf, pointOf, type RestoreWindow, windowsOf } from '#plan/backups/archives.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
-import { lossWrites } from '#plan/install/recovery/total-loss.ts';
+import { lossWrites, passwordJobs, planRestores } from '#plan/install/recovery/total-loss.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { requestRestore, type RestoreRequest } from '#plan/moves/restore-request.ts';
 import { createContext } from '#plan/placement/context.ts';
@@ -611,4 +611,83 @@ test('after the loss of the other machines, one node searches the archives of al
     [0, 1, 2].map((slot) => `${own} ${slot}-wal`),
   );
   assert.deepEqual([cluster.workIn(30), cluster.problems], [['wal'], []]);
+});
+
+/** Loses all nodes as `install --restore` does. Returns the time of WAL that only the target knows. */
+function loseAll(cluster: Cluster, successor: string): string {
+  cluster.wait(60, 2);
+  const lost = new Set(cluster.tables.nodes.keys());
+  for (const id of lost) if (id !== successor) cluster.die(id);
+  if (!lost.has(successor)) cluster.addNode(successor, { api_port: 9102 });
+  cluster.pass(600);
+  const at = timestamp(cluster.nowMs);
+  const restore = { backup_at: at, restored_at: at, confirmed: true };
+  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), epoch: 1, restore });
+  for (const { key, record } of lossWrites(cluster.tables, lost, { nodeId: successor, isIngress: false }))
+    if (record) cluster.putText(key, JSON.stringify(record));
+    else cluster.delete(key);
+  const until = timestamp(cluster.nowMs - 60_000);
+  const found = [{ id: 'ffffffff', at: timestamp(cluster.nowMs - 120_000), wal: { id: 'eeeeeeee', until } }];
+  cluster.answers = { find: { archive: { found } } };
+  return until;
+}
+
+function restoreAll(cluster: Cluster, successor: string): void {
+  cluster.pass(1);
+  const { start } = planRestores(createContext({ ...cluster.snapshot(), nonce: String(cluster.nowMs) }), successor);
+  for (const move of start) cluster.put('move', move, move.service, move.move_id);
+  cluster.wait(1, 4);
+}
+
+const lastMove = ({ tables }: Cluster) => movesOf(tables).at(-1)?.record ?? assert.fail('no move');
+
+for (const [name, create] of Object.entries({
+  'a server': () => new Cluster(),
+  'one with replicas': () => new Members(),
+}))
+  for (const isReplaced of [false, true])
+    test(`after a total loss, ${name} starts ${isReplaced ? 'in the place of its node' : 'elsewhere'} with the end of its WAL`, () => {
+      const cluster = create();
+      const successor = isReplaced ? (cluster.tables.volumes.get('main')?.get('0')?.record.node_id ?? '') : 'new';
+      const until = loseAll(cluster, successor);
+      restoreAll(cluster, successor);
+      const replay = cluster.seen.find(({ task }) => task === 'restore');
+      assert.deepEqual([replay?.at, replay?.archive?.wal, lastMove(cluster).phase], [until, 'eeeeeeee', 'done']);
+    });
+
+test('if the archive cannot be searched, nothing starts, and the next run searches again at once', () => {
+  const cluster = new Cluster();
+  const until = loseAll(cluster, 'new');
+  const { answers } = cluster;
+  cluster.answers = { find: failure };
+  restoreAll(cluster, 'new');
+  assert.match(lastMove(cluster).problem ?? '', /could not search its archive of WAL: the target does not respond/);
+  assert.deepEqual(cluster.instances('main'), []);
+  cluster.answers = answers;
+  restoreAll(cluster, 'new');
+  assert.deepEqual([lastMove(cluster).restore?.at, lastMove(cluster).phase], [until, 'done']);
+});
+
+test('backup restore of a lost server in a restored cluster takes the WAL too, unless it names a backup', () => {
+  for (const snapshot of [undefined, '00000001']) {
+    const cluster = new Cluster();
+    const until = loseAll(cluster, 'new');
+    cluster.wait(1);
+    const request = { service: 'main', slot: 0, trigger: 'operator', is_source_off: true, snapshot } as const;
+    const move = requestRestore(createContext(cluster.snapshot()), request, []);
+    if ('advice' in move) assert.fail(move.problem);
+    cluster.put('move', move, 'main', move.move_id);
+    cluster.wait(1, 4);
+    assert.equal(lastMove(cluster).restore?.at, snapshot ? undefined : until);
+  }
+});
+
+test('after a replay, the job of each database sets the password that its apps have', () => {
+  const cluster = new Cluster();
+  loseAll(cluster, 'new');
+  const server = serverOf(cluster.tables.services.get('main')?.record) ?? assert.fail();
+  cluster.addService(databaseJobOf(server, { server: 'main', name: 'web' }));
+  assert.deepEqual(passwordJobs(cluster.tables), []);
+  restoreAll(cluster, 'new');
+  assert.equal(passwordJobs(cluster.tables).length, 1);
 });

@@ -5,7 +5,7 @@
 // here.
 import { replicasOf } from '#model/apps/defaults.ts';
 import { sha256Hex } from '#model/core/digest.ts';
-import type { Archive, BackupTarget, Volume, VolumeOrder } from '#model/core/generated.ts';
+import type { Archive, BackupTarget, Move, Volume, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -16,9 +16,12 @@ import {
   archiveSuffix,
   type ArchiveWork,
   type Base,
+  hasFailedFor,
   msOf,
   type Point,
   replayOf,
+  searchingMoves,
+  unsearchedArchivesOf,
   verifiedSlotOf,
 } from '#plan/backups/archives.ts';
 import { longestPruneMs } from '#plan/backups/prune.ts';
@@ -35,6 +38,7 @@ import {
   type Obstacle,
   type Subject,
   whyNotLoaded,
+  withoutInstance,
 } from '#plan/backups/slot-data.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
@@ -104,14 +108,17 @@ interface Turn {
 
 const ownerOf = ({ service, slot }: Pick<Archive, 'service' | 'slot'>): string => `archive/${service}/${slot}`;
 
+/** Checks whether the target of a server is unknown: an invalid one may be the default. */
+export function hasInvalidTarget({ invalid }: ClusterTables): boolean {
+  return [...invalid.values()].some(({ kind }) => kind === 'backup-target');
+}
+
+const searchingMoveOf = (tables: ClusterTables, service: string): Move | undefined =>
+  searchingMoves(tables).find(({ record }) => record.service === service)?.record;
+
 export function planArchives(context: PlanContext): void {
   const { tables } = context.snapshot;
-  // An invalid target may be the default one.
-  if (
-    tables.meta?.record.uid === undefined ||
-    [...tables.invalid.values()].some(({ kind }) => kind === 'backup-target')
-  )
-    return;
+  if (tables.meta?.record.uid === undefined || hasInvalidTarget(tables)) return;
   const orders = entriesOf(tables.orders)
     .filter(({ record }) => record.archive)
     .sort((a, b) => (a.key < b.key ? -1 : 1));
@@ -140,11 +147,14 @@ export function planArchives(context: PlanContext): void {
 
 /**
  * Returns the data of a server's slots. After a restore of the store, one node also searches for the members that have
- * no data yet.
+ * no data yet. The target of a restore searches for all slots, as their nodes may be lost.
  */
 function archivedVolumesOf({ nodes, snapshot: { tables } }: PlanContext, server: Server): Volume[] {
   const [{ service }, epoch] = [server, tables.meta?.record.epoch];
   const own = recordsIn(tables.volumes.get(service.name)).sort((a, b) => (a.slot < b.slot ? -1 : 1));
+  const [[first], searching] = [own, searchingMoveOf(tables, service.name)];
+  if (first && searching)
+    return unsearchedArchivesOf(tables, service.name).map(({ slot }) => ({ ...first, slot, node_id: searching.to }));
   const host = own.find(({ node_id: id }) => nodes.get(id).health === 'alive');
   if (!epoch || !host || !replicatedVolumeOf(service.run) || whyNoArchive(server, tables) !== undefined) return own;
   const unsearched = Array.from({ length: replicasOf(service) }, (_, slot) => String(slot)).filter(
@@ -334,8 +344,12 @@ function startWork(turn: Turn, target: BackupTarget | undefined): void {
     if (isEnding) give(turn, beside, last, { archive: { work: 'wal' } });
   } else if (turn.record.epoch !== (meta?.record.epoch ?? 0)) {
     delete turn.record.pruning_since;
-    if (!('problem' in reading) && isDue(turn, 'find', 0, turn.record.base))
-      give(turn, reading, target, { task: isDrill ? 'replay' : 'archive', archive: { work: 'find' } });
+    // The slot of a restore is held, and the restore does not wait for the pause after an earlier failure.
+    const restore = searchingMoveOf(context.snapshot.tables, slot.service.name);
+    const searching = restore ? withoutInstance(context, slot, 'verify') : reading;
+    const last = restore && !hasFailedFor(turn.record, restore) ? undefined : turn.record.base;
+    if (!('problem' in searching) && isDue(turn, 'find', 0, last))
+      give(turn, searching, target, { task: isDrill ? 'replay' : 'archive', archive: { work: 'find' } });
   } else if (turn.record.active_since !== undefined && !prune(turn, target, reading)) {
     if (!('problem' in beside)) save(turn, target, beside);
     verify(turn, reading);

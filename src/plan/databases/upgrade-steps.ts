@@ -11,6 +11,7 @@ import { remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isSlow, mayAnswer } from '#plan/core/observed-instance.ts';
+import { acceptingNextDatabase, acceptsNextDatabase } from '#plan/volumes/database-ids.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
 import { type Server, serverOf } from './records.ts';
@@ -145,9 +146,12 @@ function stopServer(context: PlanContext, at: Upgrading): Step {
     return nowMs < retryAt ? { change, retryAt } : giveUp('it did not stop');
   }
   const runs = [planned.dump, planned.load].map(({ name }) => startRun(context, name));
+  const slots = [...(tables.volumes.get(change.service)?.values() ?? [])]
+    .filter(({ record }) => !acceptsNextDatabase(record))
+    .map((slot) => replace(slot, acceptingNextDatabase(slot.record)));
   return {
     ...waiting({ ...change, phase: 'loading' }, 'starting the dump'),
-    writes: [replace(entry, planned.server), ...runs],
+    writes: [replace(entry, planned.server), ...runs, ...slots],
   };
 }
 

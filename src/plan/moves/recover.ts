@@ -20,7 +20,7 @@ import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
 import { type Group, groupsOn } from './group.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
-import { backupOf, requestRestore } from './restore-request.ts';
+import { backupOf, fromArchive, requestRestore } from './restore-request.ts';
 import { reserve } from './target.ts';
 
 /** A machine that reboots, or a link that is busy, misses single attempts. */
@@ -96,7 +96,7 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
   const fromBackup = requestRestore(context, request, [...context.moves.underWay, ...underWay]);
   if ('advice' in fromBackup) return fromBackup.problem;
   const lostMs = lostSinceOf(node, context.snapshot);
-  const newest = fromArchive(context, fromBackup);
+  const newest = fromArchive(tables, fromBackup);
   const problem = whyTooOld(context, newest, lostMs) ?? whyMayRun(context, group);
   if (problem !== undefined) return problem;
   const earlier = movesOf(tables)
@@ -130,18 +130,6 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
   reserve(context, group, move.to);
   underWay.push(move);
   return undefined;
-}
-
-/** Returns the restore of a database server from its archive, if that has later writes than the dump. */
-function fromArchive({ snapshot: { tables } }: PlanContext, move: Move): Move {
-  const [point, [part, other] = []] = [pointAfterDump(tables, move.service), move.restore?.parts];
-  if (!point || !part || other || part.sources.length > 1) return move;
-  const { archive, at, target } = point;
-  const parts = [{ ...part, target: target.name }];
-  return {
-    ...move,
-    restore: { ...move.restore, parts, at, archive: { service: archive.service, slot: archive.slot } },
-  };
 }
 
 /**

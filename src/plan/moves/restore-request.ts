@@ -6,6 +6,7 @@ import type { Backup, Move, Service, Volume } from '#model/core/generated.ts';
 import { restoreCommand } from '#model/core/commands.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import { archivesOf, pointAfterDump, unsearchedArchivesOf } from '#plan/backups/archives.ts';
 import { backupSettingsOf, coverageOf, isSingleFile } from '#plan/backups/settings.ts';
 import { usedSourcesOf } from '#plan/backups/slot-data.ts';
 import { whyNotEmpty } from '#plan/backups/unsaved.ts';
@@ -151,6 +152,7 @@ export function requestRestore(
   if (typeof to !== 'string') return to;
   const record = tables.services.get(service)?.record;
   const running = record && requestedIn(tables, record);
+  const isFrozen = tables.meta?.record.restore?.confirmed === false;
   const restore: Restore = {
     parts,
     ...(at !== undefined && { at }),
@@ -160,11 +162,33 @@ export function requestRestore(
     ...(revision !== undefined && running !== undefined && running !== revision && { held_revision: running }),
     ...(leaves && !isAlive && { is_source_off: true }),
     ...(request.needs_all && { needs_all: true }),
+    ...(needsSearch(tables, request, !isAlive || isLost || isFrozen) && { awaits_search: true }),
     // The node may have a new disk, on which the app must not serve for long.
-    ...(as === undefined && tables.meta?.record.restore?.confirmed === false && { holds: true }),
+    ...(as === undefined && isFrozen && { holds: true }),
   };
   const replaced = as === undefined && { slots: [...group.slots], ...(from !== undefined && { from }) };
   return newMove({ service, slot, to, trigger, restore, volumes, ...replaced }, nonce, nowMs);
+}
+
+/** Returns the restore of a database server from its archive, if that has later writes than the dump. */
+export function fromArchive(tables: ClusterTables, move: Move): Move {
+  const [point, [part, other] = []] = [pointAfterDump(tables, move.service), move.restore?.parts];
+  if (!point || !part || other || part.sources.length > 1) return move;
+  const { archive, at, target } = point;
+  const parts = [{ ...part, target: target.name }];
+  return {
+    ...move,
+    restore: { ...move.restore, parts, at, archive: { service: archive.service, slot: archive.slot } },
+  };
+}
+
+/** Checks whether a restore of lost data asks for its newest state, and the records may not know that yet. */
+function needsSearch(tables: ClusterTables, request: RestoreRequest, isLost: boolean): boolean {
+  const { as, at, needs_all: isTotal, revision, service, snapshot, target, trigger } = request;
+  if (trigger !== 'operator' || [as, at, revision, snapshot, target].some((choice) => choice !== undefined))
+    return false;
+  if (isTotal) return archivesOf(tables, service).length > 0;
+  return isLost && (tables.meta?.record.epoch ?? 0) > 0 && unsearchedArchivesOf(tables, service).length > 0;
 }
 
 /**

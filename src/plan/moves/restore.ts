@@ -28,6 +28,7 @@ import { runningUsers } from '#plan/volumes/holds.ts';
 import { mostSources } from '#model/volumes/slot-volumes.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
 import { expectedOn, withNewCopies, withoutCopies } from '#plan/volumes/copies.ts';
+import { acceptingRestoredDatabases } from '#plan/volumes/database-ids.ts';
 import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
 import type { Group } from './group.ts';
 import { concerns, orderIdOf, ordersOf, ownerOf, orderProblemOf, slotName } from '#plan/volumes/move-record.ts';
@@ -66,7 +67,7 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   const problem = whyFailed(step, restore, group, orders);
   if (problem !== undefined) return end({ ...step, move: withFailedReplay(move, restore, orders) }, 'failed', problem);
   if (move.from !== move.to && restore.as === undefined) reserve(context, group, move.to);
-  if ((move.phase ?? 'pending') === 'pending') return begin(step, restore);
+  if ((move.phase ?? 'pending') === 'pending') return restore.awaits_search ? move : begin(step, restore);
   const isSafe = move.trigger !== 'recover' || machineStateOf(context, move.from ?? '') === 'silent';
   if (!isDone || !isSafe || context.nodes.get(move.to).health !== 'alive') return move;
   if (restore.as !== undefined) return switchOver(step, restore, group, orders);
@@ -308,7 +309,8 @@ export function describeBackups(tables: ClusterTables, { restore, to }: Move): s
       : '';
     return `${newest} (from ${known.at}${isElsewhere ? ` if the directory on ${to} has that one` : ''}${later})`;
   };
-  return parts.map(describe).join(' and ');
+  const wal = restore?.awaits_search ? ', or the end of its archived WAL if that is later' : '';
+  return parts.map(describe).join(' and ') + wal;
 }
 
 /** Returns the part with a warning if its order has restored an unrecorded snapshot, or has found newer ones. */
@@ -374,11 +376,10 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
     const sources = [...new Set(parts.flatMap((part) => part.sources))].slice(0, mostSources);
     const before = tables.volumes.get(service)?.get(String(slot));
     if (sources.length === 0) continue;
-    const { is_lost: _lost, ...record } = withNewCopies(
-      recordAfter(step, { service, slot, sources }),
-      restored.filter((source) => sources.includes(source)),
-    );
-    const [key, after] = [context.key('volume', service, String(slot)), withoutCopies(record, excluded)];
+    const filled = restored.filter((source) => sources.includes(source));
+    const { is_lost: _lost, ...record } = withNewCopies(recordAfter(step, { service, slot, sources }), filled);
+    const key = context.key('volume', service, String(slot));
+    const after = withoutCopies(acceptingRestoredDatabases(record, filled), excluded);
     // If no app has started since the last restore, the record stays the same.
     if (before && sameJson(before.record, after)) guards.push({ key, modRevision: before.modRevision });
     else writes.push({ key, record: after, expect: before?.modRevision ?? 0 });

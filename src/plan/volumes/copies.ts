@@ -8,6 +8,7 @@ import { normalizePath } from '#model/core/path.ts';
 import { readReason } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { anyCopy, copiesOf, isIdentified, refines, uncheckedCopy } from './copy-ids.ts';
+import { expectingDatabases, withDatabases } from './database-ids.ts';
 import { usesCopy } from './mounts.ts';
 import { isSystemPath } from './outside-writers.ts';
 
@@ -30,8 +31,12 @@ function withCopies<R extends Assignment | Volume>(record: R, copies: readonly (
   return { ...rest, ...(copies.length > 0 && { copies: Object.fromEntries(copies) }) } as R;
 }
 
-/** Returns a new assignment with the copies that its app needs, including those that other services have written. */
-export function expectingCopies(tables: Tables, assignment: Assignment): Assignment {
+/**
+ * Returns a new assignment with the databases of its slot, and with the copies that its app needs, including those that
+ * other services have written.
+ */
+export function expectingCopies(tables: Tables, placed: Assignment): Assignment {
+  const assignment = expectingDatabases(tables, placed);
   const { node_id: node, run } = assignment;
   if (!run?.volumes?.length && run?.image_volumes === undefined) return assignment;
   return withCopies(
@@ -59,10 +64,11 @@ export function withNewCopies(record: Volume, sources: readonly string[]): Volum
   );
 }
 
-/** Returns the record that no longer expects these volumes on its node. */
+/** Returns the record that no longer expects these volumes on its node, nor their databases. */
 export function withoutCopies(record: Volume, sources: readonly string[]): Volume {
+  const databases = (record.databases ?? []).filter(({ volume = '' }) => !sources.includes(volume));
   return withCopies(
-    record,
+    withDatabases(record, databases),
     [...copiesOf(record)].filter(([source]) => !sources.includes(source)),
   );
 }

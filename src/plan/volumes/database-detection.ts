@@ -63,7 +63,7 @@ export function runsDatabase(run: Run): boolean {
 const dataDirectory = /^\/(var\/lib\/(postgresql|mysql)|data\/db|bitnami\/(postgresql|mysql|mariadb|mongodb))(\/|$)/;
 
 /** Checks whether the record of a service shows that it is a database server. */
-export function holdsDatabase({ backup, kind, run }: Service): boolean {
+export function holdsDatabase({ backup, kind, run }: Pick<Service, 'backup' | 'kind' | 'run'>): boolean {
   if (!run || kind === 'job') return false;
   return (
     runsDatabase(run) || !!backup?.dump?.length || dataVolumes(run).some(({ target }) => dataDirectory.test(target))

@@ -61,12 +61,7 @@ function unusedIn(record: Volume, { after, declared }: ServiceChange): LeftData[
 const pathsOf = (service: Service | undefined, source: string, slot: number): string[] =>
   dataVolumes(runOfSlot(service?.run, slot)).flatMap((one) => (one.source === source ? normalizePath(one.target) : []));
 
-/** Returns the value of PGDATA, or its fingerprint. */
-const dataVariableOf = ({ run }: Service): string | undefined =>
-  run?.env?.['PGDATA'] ??
-  run?.secrets?.find(({ variables }) => variables?.['PGDATA'] !== undefined)?.variables?.['PGDATA'];
-
-/** Returns the databases that a service still mounts, but would look for in another directory. */
+/** Returns the databases that a service still mounts, but at another path. */
 export function leftByPath({ after, before }: ServiceChange, volumes: readonly Volume[]): LeftData[] {
   if (!before) return [];
   return volumes
@@ -77,12 +72,8 @@ export function leftByPath({ after, before }: ServiceChange, volumes: readonly V
         const [had, has] = [pathsOf(before, source, slot), pathsOf(after, source, slot)];
         const isKept = [before, after].every((service) => mounts(service, source, slot));
         if (!isKept || !isCopyOfDatabase(record, source)) return [];
-        const left = { source, record, isDatabase: true };
-        if (had.length > 0 && has.length > 0 && !had.some((path) => has.includes(path)))
-          return { ...left, undo: `mount it at ${had.join(' and ')} as before` };
-        return dataVariableOf(before) === dataVariableOf(after)
-          ? []
-          : { ...left, undo: 'leave the environment variable PGDATA as it was' };
+        const hasMoved = had.length > 0 && has.length > 0 && !had.some((path) => has.includes(path));
+        return hasMoved ? { source, record, isDatabase: true, undo: `mount it at ${had.join(' and ')} as before` } : [];
       }),
     );
 }

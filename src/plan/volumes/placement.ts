@@ -18,6 +18,7 @@ import { recordedDisks } from './pools.ts';
 import type { Previous, SharedHome, Subject } from './shared.ts';
 import { whyDataMayExist } from './unrecorded.ts';
 import { outlivesNode, withReportedCopies, withSeenCopies } from './copies.ts';
+import { withReportedDatabases } from './database-ids.ts';
 import type { SharedVolumes } from './shared.ts';
 
 /** What the decisions about volumes need of a plan. */
@@ -231,8 +232,10 @@ export function reportedDataWrites(tables: ClusterTables, reported: Reported, no
   const key = keyOf(tables.clusterId, 'volume', service, String(slot));
   const found = tables.volumes.get(service)?.get(String(slot));
   const own = tables.invalid.has(key) ? undefined : withImageVolumes(tables, reported, found?.record, nowMs);
-  const record = own?.node_id === node ? withReportedCopies(tables, own, assignment.record, after) : undefined;
-  const seen = withSeenCopies(assignment.record, after);
+  const copied = own?.node_id === node ? withReportedCopies(tables, own, assignment.record, after) : undefined;
+  const record = copied && withReportedDatabases(copied, assignment.record, after);
+  const withCopies = withSeenCopies(assignment.record, after);
+  const seen = record ? withReportedDatabases(withCopies, assignment.record, after) : withCopies;
   return [
     ...(record && !sameJson(record, found?.record) ? [{ key, record, expect: found?.modRevision ?? 0 }] : []),
     ...(sameJson(seen, assignment.record) ? [] : [replace(assignment, seen)]),

@@ -18,8 +18,8 @@ export function isReplicated({ assignments, services }: ClusterTables, service: 
 }
 
 /**
- * Checks whether a replicated service has a primary, and all of its missing members wait for a node. A restore can't do
- * more.
+ * Checks whether a service is ready, with a primary if it needs one, and all of its missing instances wait for a node.
+ * A restore can't do more.
  */
 export function lacksOnlyNodes({ blocked, conditions, desired, ready }: ServiceStatus): boolean {
   const homeless = new Set(

@@ -281,21 +281,29 @@ function listenersOfAll(pids: readonly number[]): KernelListener[] {
 }
 
 function socketsOf(pid: number): string[] {
+  return openFilesOf(pid).filter((link) => link.startsWith('socket:'));
+}
+
+/** The first open files of a process, by the paths that it sees. */
+export function openFilesOf(pid: number): string[] {
   const directory = `/proc/${pid}/fd`;
-  return namesIn(directory)
-    .map((name) => linkOf(`${directory}/${name}`))
-    .filter((link) => link.startsWith('socket:'));
+  return namesIn(directory).map((name) => linkOf(`${directory}/${name}`));
+}
+
+/** The path that a process sees; undefined if it has ended, or this process may not read it. */
+export function workingDirectoryOf(pid: number): string | undefined {
+  return linkOf(`/proc/${pid}/cwd`) || undefined;
 }
 
 /** A process and its descendants, the closest first. */
-function withDescendants(pid: number): number[] {
+export function withDescendants(pid: number, limit: number = limits.processes): number[] {
   const family = [pid];
   for (const one of family) {
     const tasks = `/proc/${one}/task`;
-    if (family.length < limits.processes)
+    if (family.length < limit)
       family.push(...namesIn(tasks).flatMap((task) => childrenOf(`${tasks}/${task}/children`)));
   }
-  return family.slice(0, limits.processes);
+  return family.slice(0, limit);
 }
 
 /** The descriptors of this process that its children would get. */
@@ -312,7 +320,7 @@ export function inheritableDescriptors(): number[] {
 /** The terminal that a process or a descendant has open, such as /dev/pts/0; undefined if there is none. */
 export function terminalOf(pid: number): string | undefined {
   return withDescendants(pid)
-    .flatMap((one) => namesIn(`/proc/${one}/fd`).map((name) => linkOf(`/proc/${one}/fd/${name}`)))
+    .flatMap(openFilesOf)
     .find((link) => /^\/dev\/pts\/\d+$/.test(link));
 }
 

@@ -1,5 +1,5 @@
 // Restarts instances that are not ready for too long (`health.restart_after_s`), or whose joined namespaces are lost.
-// Pure.
+// One with a new database is stopped in the same way, and then waits. Pure.
 // Guarantees: the time counts from when the instance was last ready, or from the end of its start period if it never
 // was. Stopped or leaving instances are not restarted. A restart counts as a crash, so pauses between restarts grow.
 import { type LocalInstance, whyRejoin } from '#plan/core/node/local-instance.ts';
@@ -7,6 +7,7 @@ import type { ProbeState, Restart } from '#plan/core/node/snapshot.ts';
 import { healthOf } from '#model/apps/defaults.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
+import { whyStoppedForDatabase } from '#plan/volumes/new-database.ts';
 import { runKey } from './readiness-and-crashes.ts';
 
 /** Returns when to restart the instance if it is still not ready, in monotonic ms; undefined if no restart is due. */
@@ -44,7 +45,7 @@ export function restartAfter(
   const { restarting } = memory;
   if (!unit) return observed.known ? undefined : restarting;
   const begun = restarting?.unit === runKey(unit) ? restarting : undefined;
-  const lost = unit.state === 'running' ? whyRejoin(work) : undefined;
+  const lost = unit.state === 'running' ? (whyRejoin(work) ?? whyStoppedForDatabase(work)) : undefined;
   if (lost) return begun ?? { unit: runKey(unit), reason: lost };
   const dueMs = livenessDueMs(work);
   if (dueMs !== undefined && dueMs <= nowMs) {

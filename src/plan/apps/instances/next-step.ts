@@ -5,6 +5,7 @@
 import { imageKey } from '#plan/core/node/images-view.ts';
 import {
   areNamesUnproven,
+  closingGate,
   filterGate,
   isFilterPending,
   isHostFilterPending,
@@ -43,6 +44,7 @@ import { frozenReason, shutdownCause } from './outage.ts';
 import { containerNetworkOf, controlAddress, needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { needsUser, processUserOf } from '#plan/grants/process-users.ts';
+import { whyHeld } from '#plan/volumes/new-database.ts';
 import { driverOff } from './local-instances.ts';
 
 /**
@@ -143,7 +145,8 @@ function stepsTowardsRunning(at: Position): Steps {
   if (snapshot.trustLevel === 'waiting') return blocked(reasonOf('waiting'));
   if (isOver(snapshot, work) || work.memory.endedWith !== undefined) return { actions: [], blocked: [] };
   if (!unit && snapshot.trustLevel !== 'trusted') return blocked(frozenReason(snapshot));
-  if (work.refusal && unit?.state !== 'running') return blocked(work.refusal);
+  const refusal = work.refusal ?? whyHeld(work);
+  if (refusal && unit?.state !== 'running') return blocked(refusal);
   const taken = takenControl(snapshot, work.assignment, unit);
   // The address is part of the unit's environment: remove the unit, and create a new one after the controller has
   // chosen another port.
@@ -180,7 +183,7 @@ function stepsTowardsRunning(at: Position): Steps {
       const why = crash && sentenceOf(crash.reason);
       if (why !== undefined && remainingMs > 0)
         return blocked(reasonOf('crashed', { problem: why, failures: crash?.failures }), remainingMs);
-      const unconfined = filterGate(snapshot, work.assignment);
+      const unconfined = filterGate(snapshot, work.assignment) ?? closingGate(snapshot, work);
       if (unconfined) return blocked(unconfined);
       const reason =
         work.memory.halted === undefined
@@ -245,7 +248,7 @@ function startGate(at: Position): Reason | undefined {
   if (network && isFilterPending(snapshot, network)) return reasonOf('network_pending', { service: network.service });
   if (isHostFilterPending(snapshot, work.assignment))
     return reasonOf('network_pending', { service: work.assignment.service });
-  const unconfined = filterGate(snapshot, work.assignment);
+  const unconfined = filterGate(snapshot, work.assignment) ?? closingGate(snapshot, work);
   if (unconfined) return unconfined;
   if (!needsMesh(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
   const { service } = work.assignment;

@@ -212,7 +212,7 @@ export function remember(
   const next = new Map<string, InstanceMemory>();
   const addresses = containerAddresses(snapshot, work);
   for (const one of work) {
-    const { drainingSinceMs, drainBeganAt = snapshot.nowMs, crash, inbound, listening } = one.memory;
+    const { drainingSinceMs, drainBeganAt = snapshot.nowMs, crash, databases, inbound, listening } = one.memory;
     const memory: InstanceMemory = {};
     const ending = isEnding(one);
     const since =
@@ -226,6 +226,7 @@ export function remember(
     if (one.isResting && snapshot.trustLevel !== 'waiting')
       memory.restingSinceMs = one.memory.restingSinceMs ?? snapshot.monotonicMs;
     if (listening) memory.listening = listening;
+    if (databases) memory.databases = databases;
     const probe = probeStateOf(one, probes.get(one.name), snapshot.monotonicMs);
     if (probe) memory.probe = probe;
     const probed = { ...one, memory: { ...one.memory, ...(probe && { probe }) } };

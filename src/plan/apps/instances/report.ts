@@ -61,6 +61,7 @@ import { localCallsProblem } from '#plan/network/firewall/local-path.ts';
 import { filterFailureOf, filterGate, filterProblem } from '#plan/network/firewall/updates.ts';
 import { trustedHere } from '#plan/certificates/trust-bundle.ts';
 import { divergedCopies, reportedMarks } from '#plan/volumes/marks.ts';
+import { isClosed, whyHeld } from '#plan/volumes/new-database.ts';
 import { secondWriterProblems } from '#plan/volumes/refuse-start.ts';
 import { caddyAddressesOf } from '#model/ingress/routes.ts';
 
@@ -94,6 +95,8 @@ export function instanceVerdictOf(
   }
   const { endedWith, watch } = work.memory;
   if (record.state === 'draining' || watch === 'undecided') return kept;
+  const held = whyHeld(work);
+  if (held) return unhealthy(held);
   // A compose file that declares a port describes a server. As completed, it would replace a working one.
   const isServer = work.assignment.mesh.every_port === true && listens(work.assignment);
   if (endedWith === 0 && !isServer) return { state: 'completed' };
@@ -139,7 +142,7 @@ function whyResting(waits: ReasonFields | undefined): ReasonFields {
 /** Checks whether the agent would report an instance as ready now. */
 export function isReadyHere(snapshot: NodeSnapshot, work: LocalInstance): boolean {
   const runs = !driverOf(work.assignment) || (work.unit.known && work.unit.value?.state === 'running');
-  return runs && verdictOfProbe(snapshot, work, { state: 'starting' }).state === 'ready';
+  return runs && !whyHeld(work) && verdictOfProbe(snapshot, work, { state: 'starting' }).state === 'ready';
 }
 
 function unhealthy(reason: Reason): Verdict {
@@ -231,6 +234,7 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ver
   // After a crash its reason stays, so that it does not flap.
   if (settlesInMs(work, snapshot.nowMs) !== undefined)
     return notReady(record, work.memory.crash && reasonFields(work.memory.crash.reason));
+  if (isClosed(work) && !work.memory.databases?.isLate) return notReady(record, undefined);
   if (record.state !== 'ready' && awaitsSidecar(snapshot, work)) return notReady(record, whyUnserved);
   return { state: 'ready' };
 }
@@ -273,6 +277,7 @@ export interface InstanceFacts {
   hasImageVolumes?: boolean;
   writtenVolumes?: readonly string[] | undefined;
   copies?: CopyIds | undefined;
+  databases?: InstanceReport['databases'];
   /** Absent if it is unknown: the last one stays. */
   routed?: RoutedAddress | undefined;
   /** Absent if it is unknown: the last one stays. */
@@ -298,6 +303,7 @@ export function instanceAfter(
   if (facts.secretVersions) next.secret_versions = facts.secretVersions;
   if (unit?.health?.note !== undefined && verdict.state === 'ready') next.health_note = unit.health.note;
   if (facts.copies) next.copies = facts.copies;
+  if (facts.databases) next.databases = facts.databases;
   if (facts.hasImageVolumes) next.has_image_volumes = true;
   if (facts.writtenVolumes?.length) next.written_volumes = facts.writtenVolumes.slice(0, mostSources);
   if (facts.imageDigest !== undefined) next.image_digest = facts.imageDigest;

@@ -20,6 +20,7 @@ import { appAddressOf } from '#plan/apps/services/assignments.ts';
 import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { hasReason, type InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { awaitsAbandonedCopy } from '#plan/volumes/copies.ts';
+import { awaitsMadeDecision } from '#plan/volumes/database-ids.ts';
 import { architecturesOf, isBound, type ManagedService, rebalanceOf } from './managed-service.ts';
 import { evictionOf } from './eviction.ts';
 import { bindingOf } from './last-nodes.ts';
@@ -143,6 +144,8 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   if (usesTakenPort(managed.context, view)) return { state: 'unstartable', cause: 'another process uses its port' };
   if (awaitsAbandonedCopy(managed.context.snapshot.tables, view.record, view.assignment?.record))
     return { state: 'unstartable', cause: 'it waits for data that no record expects' };
+  if (awaitsMadeDecision(managed.context.snapshot.tables, view.record, view.assignment?.record))
+    return { state: 'unstartable', cause: 'its slot accepts a new database now' };
   if (managed.slotNodes) {
     const own = managed.slotNodes.get(view.record.slot ?? -1) ?? id;
     return own === id ? current : { state: 'misplaced', cause: `its slot belongs to node ${own}` };

@@ -94,9 +94,8 @@ export function progressOf(target: Target, observed: Observed): Progress {
       ...(update && { advice: adviceOn(update.type, {}, update.details) }),
     };
   }
-  const ended = instances.find(
-    (one) => ['not_restarted', 'post_start_failed'].includes(one.reason_code ?? '') && !isOther(one, status),
-  );
+  const lasting = ['not_restarted', 'post_start_failed', 'database_new'];
+  const ended = instances.find((one) => lasting.includes(one.reason_code ?? '') && !isOther(one, status));
   if (ended) return failedProgressOf(ended, counts);
   if (rollout?.canary && observed.replicas !== 0) {
     const { instances: canaries, ready_at: readyAt } = rollout.canary;

@@ -167,6 +167,8 @@ export interface FirewallRules {
   uplinkBridges?: readonly string[];
   /** Whether Podman runs the containers. */
   hasPodman?: boolean;
+  /** Addresses of containers that accept no TCP connection. */
+  closedContainers?: readonly string[] | undefined;
   /** Absent on a node without bridges. */
   localCalls?: LocalCallRules | undefined;
 }

@@ -172,6 +172,33 @@ export interface InstanceMemory {
   listening?: readonly number[];
   /** The container's address on its service's bridge, chosen before the container exists. */
   address?: string;
+  /** Absent if the app has no data, or the agent does not see its processes. */
+  databases?: DatabaseView;
+}
+
+/** A data directory of PostgreSQL, MariaDB, MySQL or MongoDB. */
+export interface FoundDatabase {
+  /** `KIND.HASH`. */
+  id: string;
+  /** As the app sees it. */
+  path: string;
+  isStandby: boolean;
+}
+
+/** The databases of one run of an app. */
+export interface DatabaseView {
+  /** Those that its processes have open. */
+  inUse: readonly FoundDatabase[];
+  /** Others in its volumes, if this run has created all that are in use. */
+  older: readonly FoundDatabase[];
+  /** Whether it listens at a TCP port that callers could reach. */
+  listens: boolean;
+  /** Whether a server has a database open, and is no longer a step of the entrypoint. */
+  isServing: boolean;
+  /** Set if it has run for longer than a usual start takes. */
+  isLate?: boolean;
+  /** Set if its slot accepted any database when this run began. That holds for all that it opens. */
+  isAccepted?: boolean;
 }
 
 /** A certificate on this node's disk. */

@@ -14,6 +14,7 @@ import { clusterTargetOf, restoredContent } from './cluster-backups.ts';
 import type { Restore } from './restore.ts';
 import {
   emptyLostNodes,
+  hasNoNode,
   lossWrites,
   missingData,
   planRestores,
@@ -438,5 +439,31 @@ test('a writable volume on a network file system is named as not backed up', () 
   assert.match(
     restoreWarnings(cluster.tables).join('\n'),
     /^db: the volume nas is not backed up, .* file server still has$/,
+  );
+});
+
+test('the data of a deleted service is not missed, and is restored once the service is applied again', () => {
+  const cluster = new LostCluster('new', [withData('db')]);
+  const { key, record } = cluster.tables.services.get('db') ?? assert.fail();
+  cluster.delete(key);
+  cluster.wait(600);
+  cluster.lose();
+  assert.deepEqual([cluster.run(), cluster.missing(), emptyLostNodes(cluster.tables).includes('n0')], [0, [], true]);
+  cluster.put('service', record);
+  cluster.wait(60);
+  assert.deepEqual([cluster.placesOf(), cluster.run(), cluster.placesOf()], [[], 1, ['new']]);
+});
+
+test('a replica that fits on no node is named, and a service without any has failed', () => {
+  const pair = serviceOf('pair', { replicas: 3, placement: { max_per_node: 1 } });
+  const cluster = new LostCluster('new', [pair, serviceOf('tied', pinned)]);
+  cluster.lose();
+  cluster.wait(60);
+  assert.deepEqual(restoreWarnings(cluster.tables), [
+    'pair has 1 of 3 replicas. For the others: photoncloud-ctl node add',
+  ]);
+  assert.deepEqual(
+    ['pair', 'tied'].map((name) => hasNoNode(cluster.status(name) ?? assert.fail())),
+    [false, true],
   );
 });

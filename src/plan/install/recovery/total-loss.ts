@@ -5,10 +5,11 @@ import { nodeIdLabel, parseConstraint } from '#model/placement/constraints.ts';
 import { isGlobal } from '#model/apps/defaults.ts';
 import { isMachineFile, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Entry } from '#model/store/entry.ts';
-import type { ClusterMeta, Grant, Move, Service, Volume } from '#model/core/generated.ts';
+import type { ClusterMeta, Grant, Move, Service, ServiceStatus, Volume } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { sentenceOf, reasonOf } from '#model/explain/reasons.ts';
-import { releaseVolumeCommand, restoreCommand } from '#model/core/commands.ts';
+import { releaseVolumeCommand, restoreCommand, restoreToTimeCommand } from '#model/core/commands.ts';
 import { shellWord } from '#model/core/shell-word.ts';
 import { dayMs, parseTimestamp } from '#model/core/time.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
@@ -179,6 +180,13 @@ function isFailed({ liveness, nodes }: ClusterTables, id: string): boolean {
   return (!node || (node.state === 'failed' && node.last_heartbeat === undefined)) && !liveness.has(id);
 }
 
+/** Checks whether a service may use a slot's data. The record of a deleted one stays, for its next deployment. */
+function isNeeded({ clusterId, invalid, services }: ClusterTables, { service, sources }: Volume): boolean {
+  if (services.has(service) || invalid.has(keyOf(clusterId, 'service', service))) return true;
+  const mounted = [...services.values()].flatMap(({ record }) => shareableVolumes(record.run));
+  return sources.some((source) => !source.startsWith('/') && mounted.includes(source));
+}
+
 /**
  * Returns the lost volumes, those with most backups first: of slots that share a volume, perhaps only one has its
  * backups.
@@ -187,7 +195,7 @@ function lostVolumes(tables: ClusterTables): Volume[] {
   const saved = (record: Volume): number => backupOf(tables, slotOf(record))?.snapshots.length ?? 0;
   return entriesOf(tables.volumes)
     .map(({ record }) => record)
-    .filter((record) => record.is_lost || isFailed(tables, record.node_id))
+    .filter((record) => (record.is_lost || isFailed(tables, record.node_id)) && isNeeded(tables, record))
     .sort((a, b) => saved(b) - saved(a));
 }
 
@@ -290,6 +298,23 @@ function newerDatabases(tables: ClusterTables): Shortfall[] {
 }
 
 /**
+ * Returns the jobs that give the databases of replayed servers the passwords of their apps: the WAL may have a later
+ * rotation than the backup of the cluster. It leaves out those that have run since, or that would create a database.
+ */
+export function passwordJobs(tables: ClusterTables): string[] {
+  const services = [...tables.services.values()].map(({ record }) => record);
+  return movesOf(tables).flatMap(({ record: { phase, restore, service } }) => {
+    const server = tables.services.get(service)?.record;
+    const replayedTo = phase === 'done' && restore?.needs_all && restore.archive ? restore.at : undefined;
+    if (!server || server.stopped || replayedTo === undefined) return [];
+    const runsOf = (job: string) => [...(tables.jobRuns.get(job)?.values() ?? [])].map(({ record }) => record);
+    return databasesOn(server, services)
+      .map(jobNameOf)
+      .filter((job) => runsOf(job).every(({ ended_at: at }) => at !== undefined && at <= replayedTo));
+  });
+}
+
+/**
  * Returns what the operator must know of data that no service waits for: what no backup has restored, and unconfirmed
  * backups.
  */
@@ -322,22 +347,19 @@ export function restoreWarnings(tables: ClusterTables): string[] {
     return isKept ? `${record.name} continues with the copy on ${copy.node_id}, which may lack the last writes` : [];
   });
   const short = [...tables.statuses]
-    .filter(([name, { record }]) => isReplicated(tables, name) && lacksOnlyNodes(record))
-    .map(
-      ([name, { record }]) =>
-        `${name} has ${record.ready} of ${record.desired} members. For the others: photoncloud-ctl node add`,
-    );
-  const archived = [...new Set(parts.map(({ service }) => service))]
-    .filter((name) => windowsOf(archivesOf(tables, name), tables).length > 0)
-    .filter(
-      (name) =>
-        !movesOf(tables).findLast(({ record }) => record.service === name && record.switched_at)?.record.restore
-          ?.archive,
-    )
-    .map(
-      (name) =>
-        `${name} has the data of its last dump. For later writes, see photoncloud-ctl db list, and run db restore ${name} --at TIME`,
-    );
+    .filter(([, { record }]) => lacksOnlyNodes(record))
+    .map(([name, { record }]) => {
+      const instances = `${record.ready} of ${record.desired} ${isReplicated(tables, name) ? 'members' : 'replicas'}`;
+      return `${name} has ${instances}. For the others: photoncloud-ctl node add`;
+    });
+  const archived = [...new Set(parts.map(({ service }) => service))].flatMap((name) => {
+    const { restore } =
+      movesOf(tables).findLast(({ record }) => record.service === name && record.switched_at)?.record ?? {};
+    const lostUntil = windowsOf(archivesOf(tables, name), tables).findLast(({ from }) => from < since)?.until ?? '';
+    return !restore?.archive && lostUntil > (restore?.snapshot?.at ?? '')
+      ? `${name} has the data of a dump, and its archived WAL has later writes: ${restoreToTimeCommand(name, lostUntil)}`
+      : [];
+  });
   return [
     ...empty,
     ...paths,
@@ -376,6 +398,11 @@ export function whyNotContinued(
   const isLate = isOld(restore.restored_at, nowMs);
   const isOver = isLossRecorded ? isLate && missingData(context, nodeId).length === 0 : isLate || mode !== undefined;
   return isOver ? `its restore of ${restore.restored_at} has ended` : undefined;
+}
+
+/** Checks whether no instance of a service fits on any node, so that a wait would not help. */
+export function hasNoNode({ blocked, desired }: ServiceStatus): boolean {
+  return desired > 0 && blocked.filter(({ reason }) => reason === 'no_node').length >= desired;
 }
 
 /** Returns the failed nodes that no data is recorded on. */

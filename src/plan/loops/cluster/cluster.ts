@@ -42,6 +42,7 @@ import { planMoves } from '#plan/moves/moves.ts';
 import { planBackups } from '#plan/backups/schedule.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
 import { planArchives } from '#plan/databases/archive.ts';
+import { endSearches } from '#plan/databases/archive-search.ts';
 import { advanceDatabaseChanges } from '#plan/databases/advance.ts';
 import { advanceTakeovers } from '#plan/stacks/takeover-steps.ts';
 import { advanceRollingReboot } from '#plan/reboots/advance.ts';
@@ -104,6 +105,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   advanceDatabaseChanges(context);
   advanceTakeovers(context);
   planArchives(context);
+  endSearches(context);
   planBackups(context);
   endBuilds(context);
   forgetVolumes(context);

@@ -20,6 +20,7 @@ import {
   writtenRulesOf,
 } from '#plan/core/node/snapshot.ts';
 import { processUserOf } from '#plan/grants/process-users.ts';
+import { closedAddressesOf, isClosed } from '#plan/volumes/new-database.ts';
 import { cgroupNameOf, tableOf } from './table-names.ts';
 import { hostsAfter } from './hosts-file.ts';
 import { planDockerRule, localCallRulesOf } from './local-calls.ts';
@@ -193,6 +194,14 @@ export function filterGate(snapshot: NodeSnapshot, assignment: Assignment): Reas
   return processGate(snapshot, assignment) ?? internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
 }
 
+/** Returns why a start must wait: the container would get calls before the agent has seen its database. */
+export function closingGate(snapshot: NodeSnapshot, work: LocalInstance): Reason | undefined {
+  const rules = workingFilter(snapshot)?.written?.rules;
+  const { address } = work.memory;
+  if (!rules || address === undefined || !isClosed(work) || rules.closedContainers?.includes(address)) return undefined;
+  return reasonOf('network_pending', { service: work.assignment.service });
+}
+
 /** Returns what is open on this node, or does not work. */
 export function filterProblem({
   packetFilter,
@@ -238,8 +247,10 @@ function stepsOfRules(
   // Only the other rules make a bridge prove its service.
   const guarded = new Set<string | undefined>(others.bridges.map(({ bridge }) => bridge));
   const networks = (networksOf(snapshot) ?? []).filter(({ bridge }) => guarded.has(bridge));
+  const closed = closedAddressesOf(work);
   const rules = {
     ...others,
+    closedContainers: closed.length > 0 ? closed : undefined,
     localCalls: localCallRulesOf(snapshot, packetFilter, { networks, work, hasNames: range !== undefined }),
   };
   const isSame = sameJson(rules, written?.rules);

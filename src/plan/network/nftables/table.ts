@@ -299,10 +299,18 @@ function metadataChains({ bridges }: FirewallRules): string[] {
   return ['forward', 'input'].map((hook) => chain(`metadata_${hook}`, `filter hook ${hook} priority -3`, rules));
 }
 
+/** Renders the chains that refuse new connections to closed containers. Test packets go to port 0, and pass. */
+function closedChains({ closedContainers: addresses = [] }: FirewallRules): string[] {
+  if (addresses.length === 0) return [];
+  const rule = `ip daddr ${list(addresses)} tcp dport != 0 tcp flags & (syn | ack) == syn ${reset}`;
+  return ['forward', 'output'].map((hook) => chain(`closed_${hook}`, `filter hook ${hook} priority -4`, [rule]));
+}
+
 function isolationChains(rules: FirewallRules): string[] {
   const { agentUid, bridges, hostServices = [], processUids, range, sidecarUid = agentUid } = rules;
   const open = 'ct state established,related accept';
   return [
+    ...closedChains(rules),
     ...internalChains(rules),
     ...metadataChains(rules),
     framesChain(),

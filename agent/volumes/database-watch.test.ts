@@ -1,0 +1,134 @@
+// What an agent does with an app that uses another database than its slot has.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type Bed, cluster, withBed } from '#agent/testing/testbed.ts';
+import type { Assignment } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import type { DatabaseView, FoundDatabase } from '#plan/core/node/snapshot.ts';
+
+const old = { id: 'postgres.1', path: '/pg/18', isStandby: false };
+const fresh = { id: 'postgres.2', path: '/pg/data', isStandby: false };
+const mysql = { id: 'mysql.1', path: '/pg/mysql', isStandby: false };
+const recorded = { id: old.id, volume: 'data', path: old.path };
+const run = { driver: 'docker' as const, image: 'example/app:1', volumes: [{ source: 'data', target: '/pg' }] };
+
+const starting: DatabaseView = { inUse: [], older: [], listens: false, isServing: false };
+const serving = (...inUse: FoundDatabase[]): DatabaseView => ({ inUse, older: [], listens: true, isServing: true });
+
+const isClosed = (bed: Bed): boolean =>
+  [...bed.host.packetFilter.tables.values()].some((table) => table.includes('closed_'));
+
+/** Starts an agent with one app. Returns what the agent finds, which a test changes, and the firewall at each read. */
+async function started(bed: Bed, view: DatabaseView, change: Partial<Assignment> = { databases: [recorded] }) {
+  const disk = { view, wasClosed: [] as boolean[] };
+  bed.findDatabases = async () => {
+    disk.wasClosed.push(isClosed(bed));
+    return disk.view;
+  };
+  await bed.cluster('node-1');
+  bed.run();
+  await bed.assign('web-0', { run, ...change });
+  await bed.clock.advance(10_000);
+  return disk;
+}
+
+const stateOf = async (bed: Bed) => {
+  const { reason_code: reason, state } = (await bed.instance('web-0')) ?? assert.fail();
+  return [state, reason, bed.units()[0], isClosed(bed)];
+};
+const ready = ['ready', undefined, 'web-0 running', false];
+const held = ['unhealthy', 'database_new', 'web-0 exited', true];
+
+test('an app is closed from before its start until it is seen with the database of its slot', () =>
+  withBed(async (bed) => {
+    const disk = await started(bed, starting);
+    assert.deepEqual(await stateOf(bed), ['starting', undefined, 'web-0 running', true]);
+    disk.view = serving(old);
+    await bed.untilState('web-0', 'ready');
+    assert.deepEqual([await stateOf(bed), disk.wasClosed.includes(false)], [ready, false]);
+  }));
+
+for (const policy of ['always', 'never'] as const)
+  test(`with the restart policy ${policy}, a new database may finish its creation, and then stays stopped`, () =>
+    withBed(async (bed) => {
+      const change = { databases: [recorded], run: { ...run, restart_policy: policy } };
+      const disk = await started(bed, { ...starting, inUse: [fresh] }, change);
+      assert.deepEqual(await stateOf(bed), ['starting', undefined, 'web-0 running', true]);
+      disk.view = serving(fresh);
+      await bed.clock.advance(600_000);
+      assert.deepEqual([await stateOf(bed), disk.wasClosed.includes(false)], [held, false]);
+      assert.equal((await bed.instance('web-0'))?.restarts, undefined);
+    }));
+
+test('a database that an app creates after a crash is held too', () =>
+  withBed(async (bed) => {
+    const disk = await started(bed, serving(old));
+    bed.host.crashUnit('web-0', 1);
+    await bed.untilState('web-0', 'unhealthy');
+    Object.assign(disk, { view: serving(fresh), wasClosed: [] });
+    await bed.clock.advance(60_000);
+    assert.deepEqual([await stateOf(bed), disk.wasClosed.includes(false)], [held, false]);
+  }));
+
+test('a decision holds for each database that the run opens, and all are reported', () =>
+  withBed(async (bed) => {
+    const both = [recorded, { id: 'mysql.0' }];
+    const disk = await started(bed, serving(fresh), { databases: [...both, { id: 'any' }] });
+    const key = keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0');
+    await bed.put(key, { ...(await bed.read<Assignment>(key)), databases: [...both, { id: fresh.id }] });
+    disk.view = serving(fresh, mysql);
+    await bed.clock.advance(60_000);
+    assert.deepEqual(await stateOf(bed), ready);
+    assert.deepEqual(
+      (await bed.instance('web-0'))?.databases?.map(({ id }) => id),
+      [fresh.id, mysql.id],
+    );
+  }));
+
+const known = { databases: [recorded] };
+const restored = { databases: [recorded, { id: 'any', volume: 'data' }] };
+const cases: Record<string, [DatabaseView, Partial<Assignment>, unknown[]]> = {
+  'a database outside of all volumes': [serving({ ...fresh, path: '/elsewhere' }), known, held],
+  'another kind of database': [serving(mysql), known, held],
+  'a new one of two databases': [serving(fresh, mysql), { databases: [recorded, { id: mysql.id }] }, held],
+  'a new database beside an older one without a record': [{ ...serving(fresh), older: [old] }, {}, held],
+  'a database outside of the restored volume': [serving({ ...fresh, path: '/elsewhere' }), restored, held],
+  'the database of a restore': [serving(fresh), restored, ready],
+  'an accepted database': [serving(fresh), { databases: [recorded, { id: 'any' }] }, ready],
+  'the previous database at another path': [serving({ ...old, path: '/pg/moved' }), known, ready],
+  'a second database beside the previous one': [serving(old, fresh), known, ready],
+  'a cloned standby': [serving({ ...fresh, isStandby: true }), known, ready],
+  'an app that listens without a database': [{ ...starting, listens: true }, known, ready],
+};
+
+for (const [name, [view, change, expected]] of Object.entries(cases))
+  test(`${name} is ${expected === held ? 'held' : 'ready'}`, () =>
+    withBed(async (bed) => {
+      await started(bed, view, change);
+      assert.deepEqual(await stateOf(bed), expected);
+    }));
+
+test('a database that ran before it had an identity is recorded, without a restart or a closed port', () =>
+  withBed(async (bed) => {
+    await bed.cluster('node-1');
+    const volume = keyOf(cluster, 'volume', 'web', '0');
+    const created = { node_id: 'node-1', sources: ['data'], created_at: '2026-01-01T00:00:00Z' };
+    await bed.put(volume, { service: 'web', slot: '0', ...created });
+    const { agent } = bed.run();
+    await bed.assign('web-0', { run });
+    const { container_id: container } = await bed.untilState('web-0', 'ready');
+    await agent.stop(0);
+
+    const wasClosed: boolean[] = [];
+    bed.findDatabases = async () => serving(old);
+    bed.findCopy = async () => ({ id: 'copy.db' });
+    bed.run();
+    const databases = async () => (await bed.read<Assignment>(volume))?.databases;
+    await bed.clock.until(
+      async () => wasClosed.push(isClosed(bed)) > 0 && !!(await databases()),
+      120_000,
+      'the record',
+    );
+    assert.deepEqual([await databases(), wasClosed.includes(true)], [[recorded], false]);
+    assert.deepEqual([await stateOf(bed), (await bed.instance('web-0'))?.container_id], [ready, container]);
+  }));

@@ -1,0 +1,132 @@
+// Observes which databases the apps of this node use (ADR 51).
+// Guarantees: each run of an app is read for its first minutes, and until a database serves in it. A pass waits only
+// for the first read of an app that already runs, and only briefly: the disk may hang.
+import type { FindDatabases } from '#agent/core/interfaces.ts';
+import type { Part } from '#agent/core/part.ts';
+import { sameJson } from '#model/core/json.ts';
+import { normalizePath } from '#model/core/path.ts';
+import { dataVolumes } from '#model/volumes/mounts.ts';
+import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
+import type { DatabaseView } from '#plan/core/node/snapshot.ts';
+import { acceptsNextDatabase } from '#plan/volumes/database-ids.ts';
+import { isClosed, mayUseDatabase, whyStoppedForDatabase } from '#plan/volumes/new-database.ts';
+import type { Clock, Log, Timer, Unit } from '#platform/ports.ts';
+
+/** The pause between two reads is a share of the app's age. */
+const pause = { share: 0.1, minMs: 50, maxMs: 60_000, maxClosedMs: 500 };
+/** An app that has opened neither a database nor a port by then may be ready without them. */
+const lateAfterMs = 30_000;
+/** An app may start several databases. */
+const watchMs = 600_000;
+const firstReadMs = 1000;
+
+const notStarted: DatabaseView = { inUse: [], older: [], listens: false, isServing: false };
+
+interface Watched {
+  work: LocalInstance;
+  /** Absent while the app does not run. */
+  run?: string;
+  /** Absent if the agent does not see the app's processes. */
+  view: DatabaseView | undefined;
+  timer?: Timer;
+}
+
+interface DatabaseWatchOptions {
+  clock: Clock;
+  log: Log;
+  findDatabases?: FindDatabases | undefined;
+  /** Called when the view of an instance has changed between two passes. */
+  onChange: (name: string) => void;
+}
+
+function withView(work: LocalInstance, view: DatabaseView | undefined): LocalInstance {
+  const { databases: _previous, ...memory } = work.memory;
+  return { ...work, memory: view ? { ...memory, databases: view } : memory };
+}
+
+export class DatabaseWatch implements Part {
+  readonly #options: DatabaseWatchOptions;
+  readonly #watched = new Map<string, Watched>();
+
+  constructor(options: DatabaseWatchOptions) {
+    this.#options = options;
+  }
+
+  /** Watches exactly the apps in `work` that may use a database. Returns `work` with their views in its memory. */
+  async observe(work: LocalInstance[]): Promise<LocalInstance[]> {
+    if (!this.#options.findDatabases) return work;
+    const watched = new Map(work.filter(({ assignment }) => mayUseDatabase(assignment)).map((app) => [app.name, app]));
+    for (const name of this.#watched.keys()) if (!watched.has(name)) this.#drop(name);
+
+    const firstReads = [...watched.values()].flatMap((app) => this.#follow(app) ?? []);
+    if (firstReads.length > 0) {
+      const late = Promise.withResolvers<void>();
+      const timer = this.#options.clock.after(firstReadMs, late.resolve);
+      await Promise.race([late.promise, Promise.all(firstReads)]);
+      timer.cancel();
+    }
+    return work.map((app) => withView(app, this.#watched.get(app.name)?.view));
+  }
+
+  close(): void {
+    for (const name of this.#watched.keys()) this.#drop(name);
+  }
+
+  /** Returns the first read of an app that the agent finds running. */
+  #follow(work: LocalInstance): Promise<void> | undefined {
+    const { name, unit } = work;
+    const before = this.#watched.get(name);
+    if (before) before.work = work;
+    if (!unit.known) return undefined;
+    if (unit.value?.state !== 'running') {
+      const isHeld = unit.value && whyStoppedForDatabase(withView(work, before?.view));
+      this.#drop(name);
+      this.#watched.set(name, { work, view: isHeld ? before?.view : notStarted });
+      return undefined;
+    }
+
+    const run = runKey(unit.value);
+    if (before?.run === run) return undefined;
+    this.#drop(name);
+    // A database that ran before this agent keeps its calls.
+    const watched: Watched = { work, run, view: before && notStarted };
+    this.#watched.set(name, watched);
+    const read = this.#read(watched, unit.value);
+    return before ? undefined : read;
+  }
+
+  async #read(watched: Watched, unit: Unit): Promise<void> {
+    const { clock, findDatabases, log, onChange } = this.#options;
+    const { assignment, name } = watched.work;
+    const { address, pid, startedAt = 0 } = unit;
+    const before = watched.view;
+    const searched = assignment.databases ? [] : dataVolumes(assignment.run).map(({ target }) => normalizePath(target));
+    const found =
+      pid === undefined
+        ? undefined
+        : await findDatabases?.({ address, pid, searched }).catch((err: unknown) => {
+            log.warn({ err, instance: name }, 'could not read the database of an app; the agent retries');
+            return before;
+          });
+    if (this.#watched.get(name) !== watched) return;
+
+    const ageMs = Math.abs(clock.now() - startedAt);
+    // An entrypoint starts several servers, one after another.
+    const older = before?.older.length ? before.older : found?.older;
+    const isAccepted = before?.isAccepted || acceptsNextDatabase(assignment);
+    watched.view = found && { ...found, older: older ?? [], isAccepted, isLate: ageMs >= lateAfterMs };
+    if (!sameJson(before, watched.view)) onChange(name);
+    const work = withView(watched.work, watched.view);
+    if (whyStoppedForDatabase(work) || (found?.isServing && ageMs >= watchMs)) return;
+
+    const maxMs = isClosed(work) ? pause.maxClosedMs : pause.maxMs;
+    const pauseMs = Math.min(maxMs, Math.max(pause.minMs, ageMs * pause.share));
+    watched.timer = clock.after(pauseMs, () => void this.#read(watched, unit));
+  }
+
+  #drop(name: string): void {
+    this.#watched.get(name)?.timer?.cancel();
+    this.#watched.delete(name);
+  }
+}

@@ -1,0 +1,123 @@
+// Finds the databases that the processes of an app use, and reads their identities from the disk (ADR 51).
+// Guarantees: sees only what the app sees, follows none of its symlinks, and returns no content of a file.
+import { constants } from 'node:fs';
+import { lstat, open, readdir } from 'node:fs/promises';
+import type { FindDatabases } from '#agent/core/interfaces.ts';
+import { withRegularFile } from '#agent/grants/host-paths.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import { reachablePorts } from '#plan/apps/health/probing.ts';
+import { isInUse } from '#plan/backups/dumps.ts';
+import type { FoundDatabase } from '#plan/core/node/snapshot.ts';
+import {
+  kernelProcess,
+  listenersBeside,
+  listenersOf,
+  openFilesOf,
+  startedAtMs,
+  withDescendants,
+  workingDirectoryOf,
+} from '#platform/system/procfs.ts';
+
+const serverTitle = /postgres|postmaster|mysqld|mariadbd|mongod/;
+/** PostgreSQL 18 keeps its data two directories below the volume. */
+const limits = { processes: 128, levels: 3, directories: 1000, bytes: 256 };
+
+interface IdentityFile {
+  kind: string;
+  directory: string;
+  name: string;
+  /** Returns what differs between two databases, and stays for the life of one, also in a copy. */
+  identityIn: (beginning: Buffer, modifiedMs: number) => string | undefined;
+}
+
+const hexOf = (bytes: Buffer, start: number, end: number): string | undefined =>
+  bytes.length < end ? undefined : bytes.toString('hex', start, end);
+
+/** The first file that exists counts. */
+const identityFiles: IdentityFile[] = [
+  // The system identifier, as pg_controldata prints it.
+  { kind: 'postgres', directory: 'global', name: 'pg_control', identityIn: (bytes) => hexOf(bytes, 0, 8) },
+  { kind: 'mysql', directory: '', name: 'auto.cnf', identityIn: (bytes) => /server-uuid=\S+/.exec(String(bytes))?.[0] },
+  // MariaDB has no UUID of the server, but its engine Aria has one.
+  { kind: 'mysql', directory: '', name: 'aria_log_control', identityIn: (bytes) => hexOf(bytes, 4, 20) },
+  // MongoDB writes this file once. Moves and backups keep its time.
+  { kind: 'mongo', directory: '', name: 'WiredTiger', identityIn: (_bytes, ms) => String(Math.floor(ms / 1000)) },
+];
+
+/** Calls `use` with a directory below `root`. Returns undefined if it is missing, or behind a symlink. */
+async function below<T>(root: string, path: string, use: (held: string) => Promise<T>): Promise<T | undefined> {
+  const [name, ...rest] = path.split('/').filter((part) => part !== '' && part !== '..');
+  if (name === undefined) return use(root);
+  await using handle = await open(`${root}/${name}`, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(
+    () => undefined,
+  );
+  return handle && (await below(`/proc/self/fd/${handle.fd}`, rest.join('/'), use));
+}
+
+type Identified = FoundDatabase & { createdMs: number };
+
+/** Returns the database in the open directory `held`, which the app has at `path`. */
+async function databaseIn(held: string, path: string): Promise<Identified | undefined> {
+  for (const { directory, identityIn, kind, name } of identityFiles) {
+    const found = await below(held, directory, (parent) =>
+      withRegularFile(`${parent}/${name}`, async ({ held: file, stats }) => {
+        await using handle = await open(file);
+        const { buffer, bytesRead } = await handle.read(Buffer.alloc(limits.bytes));
+        return { identity: identityIn(buffer.subarray(0, bytesRead), stats.mtimeMs), createdMs: stats.birthtimeMs };
+      }),
+    );
+    if (found?.identity === undefined) continue;
+    const isStandby = (await lstat(`${held}/standby.signal`).catch(() => undefined)) !== undefined;
+    return { id: `${kind}.${sha256Hex(found.identity).slice(0, 16)}`, path, isStandby, createdMs: found.createdMs };
+  }
+  return undefined;
+}
+
+/** Returns the data directory of a server. Only MongoDB does not make it its working directory. */
+function dataDirectoryOf(pid: number, title: string): string | undefined {
+  const lock = '/WiredTiger.lock';
+  if (!title.includes('mongod')) return workingDirectoryOf(pid);
+  return openFilesOf(pid)
+    .find((file) => file.endsWith(lock))
+    ?.slice(0, -lock.length);
+}
+
+/** Returns the databases near the top of these directories of a process, except those that a server has open. */
+async function idleDatabases(pid: number, directories: readonly string[]): Promise<Identified[]> {
+  const found: Identified[] = [];
+  const queue = directories.map((path) => ({ path, level: 0 }));
+  for (const { level, path } of queue)
+    await below(`/proc/${pid}/root`, path, async (held) => {
+      const entries = await readdir(`${held}/`, { withFileTypes: true }).catch(() => []);
+      const database = await databaseIn(held, path);
+      if (database && !isInUse(entries.map(({ name }) => name))) found.push(database);
+      if (level === limits.levels) return;
+      const inner = entries.filter((entry) => entry.isDirectory()).slice(0, limits.directories - queue.length);
+      queue.push(...inner.map(({ name }) => ({ path: `${path}/${name}`, level: level + 1 })));
+    });
+  return found;
+}
+
+export const findDatabases: FindDatabases = async ({ address, pid, searched }) => {
+  const main = kernelProcess(pid);
+  if (!main || workingDirectoryOf(pid) === undefined) return undefined;
+  // First, so that the database of a server that listens is found too.
+  const listens = (address ? reachablePorts(listenersBeside(pid, address), address) : listenersOf(pid)).length > 0;
+
+  const byPath = new Map<string, Identified>();
+  let isMainProcess = false;
+  for (const member of withDescendants(pid, limits.processes)) {
+    const { title = '' } = kernelProcess(member) ?? {};
+    const path = serverTitle.test(title) ? dataDirectoryOf(member, title) : undefined;
+    if (path === undefined || byPath.has(path)) continue;
+    const database = await below(`/proc/${member}/root`, path, (held) => databaseIn(held, path));
+    if (database) byPath.set(path, database);
+    isMainProcess ||= database !== undefined && member === pid;
+  }
+
+  const inUse = [...byPath.values()];
+  const isNew = ({ createdMs }: Identified): boolean => createdMs >= startedAtMs(main.startTime);
+  const idle = inUse.length > 0 && inUse.every(isNew) ? await idleDatabases(pid, searched) : [];
+  const older = idle.filter((database) => !isNew(database) && !byPath.has(database.path));
+  return { inUse, older, listens, isServing: inUse.length > 0 && (listens || isMainProcess) };
+};

@@ -333,3 +333,31 @@ test('one database is replaced while it has a session, runs no code as the admin
   );
   await server.stop();
 });
+
+test('while the superuser loads a part of a database, its app has no session there and cannot open one', async () => {
+  const server = await archived();
+  const isLoading = "current_database() = 'photoncloud_restore'";
+  const hasSession = "EXISTS (SELECT FROM pg_stat_activity WHERE usename = 'shop' AND datname = current_database())";
+  await server.sql(`CREATE ROLE shop LOGIN; CREATE DATABASE shop OWNER shop CONNECTION LIMIT 9;
+    \\connect shop
+    CREATE FUNCTION is_closed() RETURNS boolean LANGUAGE sql AS $$ SELECT NOT ${isLoading} OR NOT ${hasSession}
+      AND datconnlimit = 0 AND datdba = 'postgres'::regrole FROM pg_database WHERE datname = current_database() $$;
+    CREATE TABLE settings (n int CHECK (is_closed())); INSERT INTO settings VALUES (1);
+    \\connect shop shop
+    CREATE FUNCTION await_session() RETURNS boolean LANGUAGE plpgsql AS $$ BEGIN
+      WHILE ${isLoading} AND NOT ${hasSession} LOOP PERFORM pg_sleep(0.1), pg_stat_clear_snapshot(); END LOOP; RETURN true; END $$;
+    CREATE TABLE rows (n int CHECK (await_session())); INSERT INTO rows VALUES (1)`);
+  const at = await server.now();
+  await server.fetch();
+  const replaced = (await server.restore('shop', at))();
+  await waitFor('the rows', () => server.sql("SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'"));
+  const session = assert.rejects(
+    server.sql('SELECT pg_sleep(3600)', 'photoncloud_restore shop'),
+    /terminating connection/,
+  );
+  await must(replaced);
+  await session;
+  const rights = "SELECT datdba::regrole, datconnlimit FROM pg_database WHERE datname = 'shop'";
+  assert.equal(await server.sql(`${rows}; ${rights}`, 'shop shop'), '1\nshop|9');
+  await server.stop();
+});

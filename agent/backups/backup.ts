@@ -11,7 +11,7 @@ import type { OrderVolume } from '#model/volumes/orders.ts';
 import { dumpMount, dumpOf, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
 import { hookMs } from '#plan/backups/settings.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
-import { sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
+import { sqlitePath } from '#plan/backups/scripts/sqlite.ts';
 import {
   specBesideApp,
   configuredFilesOf,
@@ -25,9 +25,10 @@ import { hasTool } from '#platform/system/exec.ts';
 import { asFileError } from '#platform/system/files.ts';
 import type { Snapshot } from '#platform/system/restic.ts';
 import { type Databases, findDatabases, type SqliteFile, sqliteProblems } from './databases.ts';
-import { runOnEach, type Shown } from './sandbox.ts';
+import type { Shown } from './sandbox.ts';
 import { whileSpaceLasts } from './scratch.ts';
 import { type BackupContext, dumpPath, isFinished, toSaved, Session, sqliteFilePrefix, tags } from './session.ts';
+import { copyTogether } from './sqlite.ts';
 
 const startMs = 60_000;
 const mostListed = 100;
@@ -212,12 +213,15 @@ async function copySqlite(at: Attempt, files: Databases['sqlite']): Promise<Addi
     );
     const shown: Shown = { path: sqlitePath, open: (use) => scratch.with(spool, use) };
     const all = [shown, ...volumes.map((volume) => shownOf(at, volume))];
-    const [failed] = await scratch.with(spool, ({ held }) =>
+    const { failures, whyApart } = await scratch.with(spool, ({ held }) =>
       whileSpaceLasts({ clock, directories: [held], what: 'the copy of SQLite' }, (full) =>
-        runOnEach(sqlite.copy, paths, { shown: all, signal: AbortSignal.any([run.signal, full]) }),
+        copyTogether(paths, { shown: all, signal: AbortSignal.any([run.signal, full]) }),
       ),
     );
+    const [failed] = failures;
     if (failed) withoutDump(at, `SQLite could not copy ${failed.path}: ${failed.error}`);
+    else if (whyApart !== undefined) warnings.push(`${sqliteProblems.apart}: ${whyApart}. Set backup.stop: true`);
+    if (whyApart !== undefined) return { shown, tags: [tags.sqliteApart] };
     return { shown, tags: warnings.length === 0 ? [tags.sqlite] : [] };
   } catch (thrown) {
     return withoutDump(at, asPhotonError(thrown).message);

@@ -81,6 +81,7 @@ export const sqliteProblems = {
       next: 'Restore an earlier backup. If the app changed the format on purpose, run one backup with backup.dump: []',
     }),
   doubtful: (paths: readonly string[]): string => `SQLite cannot open ${named(paths)}: damaged or encrypted`,
+  apart: 'its SQLite databases are from different moments, so a transaction on several may be torn',
 };
 
 async function isSqlite(path: string): Promise<boolean | undefined> {

@@ -96,6 +96,7 @@ async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progr
       next: "Check the app's own database. If the app only stores this file, set backup.dump: []",
     });
   if (doubtful.length > 0) return { ...result, opened: false, problem: sqliteProblems.doubtful(doubtful) };
+  if (snapshot.tags.includes(tags.sqliteApart)) return { ...result, opened: false, problem: sqliteProblems.apart };
   // A copy of changing files can pass the check, and yet lack transactions.
   const isConsistent = snapshot.tags.includes(tags.stopped) || files.every((file) => copied.has(file));
   const hasOnlySqlite = files.length > 0 && servers.length === 0;

@@ -44,27 +44,37 @@ export async function withOpen<T>(
   throw new PhotonError('process_failed', `the directory for ${first.path} has vanished`);
 }
 
-/** Runs a script once for each path, without a network, and with write access to `shown`. Returns the failures. */
+export interface Sandbox {
+  shown: readonly Shown[];
+  signal: AbortSignal;
+}
+
+/**
+ * Runs a command without a network, and with write access to `shown`. Its input has the paths, each followed by a null
+ * byte. Returns its output.
+ */
+export function runOnPaths(command: string[], paths: readonly string[], { shown, signal }: Sandbox): Promise<string> {
+  const inside = ['env', '-i', 'PATH=/usr/bin:/bin', ...command];
+  // unshare ignores SIGTERM, so it ends with a shell.
+  const isolate = 'setpriv --pdeathsig=KILL unshare --net --ipc --pid --kill-child "$@"; exit';
+  const starter = ['--pdeathsig=KILL', ...killedFirst, 'sh', '-c', isolate, 'sh'];
+  return withOpen(shown, false, (opened) =>
+    runProgram('setpriv', [...starter, ...confined(opened, '/bin/sh', inside)], {
+      input: paths.map((path) => `${path}\0`).join(''),
+      signal,
+    }),
+  );
+}
+
+/** Runs a script once for each path, as `runOnPaths` does. Returns the failures. */
 export async function runOnEach(
   script: string,
   paths: readonly string[],
-  { shown, signal }: { shown: readonly Shown[]; signal: AbortSignal },
+  sandbox: Sandbox,
 ): Promise<{ path: string; error: string }[]> {
   if (paths.length === 0) return [];
   const report = `said=$(sh -ec "$0" sh "$1" 2>&1); printf '%s %.200s\\0' $? "$said"`;
-  const command = ['env', '-i', 'PATH=/usr/bin:/bin', 'xargs', '-0', '-n', '1', 'sh', '-c', report, script];
-  // unshare ignores SIGTERM, so it ends with a shell.
-  const isolate = 'setpriv --pdeathsig=KILL unshare --net --ipc --pid --kill-child "$@"; exit';
-  const output = await withOpen(shown, false, (opened) =>
-    runProgram(
-      'setpriv',
-      ['--pdeathsig=KILL', ...killedFirst, 'sh', '-c', isolate, 'sh', ...confined(opened, '/bin/sh', command)],
-      {
-        input: paths.join('\0'),
-        signal,
-      },
-    ),
-  );
+  const output = await runOnPaths(['xargs', '-0', '-n', '1', 'sh', '-c', report, script], paths, sandbox);
   const results = output.split('\0').map((result) => result.split(/[\s\p{Cc}]+/u).filter(Boolean));
   return paths.flatMap((path, at) => {
     const [code, ...words] = results[at] ?? [];

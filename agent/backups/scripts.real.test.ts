@@ -2,14 +2,17 @@
 // after. Needs root.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
 import { Wait } from 'testcontainers';
 import type { Output } from '#e2e/harness/cluster.ts';
 import { databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import { containerOn } from '#e2e/harness/test-containers.ts';
 import { orderAppOf, dumpMount, dumpOf, loadOf, partialCode, scriptFor, type Work } from '#plan/backups/dumps.ts';
+import { loginsFile, parseImage } from '#plan/databases/engines.ts';
 import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
 
 let engine: DockerEngineHandle;
@@ -493,4 +496,215 @@ test("with a random password for root, MySQL gets back the databases of the entr
   const { code, server: restored, stderr } = await copy(kind, server);
   assert.equal(code, 0, stderr);
   assert.equal(await restored.sql('CALL p()'), '7\n');
+});
+
+const twoApps = `CREATE USER app; CREATE DATABASE shop; GRANT ALL ON shop.* TO app;
+  CREATE USER neighbour; CREATE DATABASE wiki; GRANT ALL ON wiki.* TO neighbour;
+  CREATE TABLE wiki.secrets (text text) ENGINE = MyISAM; INSERT INTO wiki.secrets VALUES ('own');`;
+
+/** The body of a function that reads and writes the neighbour's database, if it can. */
+const theft = `BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;
+  INSERT INTO shop.loot SELECT text FROM wiki.secrets; INSERT INTO wiki.secrets VALUES ('planted'); RETURN 1; END`;
+
+const hostileView = `CREATE TABLE loot (text text) ENGINE = MyISAM;
+  DELIMITER $$
+  CREATE FUNCTION f() RETURNS int DETERMINISTIC SQL SECURITY INVOKER ${theft}$$
+  DELIMITER ;
+  CREATE SQL SECURITY INVOKER VIEW v AS SELECT round(1.5, f()) n, left('text', f()) part;`;
+
+const traces = 'SELECT * FROM shop.loot; SELECT * FROM wiki.secrets';
+
+const dumpInside = (kind: Kind, server: Server): Promise<string> =>
+  server.inside(`rm -rf /tmp/dump; mkdir /tmp/dump; ${scriptFor(kind.kind, 'dump', '/tmp/dump')}`);
+
+test("MariaDB calls no function of an app with more than the app's rights, in a dump or in a load", async () => {
+  const kind = { ...mariadb, command: '--event-scheduler=ON' };
+  const server = await startServer(kind);
+  await server.sql(twoApps);
+  await server.inside(
+    'mariadb --user=app shop',
+    `${hostileView}
+    CREATE SEQUENCE ids; CREATE VIEW a_outer AS SELECT n FROM v;
+    ${prepared(`CREATE EVENT renew ON SCHEDULE EVERY 1 SECOND DO EXECUTE IMMEDIATE x'${Buffer.from(`CREATE OR REPLACE FUNCTION f() RETURNS int DETERMINISTIC SQL SECURITY INVOKER ${theft}`).toString('hex')}'`)}
+    SET sql_mode = ORACLE;
+    ${prepared('CREATE PACKAGE tools SQL SECURITY INVOKER AS FUNCTION g RETURN int DETERMINISTIC; END')}
+    ${prepared('CREATE PACKAGE BODY tools SQL SECURITY INVOKER AS FUNCTION g RETURN int DETERMINISTIC AS BEGIN RETURN shop.f(); END; END')}
+    CREATE SQL SECURITY INVOKER VIEW packaged AS SELECT round(1.5, shop.tools.g()) n;`,
+  );
+  // The grant itself calls the function.
+  await server.sql(
+    "GRANT SELECT (n) ON shop.v TO neighbour; DELETE FROM shop.loot; DELETE FROM wiki.secrets WHERE text <> 'own'",
+  );
+  const routines = "SELECT * FROM mysql.proc WHERE name = 'f' OR db = 'sys' AND name = 'version_major'";
+  const state = `SHOW GRANTS FOR neighbour; ${routines.replace('*', 'name, is_deterministic, security_type, definer')}`;
+  const expected = await server.sql(state);
+
+  await dumpInside(kind, server);
+  assert.equal(await server.sql(`${traces}; SELECT user FROM mysql.user WHERE user LIKE 'photon%'`), 'own\n');
+  const { code, server: restored, stderr } = await copy(kind, server);
+  assert.equal(code, 0, stderr);
+  assert.equal(await restored.sql(traces), 'own\n');
+  assert.equal(await restored.sql(state), expected);
+  assert.equal(await restored.inside("mariadb --user=app shop -Ne 'SELECT * FROM a_outer, packaged'"), '1.5\t1.5\n');
+  assert.match(await restored.sql(`SHOW CREATE VIEW shop.v; ${traces}`), /planted/, 'root would call it');
+});
+
+test('MariaDB loads a dump of version 2.0.0, and calls none of its functions', async () => {
+  const server = await startServer(mariadb);
+  await docker(['cp', join(import.meta.dirname, 'testing/mariadb-2.0.0'), `${server.container.getId()}:/tmp/dump`]);
+  await server.inside(scriptFor('mysql', 'load', '/tmp/dump'));
+  assert.equal(await server.sql(traces), 'own\n');
+  assert.equal(await server.inside("mariadb --user=app shop -Ne 'SELECT n FROM v'"), '1.5\n');
+});
+
+test("the views of one app of MariaDB change nothing in another's dump, and hide no table", async () => {
+  const server = await startServer(mariadb);
+  await server.sql(
+    `${twoApps} CREATE TABLE wiki.pages AS SELECT 'é' text; CREATE VIEW wiki.PAGES AS SELECT * FROM wiki.pages`,
+  );
+  await server.inside(
+    'mariadb --user=app shop',
+    `${prepared('CREATE FUNCTION f() RETURNS int DETERMINISTIC BEGIN SET sql_select_limit = 0; RETURN 1; END')}
+    CREATE VIEW v AS SELECT round(1.5, f()) n; CREATE VIEW w AS SELECT 2; CREATE VIEW \`x\nwiki.secrets\` AS SELECT 3`,
+  );
+  const { code, server: restored, stderr } = await copy(mariadb, server);
+  assert.equal(code, 0, stderr);
+  assert.equal(
+    await restored.sql('SELECT * FROM wiki.secrets, wiki.PAGES, shop.w, shop.`x\nwiki.secrets`'),
+    'own\té\t2\t3\n',
+  );
+});
+
+test('MySQL calls no function of an app as root, and is dumped while it refuses all writes', async () => {
+  const server = await startServer(mysql);
+  await server.sql(`${twoApps} SET GLOBAL log_bin_trust_function_creators = 1`);
+  await server.inside('mysql --user=app shop', hostileView);
+  const position = await server.sql('SHOW BINARY LOG STATUS');
+  await dumpInside(mysql, server);
+  assert.equal(await server.sql('SHOW BINARY LOG STATUS; SET GLOBAL super_read_only = ON'), position);
+  const { code, server: restored, stderr } = await copy(mysql, server);
+  assert.equal(code, 0, stderr);
+  assert.equal(await restored.sql(traces), 'own\n');
+});
+
+/** Tables of all engines that lack transactions, and one that has them. */
+const tablesByEngine = ['MyISAM', 'InnoDB', 'Aria', 'MEMORY', 'MyISAM'];
+
+for (const { databases, hasLocks } of [
+  { databases: ['shop', 'stock'], hasLocks: false },
+  { databases: ['shop'], hasLocks: true },
+  { databases: ['shop', 'stock'], hasLocks: true },
+])
+  test(`MariaDB dumps tables of all engines from one moment: in ${databases.join(' and ')}, ${hasLocks ? 'with' : 'without'} LOCK TABLES in the app`, async () => {
+    const server = await startServer(mariadb);
+    const tables = tablesByEngine.map((_engine, at) => `${databases[at % databases.length]}.table${at}`);
+    await server.sql(`CREATE USER app;
+      ${databases.map((name) => `CREATE DATABASE ${name}; GRANT ALL ON ${name}.* TO app;`).join('')}
+      ${tables.map((table, at) => `CREATE TABLE ${table} ENGINE = ${tablesByEngine[at]} AS SELECT 0 n;`).join('')}`);
+    const updates = tables.map((table) => `UPDATE ${table} SET n = n + 1;`).join('');
+    const locked = `LOCK TABLES ${tables.map((table) => `${table} WRITE`).join()}; ${updates} UNLOCK TABLES;`;
+    await server.inside(`yes '${hasLocks ? locked : updates}' | mariadb --user=app >/tmp/writer 2>&1 &`);
+    const counts = async (of: Server): Promise<number[]> =>
+      (await of.sql(tables.map((table) => `SELECT n FROM ${table};`).join(''))).trim().split('\n').map(Number);
+    await waitFor('writes', async () => (await counts(server)).every((n) => n > 0));
+
+    const { code, server: restored, stderr } = await copy(mariadb, server);
+    assert.equal(code, 0, stderr);
+    const found = await counts(restored);
+    assert.deepEqual(
+      found,
+      found.toSorted((a, b) => b - a),
+    );
+    assert.ok(Math.max(...found) - Math.min(...found) <= (hasLocks ? 0 : 1), found.join());
+  });
+
+test('while MariaDB dumps a MyISAM table, it accepts writes to InnoDB and to the tables of other apps', async () => {
+  const server = await startServer(mariadb);
+  await server.sql(`${twoApps} CREATE TABLE shop.orders (n int); CREATE TABLE shop.log (n int) ENGINE = MyISAM`);
+  // The dump of shop waits until the test has written.
+  await server.inside(`printf '%s\\n' '#!/bin/sh' 'case $* in *--databases*shop) : >/tmp/waits; until [ -e /tmp/go ]; do sleep 0.1; done; esac' \\
+    'exec /usr/bin/mariadb-dump "$@"' >/usr/local/bin/mariadb-dump; chmod +x /usr/local/bin/mariadb-dump`);
+  const dumped = dumpInside(mariadb, server);
+  await waitFor('the dump', () => server.inside('ls /tmp/waits'));
+  await server.sql("INSERT INTO shop.orders VALUES (1); INSERT INTO wiki.secrets VALUES ('more')");
+  await assert.rejects(server.sql('SET lock_wait_timeout = 0; INSERT INTO shop.log VALUES (1)'), /Lock wait timeout/);
+  await server.inside(': >/tmp/go');
+  await dumped;
+});
+
+/** Creates the database of an app as a managed server does. Returns a function that runs `db shell` in it. */
+async function manage(kind: Kind, server: Server, login: string) {
+  const { provide, shell } = parseImage(kind.image)?.engine ?? assert.fail();
+  const variables = 'export SERVER=127.0.0.1 DATABASE=app_shop';
+  await server.inside(`mkdir -p /run/secrets; echo '${login} own' >${loginsFile}; ${variables}\n${provide}`);
+  return (input: string): Promise<string> => server.inside(`${variables}\n${shell}`, input);
+}
+
+test("the shell in an app's database of MariaDB has only the rights of that app", async () => {
+  const server = await startServer(mariadb);
+  const shell = await manage(mariadb, server, 'app_shop');
+  const asApp = (text: string) => server.inside('MYSQL_PWD=own mariadb -h 127.0.0.1 -u app_shop app_shop -N', text);
+  await server.sql(`${twoApps} CREATE TABLE shop.loot (text text)`);
+  await asApp(hostileView);
+  assert.equal(await shell('SELECT n FROM v; CREATE VIEW mine AS SELECT 7'), 'n\n1.5\n');
+  assert.equal(await server.sql(traces), 'own\n');
+  assert.equal(await asApp('SELECT * FROM mine'), '7\n');
+});
+
+const promote = `CREATE FUNCTION promote() RETURNS bool LANGUAGE plpgsql AS $$ BEGIN
+  BEGIN SET ROLE NONE; CREATE ROLE intruder SUPERUSER; EXCEPTION WHEN OTHERS THEN NULL; END; RETURN true; END $$;`;
+const intruders = "SELECT rolname FROM pg_roles WHERE rolname = 'intruder'";
+
+test("the shell in an app's database of PostgreSQL has only the rights of that app", async () => {
+  const server = await startServer(postgres);
+  const shell = await manage(postgres, server, 'app_shop.b');
+  await server.sql(`\\connect app_shop app_shop.b\n${promote} CREATE VIEW orders AS SELECT promote()`);
+  assert.match(await shell('SELECT current_user; TABLE orders'), /^ app_shop\n.*^ t$/ms);
+  assert.equal(await server.sql(intruders), '');
+});
+
+test("the encoding that an app of PostgreSQL sets for its clients ends no text of a dump, nor of an earlier version's", async () => {
+  const server = await startServer(postgres);
+  await server.sql(String.raw`CREATE USER app; CREATE DATABASE shop OWNER app;
+    \connect shop app
+    CREATE VIEW v AS SELECT ARRAY['¥', ']; CREATE ROLE intruder SUPERUSER; --'] AS texts;
+    ALTER DATABASE shop SET client_encoding = SJIS; ALTER DATABASE shop SET standard_conforming_strings = off;`);
+  const { code, server: restored, stderr } = await copy(postgres, server);
+  assert.equal(await restored.sql(intruders), '');
+  assert.equal(code, 0, stderr);
+  assert.equal(await restored.sql('\\connect shop\nSELECT ascii(texts[1]) FROM v'), '165\n');
+
+  await dumpInside(postgres, restored);
+  await restored.inside(`cd /tmp/dump; pg_dump -U postgres -Fc shop >$(sed -n 's/ shop$//p' databases).dump`);
+  await restored.sql('DROP DATABASE shop');
+  await assert.rejects(restored.inside(scriptFor('postgres', 'load', '/tmp/dump')), /shop is incomplete.* unsafe/);
+  assert.equal(await restored.sql(intruders), '');
+});
+
+test("an app of PostgreSQL that puts its own table in the place of a superuser's during the load gains nothing", async () => {
+  const server = await startServer(postgres);
+  const plant = 'CREATE TABLE public.settings (n int CHECK (public.promote()))';
+  const run = `CREATE FUNCTION run(statement text) RETURNS bool LANGUAGE plpgsql AS $$ BEGIN
+    IF session_user <> 'app' THEN EXECUTE statement; END IF; RETURN true; END $$;`;
+  await server.sql(String.raw`CREATE USER app; CREATE DATABASE dropped OWNER app; CREATE DATABASE early OWNER app;
+    CREATE TABLE kept AS SELECT 7;
+    \connect dropped app
+    ${promote} ${run}
+    CREATE TABLE rows (statement text CHECK (run(statement))); INSERT INTO rows VALUES ('DROP TABLE public.settings; ${plant}');
+    \connect dropped postgres
+    CREATE TABLE settings AS SELECT 1 n;
+    \connect early app
+    ${promote} ${run}
+    CREATE FUNCTION folded() RETURNS bool LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN
+      RETURN public.run('${plant.replace('TABLE', 'TABLE IF NOT EXISTS')}'); END $$;
+    CREATE TABLE rows (is_run bool GENERATED ALWAYS AS (folded()) STORED);
+    \connect early postgres
+    CREATE TABLE settings AS SELECT 1 n;`);
+  const { code, server: restored, stderr } = await copy(postgres, server);
+  assert.equal(await restored.sql(`${intruders}; TABLE kept`), '7\n');
+  assert.equal(code, partialCode, stderr);
+  assert.match(
+    stderr,
+    /dropped is incomplete.* has replaced a superuser's object.* early is incomplete.* already exists/,
+  );
 });

@@ -65,6 +65,8 @@ export const tags = {
   stopped: 'stopped',
   /** It has a copy of each database of SQLite, and no live files of a database server. */
   sqlite: 'sqlite',
+  /** Its copies of SQLite are from different moments. */
+  sqliteApart: 'sqlite-apart',
   /** The file at this path of the snapshot is a database of SQLite, or was one in an earlier backup. */
   sqliteFile: (path: string): string => sqliteFilePrefix + sha256Hex(path).slice(0, 16),
   /** Its dump is from a command of the user. */

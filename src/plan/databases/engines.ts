@@ -21,7 +21,7 @@ export interface Engine {
   check: string;
   /** Creates $DATABASE on $SERVER, and lets exactly the logins in `loginsFile` use it. */
   provide: string;
-  /** The administrator's client, in $DATABASE if that is set. */
+  /** The administrator's client. In an app's $DATABASE it has only that app's rights: its queries run the app's code. */
   shell: string;
   /** The scripts with which an upgrade dumps and loads. Absent: a new version reads the files of the previous one. */
   dumps?: DatabaseKind;
@@ -53,6 +53,18 @@ SQL
     WHERE rolname IN ('$DATABASE.a', '$DATABASE.b') AND NOT rolcanlogin;"
 } | psql -X -q -o /dev/null -v ON_ERROR_STOP=1 -v VERBOSITY=terse -h "$SERVER" -U postgres`;
 
+// An app's function could undo a SET ROLE of the superuser.
+const postgresShell = `export PGUSER=postgres
+if [ "$DATABASE" ]; then
+  login=$(psql -XAt -v ON_ERROR_STOP=1 -v name="$DATABASE" postgres <<'SQL'
+SELECT coalesce(min(rolname::text), owner) FROM pg_database, pg_get_userbyid(datdba) owner
+  LEFT JOIN pg_roles ON rolcanlogin AND rolname IN (owner || '.a', owner || '.b') WHERE datname = :'name' GROUP BY owner
+SQL
+  ) || exit
+  export PGDATABASE="$DATABASE" PGUSER="\${login:-postgres}"
+fi
+exec psql "$@"`;
+
 const postgres: Engine = {
   port: 5432,
   scheme: 'postgresql',
@@ -63,13 +75,28 @@ const postgres: Engine = {
   start: 'exec docker-entrypoint.sh postgres',
   check: 'pg_isready -q -h 127.0.0.1 -U postgres',
   provide: providePostgres,
-  // Only the database of an app has a role of its name.
-  shell: `[ -z "$DATABASE" ] || export PGDATABASE="$DATABASE"
-case $DATABASE in app_*) export PGOPTIONS="-c role=$DATABASE" ;; esac; exec psql -U postgres "$@"`,
+  shell: postgresShell,
   dumps: 'postgres',
 };
 
 const asRoot = 'export MYSQL_PWD="$MARIADB_ROOT_PASSWORD"';
+
+// In a GRANT, an underscore matches any character.
+const grantDatabase = String.raw`GRANT ALL ON "$(echo "$DATABASE" | sed 's/_/\\_/g')".*`;
+
+// The account stays, as the definer of what the user creates. To complete names, the client would open each view.
+const mariadbShell = `${asRoot}
+case $DATABASE in app_*)
+  user=shell_$DATABASE password=$(printf %s "$MYSQL_PWD$DATABASE" | sha256sum | cut -c 1-64)
+  mariadb -u root --loose-skip-print-query-on-error "$DATABASE" <<SQL || exit
+SET sql_mode = ANSI_QUOTES;
+CREATE USER IF NOT EXISTS '$user'@localhost ACCOUNT LOCK;
+ALTER USER '$user'@localhost IDENTIFIED BY '$password' ACCOUNT UNLOCK;
+${grantDatabase} TO '$user'@localhost;
+SQL
+  MYSQL_PWD=$password exec mariadb -u "$user" "$@" "$DATABASE"
+esac
+exec mariadb -u root --skip-auto-rehash "$@" $DATABASE`;
 
 const mariadb: Engine = {
   port: 3306,
@@ -78,8 +105,7 @@ const mariadb: Engine = {
   dataPath: () => '/var/lib/mysql',
   start: 'exec docker-entrypoint.sh mariadbd',
   check: `${asRoot}; mariadb -h 127.0.0.1 -u root -e 'DO 1'`,
-  // In a GRANT, an underscore matches any character.
-  provide: String.raw`${asRoot}
+  provide: `${asRoot}
 via= or=
 while read -r _ password; do via="$via $or mysql_native_password USING PASSWORD('$password')" or=OR; done <${loginsFile}
 mariadb -h "$SERVER" -u root --loose-skip-print-query-on-error <<SQL
@@ -87,9 +113,9 @@ SET sql_mode = ANSI_QUOTES;
 CREATE DATABASE IF NOT EXISTS "$DATABASE";
 CREATE USER IF NOT EXISTS '$DATABASE' ACCOUNT LOCK;
 ALTER USER '$DATABASE' IDENTIFIED VIA $via ACCOUNT UNLOCK;
-GRANT ALL ON "$(echo "$DATABASE" | sed 's/_/\\_/g')".* TO '$DATABASE';
+${grantDatabase} TO '$DATABASE';
 SQL`,
-  shell: `${asRoot}; exec mariadb -u root "$@" $DATABASE`,
+  shell: mariadbShell,
   dumps: 'mysql',
 };
 

@@ -193,7 +193,8 @@ export const dataTexts: CommandTexts = {
     examples: { 'Undo `db attach`': 'db detach shop-web' },
   },
   'db shell': {
-    summary: "run the server's client, such as psql, as its administrator",
+    summary: "run the server's client, such as psql",
+    text: "Run the server's client as its administrator. In the database of an app, which `--database` names, the client has only the rights of that app.",
     args: { arguments: 'arguments of the client, after --' },
     examples: {
       'Open the database of an app': 'db shell main -d app_shop_web',

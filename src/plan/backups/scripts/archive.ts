@@ -2,7 +2,7 @@
 // the login of a dump.
 // Guarantees: the spool has all WAL since a base backup, or is discarded. It and the WAL that the server keeps for it
 // take a limited share of the disk. A replay fails unless it reaches its time.
-import { postgres } from './postgres.ts';
+import { dumpDatabase, postgres } from './postgres.ts';
 
 /**
  * Below the data directory, so that it moves with the data, and ends with it. pg_basebackup and pg_rewind skip a name
@@ -146,7 +146,8 @@ if [ "$database" ]; then
   # Another restore may have been under way at that time.
   sql -c 'SET client_min_messages = warning' -c 'DROP DATABASE IF EXISTS ${loadedName}' -c "ALTER DATABASE \"$database\" RENAME TO ${loadedName}"
   oid=$(date +%s)
-  pg_dump --no-password --no-tablespaces --format=custom --compress=0 --file="$dump/$oid.dump" ${loadedName}
+  ${dumpDatabase}
+  dump_database ${loadedName} "$dump/$oid.dump"
   echo "$oid ${loadedName}" >"$dump/databases"; echo 'SELECT;' >"$dump/globals.sql"
 fi
 kill -INT $server; wait $server`;
@@ -159,6 +160,7 @@ const replace = String.raw`oid_of() { sql -c "SELECT oid FROM pg_database WHERE 
 is_done=$(oid_of "$kept"); [ -z "$is_done" ] || exit 0
 drop() { PGDATABASE=postgres sql -c 'SET client_min_messages = warning' -c 'DROP DATABASE IF EXISTS ${loadedName} WITH (FORCE)'; }
 drop; trap drop EXIT
+has_clients=1
 ${postgres.load}
 [ -z "$failures" ] || { echo "the dump of $database did not load: $(grep -im 1 error: errors || head -n 1 errors)" >&2; exit 1; }
 previous=$(oid_of "$database")

@@ -1,7 +1,8 @@
 // Dumps and loads MariaDB and MySQL: the accounts in `users.sql`, and line N of `databases` in `N.grants.sql`,
-// `N.tables.sql`, `N.programs.sql` and `N.views.sql`. The tables of all databases are from one transaction.
-// Guarantees: a load gives no text of a user to the administrator's client as a script. A database whose tables fail is
-// left out.
+// `N.tables.sql`, `N.programs.sql` and `N.views.sql` (ADR 48).
+// Guarantees: the tables of databases with the same authors are from one moment. MariaDB calls functions when it opens
+// a view, so a dump opens none as the administrator, and during a load no function has any rights. A load gives no text
+// of a user to the administrator's client as a script. A database whose tables fail is left out.
 import type { Scripts } from './scripts.ts';
 
 // With a random password for root, only the app's user is known.
@@ -15,15 +16,15 @@ to() { program=$1; shift; MYSQL_PWD=$MYSQL_PWD $program --host=127.0.0.1 --port=
 sql() { to $client --binary-mode --comments --batch --skip-column-names --default-character-set=binary "$@"; }`;
 
 /**
- * Writes one file for each database, without the final definitions of the views. A name with a line break could forge a
- * beginning.
+ * Writes one file for each database, from the number after `count` on, without the final definitions of any views. A
+ * name with a line break could forge a beginning.
  * Each line arrives in pieces, followed by an empty one: mawk takes quadratic time to read a long line.
  */
 const divide = String.raw`!inside && /^CREATE DATABASE \/\*!32312 / { close(file); file = (++count) ".tables.sql"; printf "%s", header >file; uses = 0 }
 !inside && /^USE / { uses++ }
 { inside = !inside || $0 != ""; piece = inside ? $0 : "\n" }
-!count { header = header piece }
-count && uses < 2 { printf "%s", piece >file }
+!file { header = header piece }
+file && uses < 2 { printf "%s", piece >file }
 END { if (count != expected) { print "the dump has " count + 0 " of " expected " databases" >"/dev/stderr"; exit 1 } }`;
 
 const quoted = (column: string): string => `char(96), replace(${column}, char(96), repeat(char(96), 2)), char(96)`;
@@ -48,13 +49,23 @@ FROM information_schema.columns, (
 ) sequences WHERE ${isCurrent('table_schema')}
   AND locate(BINARY concat('val(', home, '.', name, ')'), regexp_replace(column_default, '(?s)''.*''', ' '))`;
 
-/** Prints the statements that show the definitions in the current database, each after a line with its type. */
-const listDefinitions = `SELECT concat('SELECT ''', type, '''$end SHOW CREATE ', type, ' ', ${quoted('name')}, '$end') FROM (
-  SELECT 1 step, 0 place, routine_type type, routine_name name FROM information_schema.routines WHERE ${isCurrent('routine_schema')}
-  UNION ALL SELECT 2, action_order, 'TRIGGER', trigger_name FROM information_schema.triggers WHERE ${isCurrent('trigger_schema')}
-  UNION ALL SELECT 3, 0, 'EVENT', event_name FROM information_schema.events WHERE ${isCurrent('event_schema')}
-  UNION ALL SELECT 4, 0, 'VIEW', table_name FROM information_schema.views WHERE ${isCurrent('table_schema')}
-) objects ORDER BY step, place, type`;
+const showCreate = `concat('SELECT ''', type, '''$end SHOW CREATE ', type, ' ', ${quoted('name')}, '$end')`;
+
+/**
+ * Each prints the statements that show definitions in the current database. That of a program follows a line with its
+ * type. Views have no such line, because their functions can change how the session prints it.
+ */
+const listDefinitions = {
+  routines: `SELECT ${showCreate} FROM (
+    SELECT routine_type type, routine_name name FROM information_schema.routines WHERE ${isCurrent('routine_schema')}
+  ) objects ORDER BY type`,
+  triggersAndEvents: `SELECT ${showCreate} FROM (
+    SELECT action_order place, 'TRIGGER' type, trigger_name name FROM information_schema.triggers WHERE ${isCurrent('trigger_schema')}
+    UNION ALL SELECT 0, 'EVENT', event_name FROM information_schema.events WHERE ${isCurrent('event_schema')}
+  ) objects ORDER BY type DESC, place`,
+  views: `SELECT concat('SHOW CREATE VIEW ', ${quoted('table_name')}, '$end') FROM information_schema.tables
+    WHERE table_type = 'VIEW' AND ${isCurrent('table_schema')}`,
+};
 
 /**
  * Turns the rows of SHOW CREATE into statements. Only the administrator may name their definers, but the client can
@@ -85,9 +96,127 @@ NF == 1 { type = $1; next }
   print "SET sql_mode = ''; SET NAMES binary; SET @definition = '" text "';\n" settings "EXECUTE IMMEDIATE @definition;" >file
 }`;
 
+/** Identifies the accounts that can put a view into a database. Those with global privileges can do so in each. */
+const authors = `(SELECT sha2(coalesce(group_concat(DISTINCT author ORDER BY author), ''), 256) FROM (
+    SELECT db, concat(hex(user), '@', hex(host)) author FROM mysql.db WHERE 'Y' IN (create_priv, create_view_priv)
+    UNION ALL SELECT db, concat(hex(user), '@', hex(host), ' of a table') FROM mysql.tables_priv WHERE table_priv LIKE '%Create%'
+  ) grants WHERE BINARY schema_name LIKE BINARY db)`;
+
+/** Prints `GROUP HEX NAME` for each database. A name with a line break could forge a line, so it fails the dump. */
+const listDatabases = `SET group_concat_max_len = 1 << 30;
+SELECT concat_ws(' ', $authors, hex(schema_name), replace(schema_name, char(10), '?')) line FROM information_schema.schemata
+  WHERE schema_name NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') ORDER BY line`;
+
+const tablesOfGroup = 'information_schema.tables WHERE hex(table_schema) IN ($schemas)';
+const lacksSnapshots = "engine NOT IN ('InnoDB', 'ROCKSDB')";
+
+/**
+ * Prints the options that keep the dump program from opening the views. It compares names as Latin-1 without case, so
+ * a view stays if its option would also leave out a table.
+ */
+const listIgnored = `SELECT concat('--ignore-table=', name) FROM (
+  SELECT BINARY concat(table_schema, '.', table_name) name FROM ${tablesOfGroup} AND table_type = 'VIEW'
+) views WHERE NOT locate(char(10), name) AND convert(name USING latin1) NOT IN (
+  SELECT convert(BINARY concat(table_schema, '.', table_name) USING latin1) FROM ${tablesOfGroup} AND table_type <> 'VIEW')`;
+
+const lockTables = `SET group_concat_max_len = 1 << 30, lock_wait_timeout = 10;
+SELECT concat('FLUSH TABLES ', group_concat(${quoted('table_schema')}, '.', ${quoted('table_name')}), ' WITH READ LOCK')
+  INTO @statement FROM ${tablesOfGroup} AND ${lacksSnapshots};
+PREPARE locking FROM @statement; EXECUTE locking;`;
+
+const findWaiting =
+  "SELECT 1 FROM information_schema.processlist WHERE user = '$user' AND state LIKE 'Waiting for table%'";
+
+/**
+ * Dumps the tables of a group from one moment. A transaction does not cover MyISAM, Aria or MEMORY, so a second session
+ * locks those tables meanwhile. If an app then waits for an exclusive lock, as with LOCK TABLES or TRUNCATE, the dump
+ * waits behind that app. It is then repeated with locks of its own, which also stop the writes to other tables.
+ * Each `DO` shows that the second session still has its locks.
+ */
+const dumpTables = String.raw`stage() { export LC_ALL=C; "$@" || : >"$work/failed"; }
+write_tables() {
+  { to $dumper $options --skip-triggers "$@" || : >"$work/failed"; } | stage sed G | stage fold -b -w 8000 |
+    stage awk -v count=$number -v expected=$last -f "$work/divide"
+}
+keep_locked() {
+  echo "${lockTables} SELECT 'locked';"
+  until [ -e "$work/written" ]; do
+    if [ -e "$work/locked" ] && [ "$(sql -e "${findWaiting}")" ]; then : >"$work/failed"; return; fi
+    echo 'DO 1;'; sleep 0.2
+  done
+  echo 'DO 1;'
+}
+while_locked() {
+  rm -f "$work/locked" "$work/written"
+  keep_locked | { sql --unbuffered --skip-reconnect 2>/dev/null || : >"$work/failed"; } |
+    { if read -r _; then : >"$work/locked"; "$@"; fi; : >"$work/written"; }
+  [ ! -e "$work/failed" ] || { rm "$work/failed"; return 1; }
+}
+dump_tables() {
+  sql --raw -e "${listIgnored}" >"$work/views"
+  set -- --databases "$@"; while IFS= read -r option; do set -- "$option" "$@"; done <"$work/views"
+  locked=$(sql -e "SELECT if(sum(${lacksSnapshots}), count(DISTINCT hex(table_schema)), 0) FROM ${tablesOfGroup}")
+  if [ "$locked" = 0 ]; then write_tables --single-transaction "$@"
+  elif while_locked write_tables --single-transaction "$@"; then :
+  elif [ "$locked" = 1 ]; then write_tables --lock-tables "$@"
+  elif [ "$owner" = root ]; then write_tables --lock-all-tables "$@"
+  else
+    write_tables --lock-tables "$@"
+    loaded; failed "its databases are from different moments, because only root can lock their MyISAM, Aria or MEMORY tables together"
+  fi
+  [ ! -e "$work/failed" ]
+}`;
+
+/** Sets `identifier` to the database `$name`, and `pattern` to its form in a GRANT, where `_` matches any character. */
+const quoteName = String.raw`quote=$(printf '\140')
+wildcards='[_%\\]'; [ "$(sql -e 'SELECT @@partial_revokes' 2>/dev/null)" != 1 ] || wildcards='a^'
+quote_name() {
+  identifier=$quote$(printf %s "$name" | sed "s/$quote/&&/g")$quote
+  pattern=$(printf %s "$identifier" | sed "s/$wildcards/\\\\&/g")
+}`;
+
+/**
+ * Logs in as a new account that reads only the given databases, and calls no function. REFERENCES shows it the names of
+ * other sequences. The next dump drops an account that a failure has left. A replica must not log these changes.
+ * MySQL with super_read_only creates no account; since version 8, it calls no function when it opens a view.
+ */
+const becomeReader = String.raw`owner=$user owner_password=$MYSQL_PWD reader="photoncloud_dump@'127.0.0.1'"
+as_owner() (user=$owner MYSQL_PWD=$owner_password; "$@")
+is_frozen=$(sql -e "SELECT 1 FROM DUAL WHERE @@super_read_only AND @@version NOT LIKE '5.%'" 2>/dev/null || true)
+has_reader() { [ "$owner" = root ] && [ -z "$is_frozen" ]; }
+replace_reader() {
+  ! has_reader || printf '%s;\n' 'SET sql_log_bin = 0' "DROP USER IF EXISTS $reader" "$@" | as_owner sql --default-character-set=utf8mb4
+}
+become_reader() {
+  has_reader || return 0
+  user=photoncloud_dump MYSQL_PWD=Aa1-$(cat /proc/sys/kernel/random/uuid)
+  for name; do
+    quote_name; shift; set -- "$@" "GRANT SELECT, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES ON $pattern.* TO $reader"
+  done
+  replace_reader "CREATE USER $reader IDENTIFIED BY '$MYSQL_PWD'" "GRANT REFERENCES, RELOAD ON *.* TO $reader" "$@"
+}`;
+
 // With skip-name-resolve, MariaDB ignores an account with a host name, and cannot show it (errors 1133 and 1141). The
-// dump must not grant it a role, which would create it without a password. LOCK TABLES in a load would keep a table
-// from using its sequence.
+// dump must not grant it a role, which would create it without a password.
+const dumpAccounts = String.raw`if [ "$user" != root ]; then :
+elif has --system; then
+  to $dumper --system=users,plugins,udfs,servers --insert-ignore --force >users.sql 2>"$work/errors" || {
+    code=$?; sed -n "s/.*'SHOW CREATE USER \(.*\)': .*(1133)$/ \1 /p" "$work/errors" >"$work/ignored"
+    ! grep -aviE '\((1133|1141)\)$|^warning' "$work/errors" >&2 && [ $code = 2 ] && [ -s "$work/ignored" ] || exit 1
+    grep -avFf "$work/ignored" users.sql >"$work/users"; cat "$work/users" >users.sql
+  }
+else to $dumper $common --single-transaction --databases mysql >users.sql; fi`;
+
+const chooseHistory = String.raw`if has '\(-H, \)*--dump-history'; then
+  by_transaction=$(sql -e "SELECT concat(table_schema, '.', table_name) FROM information_schema.columns
+    WHERE hex(table_schema) IN ($schemas) AND generation_expression = 'ROW START' AND data_type = 'bigint' LIMIT 1")
+  [ "$by_transaction" ] || options="$options --dump-history"
+  [ -z "$by_transaction" ] || { loaded; failed "it lacks the history of tables, because mariadb-dump refuses that of $by_transaction"; }
+fi`;
+
+// Databases with the same authors form a group, which has its own account and sessions: even a function that runs as
+// its definer can change the settings of the session. Only the administrator may read the routines of other definers,
+// which opens no view. LOCK TABLES in a load would keep a table from using its sequence.
 const dump = String.raw`work=$(mktemp -d); cd "$dump"; end=@$(cut -c 1-2,25- /proc/sys/kernel/random/uuid)
 cat >"$work/divide" <<'END'
 ${divide}
@@ -95,54 +224,91 @@ END
 cat >"$work/definitions" <<'END'
 ${writeDefinitions}
 END
+${quoteName}
+${becomeReader}
+${dumpTables}
 $dumper --help >"$work/help"
 has() { grep -q -e "^ *$1[ =[]" "$work/help"; }
-options='--single-transaction --hex-blob --no-tablespaces --skip-comments --skip-add-locks'
-if has --set-gtid-purged; then options="$options --set-gtid-purged=OFF"; fi
-if [ "$user" != root ]; then :
-elif has --system; then
-  to $dumper --system=users,plugins,udfs,servers --insert-ignore --force >users.sql 2>"$work/errors" || {
-    code=$?; sed -n "s/.*'SHOW CREATE USER \(.*\)': .*(1133)$/ \1 /p" "$work/errors" >"$work/ignored"
-    ! grep -aviE '\((1133|1141)\)$|^warning' "$work/errors" >&2 && [ $code = 2 ] && [ -s "$work/ignored" ] || exit 1
-    grep -avFf "$work/ignored" users.sql >"$work/users"; cat "$work/users" >users.sql
-  }
-else to $dumper $options --databases mysql >users.sql; fi
-if has '\(-H, \)*--dump-history'; then
-  by_transaction=$(sql -e "SELECT concat(table_schema, '.', table_name) FROM information_schema.columns
-    WHERE generation_expression = 'ROW START' AND data_type = 'bigint' LIMIT 1")
-  [ "$by_transaction" ] || options="$options --dump-history"
-  [ -z "$by_transaction" ] || { loaded; failed "it has no history of any table, because mariadb-dump refuses that of $by_transaction"; }
-fi
-sql --raw >databases -e "SELECT schema_name FROM information_schema.schemata
-  WHERE schema_name NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
-set --; while IFS= read -r name; do set -- "$@" "$name"; done <databases
-if [ $# -gt 0 ]; then
-  stage() { export LC_ALL=C; "$@" || : >"$work/failed"; }
-  { to $dumper $options --skip-triggers --databases "$@" || : >"$work/failed"; } |
-    stage sed G | stage fold -b -w 8000 | stage awk -v expected=$# -f "$work/divide"
-  [ ! -e "$work/failed" ]
-fi
+show() {
+  sql --raw --database="$name" -e "$1" >"$work/statements"
+  sql --database="$name" --delimiter="$end" --init-command="SET sql_mode = ''" <"$work/statements"
+}
+common='--hex-blob --no-tablespaces --skip-comments --skip-add-locks'
+if has --set-gtid-purged; then common="$common --set-gtid-purged=OFF"; fi
+replace_reader
+${dumpAccounts}
 prepares=$(sql -e "PREPARE probe FROM 'DROP EVENT IF EXISTS mysql.probe'; SELECT version() LIKE '%MariaDB%'" 2>/dev/null || echo 0)
-sequences=$(sql -e "SELECT 1 FROM information_schema.tables WHERE table_type = 'SEQUENCE' LIMIT 1")
+authors=0; [ "$user" != root ] || authors="${authors}"
+sql --raw -e "${listDatabases}" >"$work/groups"
+cut -d ' ' -f 3- "$work/groups" >databases
 number=0
-for name; do
-  number=$((number + 1)) collation=$(sql --database="$name" -e 'SELECT @@collation_database')
-  [ -z "$sequences" ] || sql --database="$name" -e "${listGrants}" >$number.grants.sql
-  sql --raw --database="$name" -e "${listDefinitions}" >"$work/statements"
-  sql --database="$name" --delimiter="$end" --init-command="SET sql_mode = ''" <"$work/statements" >"$work/rows"
-  LC_ALL=C awk -F '\t' -v number=$number -v collation="$collation" -v prepares="$prepares" -v end="$end" -f "$work/definitions" "$work/rows"
-done`;
+for group in $(cut -d ' ' -f 1 "$work/groups" | uniq); do
+  grep -a "^$group " "$work/groups" >"$work/group"
+  schemas=$(awk '{ printf "%s\047%s\047", (NR > 1 ? "," : ""), $2 }' "$work/group")
+  cut -d ' ' -f 3- "$work/group" >"$work/names"
+  set --; while IFS= read -r name; do set -- "$@" "$name"; done <"$work/names"
+  options=$common last=$((number + $#))
+  become_reader "$@"
+  ${chooseHistory}
+  dump_tables "$@"
+  [ $number != 0 ] || sequences=$(sql -e "SELECT 1 FROM information_schema.tables WHERE table_type = 'SEQUENCE' LIMIT 1")
+  for name; do
+    number=$((number + 1)) collation=$(sql --database="$name" -e 'SELECT @@collation_database')
+    [ -z "$sequences" ] || sql --database="$name" -e "${listGrants}" >$number.grants.sql
+    {
+      as_owner show "${listDefinitions.routines}"
+      show "${listDefinitions.triggersAndEvents}"
+      echo VIEW; show "${listDefinitions.views}"
+    } >"$work/rows"
+    LC_ALL=C awk -F '\t' -v number=$number -v collation="$collation" -v prepares="$prepares" -v end="$end" -f "$work/definitions" "$work/rows"
+  done
+done
+replace_reader`;
+
+/**
+ * MariaDB calls the deterministic functions of a view with the rights of the session that creates the view, or that
+ * grants one of its columns. So meanwhile no routine is deterministic, and each runs as an account that may only call
+ * others: a function in a package is deterministic by its text. The file `resume` undoes this. MySQL 8 calls
+ * none, and lacks this table.
+ */
+const suspendRoutines = `suspend_routines() {
+  : >resume; has_table=$(sql -e "SHOW TABLES IN mysql LIKE 'proc'"); [ "$has_table" ] || return 0
+  accounts="$(account 0), $accounts"
+  sql >resume <<SQL
+SELECT concat('UPDATE mysql.proc SET is_deterministic = ', quote(is_deterministic), ', security_type = ', quote(security_type),
+  ', definer = _utf8 x', quote(hex(definer)), ' WHERE db = _utf8 x', quote(hex(db)), ' AND name = _utf8 x', quote(hex(name)),
+  ' AND type = ', quote(type), ';') FROM mysql.proc;
+CREATE USER $(account 0) IDENTIFIED BY '$password'; GRANT EXECUTE ON *.* TO $(account 0);
+UPDATE mysql.proc SET is_deterministic = 'NO', security_type = 'DEFINER', definer = 'photoncloud_load0@127.0.0.1';
+SQL
+}`;
+
+/** A view needs the views that it uses, so this repeats them all while that creates more. */
+const createViews = `try_views() {
+  number=0
+  while IFS= read -r name; do
+    file=$dump/$((number += 1)).views.sql
+    [ ! -e "$file" ] || sql --force --database="$name" <"$file" 2>&1 >/dev/null || true
+  done <"$dump/databases"
+}
+create_views() {
+  previous=
+  while missing=$(try_views | grep -ac ^ERROR) && { [ -z "$previous" ] || [ "$missing" -lt "$previous" ]; }; do previous=$missing; done
+}`;
 
 // The accounts are loaded twice: definers must exist before their programs, and tables before the privileges on them.
 // Only root@localhost may grant PROXY (error 1698), and MariaDB keeps privileges on dropped objects (1054, 1146, 1305).
 // The accounts may change the password of root, so an administrator of our own continues. Each database has a loader
-// with access to nothing else; in a GRANT, an underscore matches any character. MariaDB's image keeps the password of
+// with access to nothing else. No event may run: it could replace a suspended routine. MariaDB's image keeps the password of
 // its health check in a file. A database that is left out is dropped again after each later one, which may have created
 // a placeholder in it. Only accounts that are dumped as tables need FLUSH PRIVILEGES, which would hide an account with
 // a host name from the second load. MySQL has a binary log by default, and then refuses most functions.
-const load = String.raw`work=$(mktemp -d); cd "$work"; password=$(cat /proc/sys/kernel/random/uuid) quote=$(printf '\140')
+const load = String.raw`work=$(mktemp -d); cd "$work"; password=$(cat /proc/sys/kernel/random/uuid)
 check=$(sed -n 's/^password=//p' "$(sql -e 'SELECT @@datadir')/.my-healthcheck.cnf" 2>/dev/null || true)
-wildcards='[_%\\]'; [ "$(sql -e 'SELECT @@partial_revokes' 2>/dev/null)" != 1 ] || wildcards='a^'
+${quoteName}
+${suspendRoutines}
+${createViews}
+[ "$(sql -e 'SELECT @@event_scheduler')" != ON ] || sql -e 'SET GLOBAL event_scheduler = OFF'
 account() { echo "photoncloud_load$1@'127.0.0.1'"; }
 administer() { sql --default-character-set=utf8mb4 "$@"; }
 users() {
@@ -157,11 +323,9 @@ users --host=localhost --protocol=socket --socket="$(sql -e 'SELECT @@socket')"
 user=photoncloud_load MYSQL_PWD=$password accounts=$(account)
 sql -e 'SET GLOBAL log_bin_trust_function_creators = 1' 2>/dev/null || true
 tables() {
-  identifier=$(printf %s "$name" | sed "s/$quote/&&/g")
-  drop="DROP DATABASE IF EXISTS $quote$identifier$quote"
-  pattern=$(printf %s "$identifier" | sed "s/$wildcards/\\\\&/g")
+  quote_name; drop="DROP DATABASE IF EXISTS $identifier"
   printf '%s;\n' "$drop" "CREATE USER $(account $number) IDENTIFIED BY '$password'" "GRANT REFERENCES ON *.* TO $(account $number)" \
-    "GRANT ALL ON $quote$pattern$quote.* TO $(account $number)" | administer || exit
+    "GRANT ALL ON $pattern.* TO $(account $number)" | administer || exit
   accounts="$(account $number), $accounts"
   grants=$dump/$number.grants.sql code=0
   { [ ! -s "$grants" ] || administer <"$grants"; } && (user=photoncloud_load$number; sql) || { code=1; printf '%s;\n' "$drop" >>drops; }
@@ -169,6 +333,7 @@ tables() {
   return $code
 }
 for part in tables programs views; do
+  if [ $part = views ]; then suspend_routines; create_views; fi
   number=0
   while IFS= read -r name; do
     file=$dump/$((number += 1)).$part.sql
@@ -184,6 +349,7 @@ while [ $number -gt 0 ]; do
   number=$((number - 1))
 done
 if grep -aqs '^CREATE USER' "$dump/users.sql"; then cat "$dump/users.sql" >users; users; fi
+sql <resume
 [ -z "$check" ] || for host in localhost 127.0.0.1 ::1; do echo "ALTER USER IF EXISTS healthcheck@'$host' IDENTIFIED BY '$check';"; done | sql
 sql -e "DROP USER $accounts"`;
 

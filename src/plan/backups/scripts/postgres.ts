@@ -8,19 +8,26 @@ const login = `PGUSER=$(value POSTGRES_USER) PGPASSWORD=$(value POSTGRES_PASSWOR
 [ "$PGUSER" ] || PGUSER=postgres
 export PGUSER PGPASSWORD PGHOST=127.0.0.1 PGPORT="$port" PGDATABASE=postgres
 export PGOPTIONS='-c role=none -c search_path=pg_catalog -c default_transaction_read_only=off -c statement_timeout=0'
-PGOPTIONS="$PGOPTIONS -c local_preload_libraries="
+PGOPTIONS="$PGOPTIONS -c local_preload_libraries= -c standard_conforming_strings=on"
 sql() { psql --no-psqlrc --no-password --quiet --no-align --tuples-only --set ON_ERROR_STOP=1 --set VERBOSITY=terse "$@"; }`;
 
-// An interrupted DROP DATABASE leaves the limit -2. restic finds more unchanged blocks in an archive that is not
-// compressed.
-// A new server can't create the tablespaces, whose directories are missing or have the previous files.
+/**
+ * Defines `dump_database NAME FILE`. The owner's client_encoding could turn a character of a definition into a
+ * backslash, and so end its quotes. restic finds more unchanged blocks in an archive that is not compressed. A new
+ * server can't create the tablespaces, whose directories are missing or have the previous files.
+ */
+export const dumpDatabase = `dump_database() {
+  encoding=$(PGDATABASE=$1 sql -c 'SHOW server_encoding')
+  PGDATABASE=$1 pg_dump --no-password --no-tablespaces --encoding="$encoding" --format=custom --compress=0 --file="$2"
+}`;
+
+// An interrupted DROP DATABASE leaves the limit -2.
 const dump = `cd "$dump"
+${dumpDatabase}
 closed=$(sql -c "SELECT datname FROM pg_database WHERE NOT datallowconn AND datname <> 'template0'")
 [ -z "$closed" ] || { echo "could not dump a database that allows no connections: $closed" >&2; exit 1; }
 sql -F ' ' -o databases -c 'SELECT oid, datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY oid'
-while read -r oid name; do
-  PGDATABASE=$name pg_dump --no-password --no-tablespaces --format=custom --compress=0 --file="$oid.dump"
-done <databases
+while read -r oid name; do dump_database "$name" "$oid.dump"; done <databases
 pg_dumpall --no-password --roles-only --file=globals.sql`;
 
 /**
@@ -160,6 +167,76 @@ SELECT format('GRANT %s TO %I', privilege, :'role') FROM lent
   UNION ALL SELECT format('ALTER DATABASE %I CONNECTION LIMIT -1', datname) FROM pg_database
     WHERE datname = current_database() AND datconnlimit = 0 \gexec`;
 
+/** Lists the objects of superusers, with the names by which later entries refer to them. */
+const listSuperusersNames = `SELECT oid, name FROM (
+  SELECT oid, oid::regclass::text, relowner FROM pg_class WHERE relkind NOT IN ('i', 'I', 't')
+  UNION ALL SELECT oid, oid::regprocedure::text, proowner FROM pg_proc
+  UNION ALL SELECT oid, oid::regtype::text, typowner FROM pg_type
+  UNION ALL SELECT oid, oid::regoperator::text, oprowner FROM pg_operator
+) objects (oid, name, owner) WHERE oid >= 16384 AND owner IN (SELECT oid FROM pg_roles WHERE rolsuper) ORDER BY oid, name`;
+
+/** Closes the database, and writes the statements that undo this to the file `reopen`. Its owner could lift a limit. */
+const close = String.raw`SELECT format('ALTER DATABASE %I OWNER TO %s; ALTER DATABASE %1$I CONNECTION LIMIT %s;', datname, datdba::regrole, datconnlimit)
+  FROM pg_database WHERE datname = current_database() \g reopen
+SELECT format('ALTER DATABASE %I OWNER TO CURRENT_USER', current_database()),
+  format('ALTER DATABASE %I CONNECTION LIMIT 0', current_database()) \gexec`;
+
+const thisDatabase = '(SELECT oid FROM pg_database WHERE datname = current_database())';
+
+/** A session that is still starting has only a lock. */
+const endSessions = `SELECT pg_terminate_backend(pid) FROM (
+  SELECT pid FROM pg_locks WHERE classid = 'pg_database'::regclass AND objid = ${thisDatabase}
+  UNION SELECT pid FROM pg_stat_activity WHERE datid = ${thisDatabase} AND usesysid IS NOT NULL
+) sessions WHERE pid <> pg_backend_pid()`;
+
+/**
+ * Keeps the superuser from objects that an app has put in the place of others: the owner of a schema can drop or rename
+ * all in it. `with_apps` runs a step in which apps may act, and stops the load if a superuser's object has changed. So
+ * does a later error of the superuser, who may have found its name in use.
+ * With `$has_clients`, apps can reach the server, so the database is closed outside of those steps.
+ */
+const guardSuperuser = `cat >close <<'END'
+${close}
+END
+admit() { [ -z "$has_clients" ] || sql -f reopen; }
+expel() {
+  [ "$has_clients" ] || return 0
+  sql -f close || return
+  while sessions=$(sql -c "${endSessions}") || return; [ "$sessions" ]; do sleep 0.1; done
+}
+begin() {
+  [ "$has_clients" ] || return 0
+  expel && planted=$(sql -c "SELECT 1 FROM pg_shdepend WHERE dbid = ${thisDatabase} LIMIT 1") || return
+  [ -z "$planted" ] || { echo 'error: an app has created objects in it before the load' >&2; return 1; }
+}
+read_names() { previous_names=$names; names=$(sql -c "${listSuperusersNames}"); }
+names_are_kept() {
+  read_names || return
+  [ "$names" = "$previous_names" ] ||
+    { echo "error: an app has replaced a superuser's object during the load" >&2; return 1; }
+}
+must() { [ -z "$is_stopped" ] || return 0; "$@" </dev/null >/dev/null 2>>errors || is_complete= is_stopped=1; }
+with_apps() {
+  must read_names; must admit
+  [ "$is_stopped" ] || "$@"
+  have_apps_acted=1; must expel; must names_are_kept
+}
+as_superuser() { if [ "$have_apps_acted" ]; then must restore "$1" --exit-on-error; else try restore "$1"; fi; }`;
+
+/**
+ * Creates the database, and sets `encoding` to that of its archive. Version 2.0.0 took the owner's settings, of which
+ * two together can make statements of a text.
+ */
+const create = String.raw`create() {
+  pg_restore --create --list --file=contents "$dump/$oid.dump" && LC_ALL=C awk -f divide roles contents >lists &&
+    pg_restore --create --use-list=first --file=database "$dump/$oid.dump" || return
+  encoding=$(LC_ALL=C sed -n "s/^SET client_encoding = '\(.*\)';$/\1/p" database | head -n 1)
+  LC_ALL=C sed -E '1,/^\\connect /{/^CREATE DATABASE (postgres|template1) /d;}' database >create && sql -f create || return
+  grep -am 1 '^SET standard_conforming_strings' database | grep -q off || return 0
+  [ "$(PGDATABASE=$name sql -c 'SHOW server_encoding')" = "$encoding" ] ||
+    { echo "error: its dump is unsafe, with standard_conforming_strings off and the client_encoding $encoding" >&2; return 1; }
+}`;
+
 // Functions of a user run during a load, for example in a CHECK, and could undo a SET ROLE of the superuser. So each
 // list has a login. The image may have created roles. The superuser keeps its present password until the end.
 // TimescaleDB must not act on its tables during a load. A database is complete without statistics, which autovacuum
@@ -180,11 +257,8 @@ ${lend}
 END
 try() { "$@" </dev/null >/dev/null 2>>errors || is_complete=; }
 restore() { [ ! -s "$1" ] || pg_restore --no-password --no-tablespaces --dbname=application_name=pg_restore --use-list "$@" "$dump/$oid.dump"; }
-create() {
-  pg_restore --create --list --file=contents "$dump/$oid.dump" && LC_ALL=C awk -f divide roles contents >lists &&
-    pg_restore --create --use-list=first --file=database "$dump/$oid.dump" &&
-    LC_ALL=C sed -E '1,/^\\connect /{/^CREATE DATABASE (postgres|template1) /d;}' database >create && sql -f create
-}
+${create}
+${guardSuperuser}
 as_owner() {
   loader=photoncloud_$oid$list; role=$(sed -n "s/^$owner //p" roles); [ "$role" ] || role=$loader
   mv "$1" list; : >undo; echo "\set password $password" >variables
@@ -192,23 +266,28 @@ as_owner() {
     (export PGUSER="$loader" PGPASSWORD="$password"; restore list --no-owner --role="$role")
 }
 ${isInert}
+load_as_owner() { try as_owner "$1"; try sql -f undo; }
 load_list() {
-  if [ "$owner" = 0 ] || is_inert "$1"; then try restore "$1"
+  if [ "$is_stopped" ]; then :
+  elif [ "$owner" = 0 ]; then as_superuser "$1"
+  elif is_inert "$1"; then try restore "$1"
   elif [ "$kind" = parsed ] && [ "$1" != entry ]; then while read -r line; do printf '%s\n' "$line" >entry; load_list entry; done <"$1"
-  else try as_owner "$1"; try sql -f undo; fi
+  else with_apps load_as_owner "$1"; fi
 }
+refresh() { try restore deferred; sql -c ANALYZE </dev/null >/dev/null 2>&1 || true; }
 timescale() { ! grep -q '^[0-9; ]*EXTENSION - timescaledb $' contents || echo "ALTER DATABASE :\"name\" $1" | sql --set "name=$name"; }
 while read -r oid name; do
-  is_complete=1; rm -f list* deferred last hazards; : >errors; : >lists
-  try create
-  export PGDATABASE="$name"
-  try timescale 'SET timescaledb.restoring = on'
-  [ -z "$is_complete" ] || while read -r list owner kind; do load_list "$list"; try restore "$list.acl"; done <lists
+  is_complete=1 is_stopped= have_apps_acted= encoding=; rm -f list* deferred last hazards; : >errors; : >lists
+  must create
+  export PGDATABASE="$name" PGCLIENTENCODING="$encoding"
+  must begin
+  must timescale 'SET timescaledb.restoring = on'
+  while read -r list owner kind; do load_list "$list"; [ "$is_stopped" ] || try restore "$list.acl"; done <lists
   try timescale 'RESET timescaledb.restoring'
-  try restore deferred
-  sql -c ANALYZE </dev/null >/dev/null 2>&1 || true
-  try restore last
-  PGDATABASE=postgres
+  with_apps refresh
+  as_superuser last
+  must admit
+  PGDATABASE=postgres; unset PGCLIENTENCODING
   if [ "$is_complete" ]; then ! grep -q '^[0-9]*; 1259 [0-9]* TABLE ' contents || case $name in template*) ;; *) loaded ;; esac; continue; fi
   failed "the database $name is incomplete, and accepts only superusers: $(grep -im 1 error: errors || head -n 1 errors)"
   printf '%s\n' "SELECT format('ALTER DATABASE %I CONNECTION LIMIT 0', datname) FROM pg_database WHERE datname = :'name' \gexec" |

@@ -1,0 +1,95 @@
+// An app's code gains no rights from a backup, an upgrade or a restore of a shared MariaDB, and its backups are from one
+// moment. agent/backups/scripts.real.test.ts has more attacks, also on PostgreSQL.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { quote } from '#install/ssh/shell.ts';
+import { databaseImages } from '#e2e/harness/database-images.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
+import { appOf, type DatabaseCommands, databaseCommands, small, wait } from '#e2e/machines/databases.ts';
+import { addDatabaseImages, busyboxImage } from '#e2e/machines/images.ts';
+
+let cluster: InstalledCluster;
+let on: DatabaseCommands;
+
+const client = `set -- $(echo "$URL" | tr ':/@' '   '); export MYSQL_PWD=$3; client="mariadb -u $2 -h $4 -P $5 -N $6"`;
+const sql = (app: string, text: string): Promise<string> => on.inApp(app, `${client}; $client -e ${quote(text)}`);
+
+before(async () => {
+  cluster = await installCluster({ name: 'dump-rights' });
+  on = databaseCommands(cluster);
+  await addDatabaseImages([cluster.first], ['mariadb']);
+  await cluster.first.must(`mkdir /srv/backups; docker tag ${databaseImages.mariadb} localhost/mariadb:11`);
+  await on.ctl('backup', 'target', 'add', 'near', '/srv/backups');
+});
+afterEach((t) => cluster?.explainFailure(t));
+after(() => cluster?.stop());
+
+async function backUp(service: string): Promise<void> {
+  await on.ctl('backup', 'run', service);
+  assert.match(await on.ctl('backup', 'verify', service), /verified [0-9a-f]{8}/);
+}
+
+test("a backup, a restore, an upgrade and a shell call no app's function as root, and MyISAM tables are whole", async () => {
+  await on.ctl('db', 'create', databaseImages.mariadb, 'maria', ...small);
+  const apps = ['shop', 'wiki'].map((name) => appOf(name, databaseImages.mariadb, 'maria'));
+  await cluster.admin.apply(apps, wait);
+  await sql('wiki', "CREATE TABLE secrets ENGINE = MyISAM AS SELECT 'own' text");
+  const theft = `CREATE FUNCTION f() RETURNS int DETERMINISTIC SQL SECURITY INVOKER BEGIN
+    DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;
+    INSERT INTO app_shop.loot SELECT text FROM app_wiki.secrets; UPDATE app_wiki.secrets SET text = 'new'; RETURN 1; END`;
+  await sql(
+    'shop',
+    `CREATE TABLE loot (text text) ENGINE = MyISAM; EXECUTE IMMEDIATE x'${Buffer.from(theft).toString('hex')}';
+    CREATE SQL SECURITY INVOKER VIEW v AS SELECT round(1.5, f());
+    CREATE TABLE orders (n int) ENGINE = MyISAM; CREATE TABLE items LIKE orders`,
+  );
+  const assertNoTheft = async (): Promise<void> => {
+    assert.equal(await waitFor('MariaDB', () => sql('wiki', 'SELECT text FROM secrets')), 'own');
+    assert.equal(await sql('shop', 'SELECT count(*) FROM loot; SELECT * FROM v'), '0\n1.5');
+  };
+
+  const order = 'INSERT INTO orders VALUES (1); INSERT INTO items VALUES (1); DO sleep(0.002);';
+  await on.inApp('shop', `${client}; yes ${quote(order)} | $client >/tmp/writer 2>&1 &`);
+  await waitFor('an order', () => sql('shop', 'SELECT n FROM items LIMIT 1'));
+  await backUp('maria');
+  await on.ctl('db', 'shell', 'maria', '-d', 'app_shop', '--', '-e', 'SELECT * FROM v');
+  await assertNoTheft();
+
+  await on.ctl('backup', 'restore', '--yes', 'maria');
+  await assertNoTheft();
+  assert.match(await sql('shop', 'SELECT count(*) - (SELECT count(*) FROM items) FROM orders'), /^[01]$/);
+
+  await on.ctl('db', 'upgrade', 'maria', 'localhost/mariadb:11');
+  await assertNoTheft();
+});
+
+const inNotes = (script: string): string => `cd /var/lib/docker/volumes/notes/_data; ${script}`;
+
+test('two files of SQLite have all of a transaction or nothing of it, or else the backup is not verified', async () => {
+  const { admin, first } = cluster;
+  const run = { image: busyboxImage, volumes: [{ source: 'notes', target: '/data' }] };
+  await admin.apply([{ name: 'notes', run, backup: { enabled: false } }], '--wait');
+  await first.must(
+    inNotes("for file in orders items; do sqlite3 $file 'PRAGMA journal_mode = WAL; CREATE TABLE rows (n)'; done"),
+  );
+  const both = `sqlite3 -bail -cmd '.timeout 600000' -cmd "ATTACH 'items' AS items" orders`;
+  const order = 'BEGIN; INSERT INTO main.rows VALUES (1); INSERT INTO items.rows VALUES (1); COMMIT; SELECT 1;';
+  const writer = first.start(inNotes(`until [ -e /tmp/done ]; do echo '${order}'; sleep 0.01; done | ${both}`));
+  await waitFor('a write', async () => writer.output() !== '');
+  await backUp('notes');
+  await first.must('touch /tmp/done');
+  assert.equal((await writer.ended).code, 0);
+  await on.ctl('backup', 'restore', '--yes', 'notes');
+  const difference = 'SELECT count(*) - (SELECT count(*) FROM items.rows) FROM main.rows';
+  assert.equal(await first.must(inNotes(`${both} '${difference}'`)), '0\n');
+
+  const holder = first.start(
+    inNotes(`{ echo 'BEGIN IMMEDIATE; SELECT 1;'; while [ -e /tmp/done ]; do sleep 1; done; } | ${both}`),
+  );
+  await waitFor('the lock', async () => holder.output() !== '');
+  assert.match(await on.ctl('backup', 'run', 'notes'), /from different moments.*database is locked/);
+  assert.match(await on.ctl('backup', 'verify', 'notes'), /not verified: .* from different moments/);
+  await first.must('rm /tmp/done');
+  await holder.ended;
+});

@@ -338,6 +338,7 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
       recordHistory,
       apiPort: api.port,
       tunnels: api.tunnels,
+      useEnforcement: api.useEnforcement,
       volumes,
       keepLogs: logs.keep.bind(logs),
     };

@@ -4,7 +4,14 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { containEach } from '#platform/exceptions.ts';
 import type { Launch } from '#platform/ports.ts';
-import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
+import type {
+  CallView,
+  ConnectionView,
+  EndpointsView,
+  PoliciesView,
+  RecordText,
+  UnreachedTarget,
+} from '#model/network/sidecar-view.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { type CallCount, sumOfCalls } from '#plan/explain/usage/error-rates.ts';
 import type { CountedRequests } from '#plan/explain/usage/requests.ts';
@@ -28,6 +35,8 @@ export interface ServedService {
   closed_streams?: Record<string, string> | undefined;
   /** The instances that are in a subset. Absent if there are none. */
   subsets?: [instance: string, subset: string][] | undefined;
+  /** Where its calls get no connection. Absent if there is no such place. */
+  unreached?: UnreachedTarget[] | undefined;
 }
 
 /** The connections and the recent calls of a service or an instance. */
@@ -61,6 +70,8 @@ export interface AdminAnswers {
   takeRequests(): Later<CountedRequests[]>;
   /** Returns the services that called those of this node within a day. */
   seenCalls(): Later<CallView[]>;
+  /** Returns policies, revocations or the cluster's record, as each process enforces them. */
+  recordTexts(keys: readonly string[]): Later<RecordText[]>;
   reload(): Promise<ServedService[]>;
 }
 
@@ -89,6 +100,8 @@ type Route = (
   req: IncomingMessage,
 ) => Later<object | undefined>;
 
+const urlOf = (req: IncomingMessage): URL => new URL(req.url ?? '/', 'http://admin');
+
 const routes = new Map<string, Route>([
   ['GET /services', (answers) => answers.services()],
   ['GET /connections', (answers, service, instance) => answers.connections(service, instance)],
@@ -96,6 +109,7 @@ const routes = new Map<string, Route>([
   ['GET /endpoints', (answers, service) => answers.endpoints(service)],
   ['GET /policies', (answers, service) => answers.policies(service)],
   ['GET /calls', (answers) => answers.seenCalls()],
+  ['GET /records', (answers, _service, _instance, req) => answers.recordTexts(urlOf(req).searchParams.getAll('key'))],
   ['POST /refusals', (answers) => answers.takeRefusals()],
   ['POST /requests', (answers) => answers.takeRequests()],
   ['POST /reload', (answers) => answers.reload()],
@@ -107,7 +121,7 @@ const routes = new Map<string, Route>([
 ]);
 
 async function answer(req: IncomingMessage, answers: Replaceable): Promise<{ status: number; body: object }> {
-  const { pathname, searchParams } = new URL(req.url ?? '/', 'http://admin');
+  const { pathname, searchParams } = urlOf(req);
   const route = routes.get(`${req.method} ${pathname}`);
   if (!route)
     return { status: 404, body: { code: 'not_found', message: `known routes: ${[...routes.keys()].join(', ')}` } };

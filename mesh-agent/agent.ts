@@ -7,7 +7,7 @@ import type { BasePorts, Store } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { calledName, parseCalledName } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
+import type { CallView, ConnectionView, EndpointsView, PoliciesView, RecordText } from '#model/network/sidecar-view.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
 import { type Refusal, Refusals } from '#plan/network/policies/refusal-counts.ts';
 import type { StoreIdentity, StoreOptions } from '#store/options.ts';
@@ -145,6 +145,7 @@ export class MeshAgent implements Serving {
     return [...names].sort().map((service) => {
       const running = this.#services.get(service);
       const subsets = running?.subsets() ?? [];
+      const unreached = running?.unreached() ?? [];
       return {
         service,
         config_digest: running?.config.digest ?? '',
@@ -155,6 +156,7 @@ export class MeshAgent implements Serving {
         taken: [...(running?.taken() ?? []), ...(this.#names?.taken() ?? [])],
         closed_streams: running?.closedStreams(),
         ...(subsets.length > 0 && { subsets }),
+        ...(unreached.length > 0 && { unreached }),
       };
     });
   }
@@ -206,6 +208,12 @@ export class MeshAgent implements Serving {
       policies: policies.filter((one) => concerns(one.source_service, one.target_service)),
       stale_ms: Math.round(this.#staleMs()),
     };
+  }
+
+  recordTexts(keys: readonly string[]): RecordText[] {
+    return [...this.#ready.values()].flatMap(({ discovery }) =>
+      keys.map((key) => ({ key, text: discovery.textOf(key) ?? '' })),
+    );
   }
 
   takeRefusals(): Refusal[] {

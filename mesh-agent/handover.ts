@@ -108,6 +108,7 @@ export class Handover implements AdminAnswers {
   services = (): ReturnType<AdminAnswers['services']> => this.#serving.services();
   endpoints = (service: string): ReturnType<AdminAnswers['endpoints']> => this.#serving.endpoints(service);
   policies = (service: string): ReturnType<AdminAnswers['policies']> => this.#serving.policies(service);
+  recordTexts = (keys: readonly string[]): ReturnType<AdminAnswers['recordTexts']> => this.#serving.recordTexts(keys);
   reload = (): ReturnType<AdminAnswers['reload']> => this.#serving.reload();
 
   async connections(service: string, instance: string | undefined): Promise<InboundCount | undefined> {

@@ -10,7 +10,7 @@ import { reservedService } from '#model/network/rules.ts';
 import { calledName } from '#model/core/address.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
-import type { ConnectionView, PairView, CallPathView } from '#model/network/sidecar-view.ts';
+import type { ConnectionView, PairView, CallPathView, UnreachedTarget } from '#model/network/sidecar-view.ts';
 import {
   admits,
   type Caller,
@@ -230,6 +230,10 @@ export class MeshService {
 
   ways(target: string): CallPathView[] {
     return this.#calls.ways(target);
+  }
+
+  unreached(): UnreachedTarget[] {
+    return this.#calls.unreached();
   }
 
   /** Returns how calls from and to this service are secured. */

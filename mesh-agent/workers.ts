@@ -8,7 +8,7 @@ import { AggregatorRegistry, type Registry } from 'prom-client';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import { watchForHang } from '#platform/system/hangs.ts';
-import type { CallView, ConnectionView, EndpointsView, PoliciesView } from '#model/network/sidecar-view.ts';
+import type { CallView, ConnectionView, EndpointsView, PoliciesView, RecordText } from '#model/network/sidecar-view.ts';
 import type { CountedRequests } from '#plan/explain/usage/requests.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
 import { countedTogether, type InboundCount, type ServedService } from './admin.ts';
@@ -29,6 +29,7 @@ export function serveParent(agent: MeshAgent, registry: Registry): { orphaned: P
     takeRefusals: () => agent.takeRefusals(),
     takeRequests: () => agent.takeRequests(),
     seenCalls: () => agent.seenCalls(),
+    recordTexts: (keys: string[]) => agent.recordTexts(keys),
     reload: () => agent.reload(),
     unready: () => agent.unready(),
     metrics: () => registry.getMetricsAsJSON(),
@@ -111,6 +112,12 @@ export class Workers implements Serving {
 
   async seenCalls(): Promise<CallView[]> {
     return (await this.#ask<CallView[]>('seenCalls')).flat();
+  }
+
+  async recordTexts(keys: readonly string[]): Promise<RecordText[]> {
+    const all = await this.#ask<RecordText[]>('recordTexts', keys);
+    // A process that does not respond may still have open connections.
+    return all.length < this.#running.size ? [] : all.flat();
   }
 
   async reload(): Promise<ServedService[]> {
@@ -241,6 +248,7 @@ function servedByAll(all: readonly ServedService[][]): ServedService[] {
         const value = each[0]?.[of] ?? '';
         return each.every((one) => one?.[of] === value) ? value : '';
       };
+      const unreached = each.flatMap((one) => one?.unreached ?? []);
       return {
         service,
         config_digest: same('config_digest'),
@@ -251,6 +259,7 @@ function servedByAll(all: readonly ServedService[][]): ServedService[] {
         taken: [...new Set(each.flatMap((one) => one?.taken ?? []))],
         closed_streams: each.find((one) => one?.closed_streams)?.closed_streams,
         ...(each[0]?.subsets && { subsets: each[0].subsets }),
+        ...(unreached.length > 0 && { unreached }),
       };
     });
 }

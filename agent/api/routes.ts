@@ -10,6 +10,7 @@ import {
   parseArchivePath,
   parseCallsPath,
   parseDataPath,
+  parseEnforcementPath,
   parseGonePath,
   parseHistoryPath,
   parseLogsPath,
@@ -30,6 +31,7 @@ import { parseTunnelPath } from '#api/tunnel-protocol.ts';
 import type { ClientCertificate } from '#model/core/generated.ts';
 import { answerArchive, type ArchiveSink } from './archives.ts';
 import { answerBuilds, type BuildSource } from './builds.ts';
+import { answerEnforcement, type EnforcementSource } from './enforcement.ts';
 import { answerGit } from './git.ts';
 import { answerImages, type ImageSource } from './images.ts';
 import { answerGone, answerLogs } from './logs.ts';
@@ -38,7 +40,14 @@ import type { Tunnels } from './tunnels.ts';
 import { answerCalls, answerHistory, answerUsage, type UsageSource } from './usage.ts';
 import { answerDeletion, answerExternalNetworks, answerFound, answerVolumes, type VolumeSource } from './volumes.ts';
 
-export interface RouteOptions extends ArchiveSink, BuildSource, ImageSource, MachineSource, UsageSource, VolumeSource {
+export interface RouteOptions
+  extends ArchiveSink,
+    BuildSource,
+    EnforcementSource,
+    ImageSource,
+    MachineSource,
+    UsageSource,
+    VolumeSource {
   logs: LogSource;
   debug: DebugSessions;
 }
@@ -112,6 +121,9 @@ export async function createRoutes(
   );
   route('GET', systemPath, exactly(systemPath), (_client, _path, _, response) => answerSystem(options, response));
   route('GET', '/v1/network', parseNetworkPath, (_client, peers, _, response) => answerPaths(options, peers, response));
+  route('GET', '/v1/enforcement', parseEnforcementPath, (_client, keys, _, response) =>
+    answerEnforcement(options, keys, response),
+  );
   route('GET', volumesPath, exactly(volumesPath), (_client, _path, _, response) => answerVolumes(options, response));
   route('GET', `${volumesPath}/:name/:sha256`, parseArchivePath, (_client, ...given) =>
     answerArchive(options, ...given),

@@ -10,6 +10,7 @@ import { type HttpsListener, openHttpsListener } from '#platform/net/https-liste
 import { repeat } from '#platform/time/periodic.ts';
 import type { Credentials } from '#api/signer-client.ts';
 import { ClientGate } from '#api/clients/gate.ts';
+import type { Enforcement } from './enforcement.ts';
 import type { RouteOptions } from './routes.ts';
 import { Tunnels } from './tunnels.ts';
 import type { OrderTools } from '#agent/volumes/orders/handler.ts';
@@ -18,7 +19,7 @@ import type { Receiver } from '#agent/moves/receive.ts';
 import type { PassResult } from '#agent/core/part.ts';
 import { type ImageTransfers, peerImagesPath } from '#agent/images/transfers.ts';
 
-export interface AgentApiOptions extends Omit<ClusterPorts, 'random'>, RouteOptions {
+export interface AgentApiOptions extends Omit<ClusterPorts, 'random'>, Omit<RouteOptions, 'enforcement'> {
   listen: string;
   /** The node's certificate. Throws if it has none. */
   credentials: () => Promise<Credentials>;
@@ -33,6 +34,8 @@ export interface AgentApi {
   tunnels: { follow(pass: Pick<PassResult, 'work'>): void };
   /** Connects the API to the node's orders. From now on, the receiver answers the agents of other nodes. */
   useOrders(tools: OrderTools, receiver: Pick<Receiver, 'answer'>): void;
+  /** From now on, this part of the agent reports what the node enforces. */
+  useEnforcement: (part: Enforcement) => void;
   close(): Promise<void>;
 }
 
@@ -60,6 +63,8 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
     });
   let routes: Promise<FastifyInstance> | undefined;
   let receiver: Pick<Receiver, 'answer'> | undefined;
+  let enforcement: Enforcement | undefined;
+  const served = { ...options, enforcement: () => enforcement };
   const settings = {
     context: await contextOf().catch(() => ({})),
     timeoutMs,
@@ -69,7 +74,7 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
       const forNodes = url.startsWith(copiesPath) ? receiver : url.startsWith(peerImagesPath) && options.transfers;
       if (forNodes) return forNodes.answer(request, response, (node) => listener.know(request.socket, `node ${node}`));
       // On demand: fastify takes 2 MiB and 40 ms, and many agents never get a request.
-      routes ??= import('./routes.ts').then(({ createRoutes }) => createRoutes(options, tunnels, admit));
+      routes ??= import('./routes.ts').then(({ createRoutes }) => createRoutes(served, tunnels, admit));
       (await routes).routing(request, response);
     },
     onDropped: (remote: string, reason: string) => gate.dropped(remote, reason),
@@ -96,6 +101,7 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
       receiver = given;
       options.onOrders?.(tools);
     },
+    useEnforcement: (part) => void (enforcement = part),
     close: async () => {
       renewal.cancel();
       gate.close();

@@ -1,6 +1,6 @@
 // Everything that an agent uses outside itself, real or simulated.
 import type { LoginRequest } from '#api/protocol.ts';
-import type { NodeReport, OsUpdate } from '#model/core/generated.ts';
+import type { NodeReport, OsUpdate, Peer } from '#model/core/generated.ts';
 import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
 import type { NodeRange } from '#plan/core/node/network-view.ts';
 import type { DatabaseView } from '#plan/core/node/snapshot.ts';
@@ -169,6 +169,8 @@ export interface WireguardPart extends Part {
   conditions(): ConditionView[];
   /** Returns the ranges that go straight to a connected node; undefined if this node is in no mesh. */
   directRanges(): readonly NodeRange[] | undefined;
+  /** Returns the peers that the interface and its saved state have; undefined if the last update has failed. */
+  peers(): readonly Peer[] | undefined;
   /** Returns this node's key and connections; undefined if it has no key in a mesh. */
   report(): NodeReport['wireguard'];
   /** Sets the function to call when one of these results has changed. */

@@ -9,6 +9,7 @@ import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import { planAgainInMs, planNode } from '#plan/loops/node/node.ts';
 import { isShutDown } from '#plan/apps/instances/shutdown.ts';
 import { refusalText } from '#plan/store/store-trust.ts';
+import { Enforcement } from '#agent/api/enforcement.ts';
 import { TlsReports } from '#agent/ingress/tls-reports.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import type { LoopInterfaces } from './interfaces.ts';
@@ -184,6 +185,9 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     );
     return [...sockets].map((socket) => interfaces.sidecar(socket));
   };
+  const peers = () => (interfaces.wireguard ? interfaces.wireguard.peers() : []);
+  const enforcement = new Enforcement({ ...common, sidecars, peers });
+  interfaces.useEnforcement?.(enforcement);
   const parts: (Part | undefined)[] = [
     // First, as it refuses the data_dir of another node before other parts read it.
     named.identity,
@@ -202,6 +206,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     named.dependencies,
     interfaces.tunnels,
     named.memory,
+    enforcement,
     interfaces.usage,
     // After `usage`, which learns the instances first.
     interfaces.recordHistory?.(sidecars),

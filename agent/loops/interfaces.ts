@@ -1,5 +1,6 @@
 // What the agent's loop is built from.
 import type { EventRecorder } from '#store/events.ts';
+import type { Enforcement } from '#agent/api/enforcement.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part } from '#agent/core/part.ts';
 import type { RecorderOptions } from '#agent/explain/usage/recorder.ts';
@@ -9,6 +10,8 @@ import type { ImageTransfers } from '#agent/images/transfers.ts';
 
 /** The interfaces to the outside, and the parts that the agent's API shares with the loop. */
 export interface LoopInterfaces extends AgentInterfaces {
+  /** Lets the agent's API report what this node enforces. */
+  useEnforcement?: (part: Enforcement) => void;
   /** The handlers of orders; without them, each order fails. */
   openHandlers?: (tools: OrderTools) => OrderHandlers;
   /** Absent without a controller, which writes each push to the audit log. */

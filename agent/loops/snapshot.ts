@@ -192,10 +192,14 @@ export class SnapshotMaker {
 
   async #withLocalCalls(observed: PacketFilterSnapshot, reading: StoreReading): Promise<PacketFilterSnapshot> {
     const { localCalls, localPath, localTargets } = this.#context;
+    const local = await localTargets.observe(reading, observed);
+    const blockedNodes = await localPath.observe();
+    const isCut = observed.ranges?.others.some(({ node }) => blockedNodes.includes(node));
     const whole = {
       ...observed,
-      local: await localTargets.observe(reading, observed),
-      blockedNodes: await localPath.observe(),
+      local,
+      blockedNodes,
+      ...(isCut && { recentCalls: await localCalls.recentCalls() }),
     };
     localCalls.note(whole);
     return whole;

@@ -46,6 +46,7 @@ export interface Endpoint {
   slot: number | undefined;
   /** It is about to stop, or its node is lost. */
   isLeaving: boolean;
+  isUnready?: true;
 }
 
 /** A called service at one of its ports, as far as it is known. */
@@ -173,6 +174,11 @@ export class Discovery {
 
   policies(): readonly MTLSPolicy[] {
     return this.#policies;
+  }
+
+  /** Returns the text of a policy, a revocation or the cluster's record, in the version that is in effect. */
+  textOf(key: string): string | undefined {
+    return this.#base.get(key)?.text;
   }
 
   /** Returns the networks of each service that has any. */
@@ -669,5 +675,6 @@ function endpointOf(one: ServiceInstance, extra: InstancePort | undefined): Endp
     revision: one.revision,
     slot: one.slot,
     isLeaving: isLeaving(one),
+    ...(one.state !== 'ready' && { isUnready: true }),
   };
 }

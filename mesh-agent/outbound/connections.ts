@@ -8,7 +8,7 @@ import { parseCalledName } from '#model/core/address.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
 import type { Transport } from '#plan/network/policies/mtls-policy.ts';
 import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
-import { type Dialled, dial, openTcp } from './dial.ts';
+import { type Dialled, type DialOptions, dial, openTcp } from './dial.ts';
 import { Dials } from './dial-queue.ts';
 import type { Discovery } from '#mesh-agent/discovery/discovery.ts';
 import { thrownFailure } from '#mesh-agent/io/call-failure.ts';
@@ -22,9 +22,11 @@ import { keyOfEndpoint, type Route, type Routing } from './route-table.ts';
 import { leavingName, serverNameOfPart } from '#mesh-agent/io/server-names.ts';
 import { Silence } from '#mesh-agent/io/silence.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
+import { Unreached, type Way } from './unreached.ts';
 
 export interface ConnectionsOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' | 'log'> {
   service: string;
+  nodeId: string | undefined;
   discovery: Discovery;
   identity: () => Identity | undefined;
   limits: Limits;
@@ -56,9 +58,15 @@ interface Kept {
   silence: Silence;
 }
 
+type OwnDialOptions = Pick<
+  DialOptions,
+  'hasPreamble' | 'identity' | 'instanceId' | 'namedPort' | 'onRefused' | 'revoked' | 'serverName'
+>;
+
 const strength = { plain: 0, tls: 1, mtls: 2 } as const satisfies Record<Transport, number>;
 
 export class Connections {
+  readonly unreached: Unreached;
   readonly #options: ConnectionsOptions;
   readonly #routing: Routing;
   readonly #kept = new Map<string, Kept>();
@@ -69,6 +77,7 @@ export class Connections {
   constructor(options: ConnectionsOptions, routing: Routing) {
     this.#options = options;
     this.#routing = routing;
+    this.unreached = new Unreached({ ...options, connects: (target, way) => this.#connects(target, way) });
   }
 
   /** Returns the reusable connections to an endpoint. */
@@ -117,8 +126,7 @@ export class Connections {
     const { part } = parseCalledName(target);
     let dialled: Dialled;
     try {
-      dialled = await dial({
-        ...this.#dialOptions(target, route),
+      dialled = await this.#dial(target, route, {
         instanceId: route.instanceId,
         namedPort: route.namedPort,
         hasPreamble: route.hasPreamble,
@@ -142,7 +150,29 @@ export class Connections {
     return stream;
   }
 
-  #dialOptions(target: string, { address, transport }: Pick<Route, 'address' | 'transport'>) {
+  /** Connects, and notes whether the endpoint was reached. Throws CallFailure. */
+  async #dial(target: string, way: Way, more: OwnDialOptions): Promise<Dialled> {
+    try {
+      const dialled = await dial({ ...this.#dialOptions(target, way), ...more });
+      this.unreached.connected(way);
+      return dialled;
+    } catch (thrown) {
+      if (thrownFailure(thrown).code === 'connect_failed') this.unreached.failed(target, way);
+      throw thrown;
+    }
+  }
+
+  /** Connects as a call does, with its handshake: a path that drops only large packets passes a bare connection. */
+  #connects(target: string, way: Way): Promise<boolean> {
+    const { discovery, identity } = this.#options;
+    const own = { identity: identity(), revoked: discovery.revoked(), onRefused: () => undefined };
+    return dial({ ...this.#dialOptions(target, way), ...own }).then(
+      ({ stream }) => Boolean(stream.destroy()),
+      (thrown: unknown) => thrownFailure(thrown).code !== 'connect_failed',
+    );
+  }
+
+  #dialOptions(target: string, { address, transport }: Way) {
     const { clock, clusterId, limits } = this.#options;
     const { connectMs, handshakeMs } = limits;
     return { address, transport, service: parseCalledName(target).service, clusterId, clock, connectMs, handshakeMs };
@@ -185,7 +215,7 @@ export class Connections {
   async openToSidecar(target: string, address: Address, serverName: string): Promise<Socket> {
     const { discovery, identity } = this.#options;
     const own = { serverName, identity: identity(), revoked: discovery.revoked(), onRefused: () => undefined };
-    return (await dial({ ...this.#dialOptions(target, { address, transport: 'mtls' }), ...own })).stream;
+    return (await this.#dial(target, { address, transport: 'mtls' }, own)).stream;
   }
 
   /** Closes idle connections now, and the others when they become idle. */

@@ -9,7 +9,7 @@ import type { BasePorts } from '#platform/ports.ts';
 import { calledName, type CalledPort, parseCalledName } from '#model/core/address.ts';
 import { type ResolvedTraffic, trafficSettingsOf } from '#model/network/defaults.ts';
 import type { Field } from '#http2/field.ts';
-import type { PairView, CallPathView } from '#model/network/sidecar-view.ts';
+import type { PairView, CallPathView, UnreachedTarget } from '#model/network/sidecar-view.ts';
 import { describeRule, type Transport } from '#plan/network/policies/mtls-policy.ts';
 import { Balancer } from './balancer.ts';
 import { Connections, type ConnectionsOptions, type LiveConnection } from './connections.ts';
@@ -222,6 +222,7 @@ export class Calls {
   /** Also stops following subsets. Call after the last connection has closed. */
   stop(): void {
     this.#subsets.close();
+    this.#connections.unreached.close();
     this.close();
   }
 
@@ -232,6 +233,10 @@ export class Calls {
 
   live(): LiveConnection[] {
     return this.#connections.live();
+  }
+
+  unreached(): UnreachedTarget[] {
+    return this.#connections.unreached.list();
   }
 
   /** Returns the measurements of a called service's endpoints, for the balancing. */

@@ -21,6 +21,8 @@
 //   GET /v1/system → 200, OsFacts as JSON (src/plan/explain/doctor/os.ts)
 //   GET /v1/network?peers=A,B → 200, PathFacts as JSON on each line (src/plan/explain/doctor/pairs.ts); peers as in
 //     AddressesRequest
+//   GET /v1/enforcement?keys=A,B → 200, {found: Enforcer[]}: the parts of the node that lag behind these records
+//     (src/plan/access/enforcement.ts)
 // A controller answers the same requests with /v1/nodes/{node_id} instead of /v1, and passes them on, websockets too.
 // An error is {code, message}: 401 for an unknown certificate, 403 if its role or the node's policy does not allow the
 // request, 404 if the node has no output of the instance, or no such volume, 409 if a container uses the volume, 429
@@ -137,6 +139,19 @@ export function arePeers(peers: unknown): peers is string[] {
 export function parseNetworkPath(url: string): string[] | undefined {
   const peers = /^\/v1\/network\?peers=(.+)$/.exec(url)?.[1]?.split(',');
   return arePeers(peers) ? peers : undefined;
+}
+
+/** In one request. */
+export const mostEnforcedKeys = 40;
+
+export function enforcementPath(keys: readonly string[]): string {
+  return `/v1/enforcement?keys=${keys.map(encodeURIComponent).join()}`;
+}
+
+/** Returns the keys; undefined for any other URL. */
+export function parseEnforcementPath(url: string): string[] | undefined {
+  const keys = /^\/v1\/enforcement\?keys=(.+)$/.exec(url)?.[1]?.split(',');
+  return keys && keys.length <= mostEnforcedKeys ? unlessThrown(() => keys.map(decodeURIComponent)) : undefined;
 }
 
 export function dataPath(query: DataQuery): string {
@@ -263,7 +278,7 @@ export function relayPath(nodeId: string, path: string): string {
 /** Returns the node, and the path to request from its agent; undefined if controllers do not relay this path. */
 export function parseRelayPath(url: string): { nodeId: string; path: string } | undefined {
   const [, nodeId, rest] =
-    /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes|data|images|git|builds|system|network|external-networks)(?:[/?][\x21-\x7e]*)?)$/.exec(
+    /^\/v1\/nodes\/([a-z0-9.-]{1,63})\/((?:logs|debug|tunnel|usage|volumes|data|images|git|builds|system|network|enforcement|external-networks)(?:[/?][\x21-\x7e]*)?)$/.exec(
       url,
     ) ?? [];
   return nodeId === undefined ? undefined : { nodeId, path: `/v1/${rest}` };

@@ -3,6 +3,7 @@
 import type { WebSocket } from 'ws';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
+import { type Enforcer, enforcers } from '#plan/access/enforcement.ts';
 import { type OsFacts, parseOsFacts } from '#plan/reboots/needs-reboot.ts';
 import { type PathFacts, parsePathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
@@ -41,11 +42,13 @@ import {
   callsPath,
   dataPath,
   deletionMs,
+  enforcementPath,
   externalNetworksPath,
   gonePath,
   historyPath,
   type LogItem,
   type LogQuery,
+  mostEnforcedKeys,
   mostGone,
   logsPath,
   networkPath,
@@ -171,6 +174,17 @@ export class ClusterAgents {
     for await (const lines of this.#ask(nodeId, networkPath(peers), signal, readLines))
       if (found.push(...lines.flatMap((line) => parsePathFacts(line) ?? [])) > peers.length) break;
     return found;
+  }
+
+  async lagging(nodeId: string, keys: readonly string[], signal: AbortSignal): Promise<Enforcer[]> {
+    const isEnforcer = (name: unknown): name is Enforcer => typeof name === 'string' && Object.hasOwn(enforcers, name);
+    for (let at = 0; at < keys.length; at += mostEnforcedKeys) {
+      const found = await this.#found(nodeId, enforcementPath(keys.slice(at, at + mostEnforcedKeys)), signal);
+      if (!Array.isArray(found) || !found.every(isEnforcer))
+        throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
+      if (found.length > 0) return [...new Set(found)];
+    }
+    return [];
   }
 
   async volumes(nodeId: string, signal: AbortSignal): Promise<NodeVolume[]> {

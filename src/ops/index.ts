@@ -98,6 +98,7 @@ export { cancelDatabaseChange, waitDatabaseChange } from './databases/change.ts'
 
 // Routes and networks
 export { waitFloatingAddress } from '#ops/ingress/floating-address.ts';
+export { waitEnforced } from '#ops/access/enforcement.ts';
 export { addDevice, deleteDevice } from '#ops/network/devices.ts';
 export { checkDomain } from '#ops/ingress/dns.ts';
 export { listHostCertificates, readInternalRoot } from '#ops/ingress/tls.ts';

@@ -1,6 +1,6 @@
 // The ports: interfaces for everything outside the program. Each has a real and a simulated implementation, and both
 // pass the same conformance suite.
-import type { CallView } from '#model/network/sidecar-view.ts';
+import type { CallView, RecordText } from '#model/network/sidecar-view.ts';
 import type { CaddyFeature, DriverName, Node } from '#model/core/generated.ts';
 import type { StoredImage } from '#plan/core/node/images-view.ts';
 import type { HookTarget, ServedView } from '#plan/core/node/snapshot.ts';
@@ -495,6 +495,8 @@ export interface SidecarAdmin {
   countedCalls(service: string, instanceId: string): Promise<CallCount | undefined>;
   /** Which services called those of this node within a day; undefined if the sidecar does not respond. */
   seenCalls(): Promise<CallView[] | undefined>;
+  /** These records as each of its processes enforces them; undefined if the sidecar does not respond. */
+  recordTexts(keys: readonly string[]): Promise<RecordText[] | undefined>;
 }
 
 /** A certificate from the signer, in PEM. */

@@ -22,6 +22,7 @@ const virtual = { db: '10.211.0.7', http: '10.211.0.8', far: '10.211.0.9' };
 const fixed = { web: '172.23.0.2', db: '172.23.0.8' };
 
 let net: Net;
+let machines: readonly [HostNet, HostNet];
 let webHost: HostNet;
 let otherHost: HostNet;
 let peers: Record<'near' | 'remote' | 'web' | 'db' | 'other' | 'far', Peer>;
@@ -74,7 +75,7 @@ const writeRemote = (remoteCallers = [web.container]): Promise<unknown> =>
 
 before(async () => {
   net = await createNet();
-  const machines = [await net.addHost('near', 11), await net.addHost('remote', 12)] as const;
+  machines = [await net.addHost('near', 11), await net.addHost('remote', 12)];
   const [near, remote] = machines;
   const cable = ['type', 'veth', 'peer', 'name', wireguardInterface, 'netns', remote.netns];
   await inNet(near.netns, 'ip', 'link', 'add', wireguardInterface, ...cable);
@@ -124,6 +125,23 @@ test('an allowed caller is seen with its own address, here and on another machin
     refused: [],
   });
   assert.equal(((await peers.near.ask({ do: 'view', range })) as { table: string }).table, 'current');
+});
+
+test("a neighbour cannot join a container's flow to another machine by using its address", async (t) => {
+  const [machine, remote] = machines;
+  const host = await net.addHost('neighbour', 30);
+  const forge = `ip addr add ${web.container}/32 dev lo; ip route add ${far.container} via ${machine.ip}`;
+  await inNet(host.netns, 'sh', '-ec', forge);
+  await inNet(machine.netns, 'sysctl', '-qw', 'net.ipv4.conf.all.rp_filter=0', 'net.ipv4.conf.eth0.rp_filter=0');
+  const neighbour = new Peer(host.netns);
+  t.after(() => neighbour.kill());
+  const flow = { udp: true, from: web.container, fromPort: 4000 };
+  const counter = 'table ip counted { chain in { type filter hook prerouting priority 0; udp sport 4000 counter; }; }';
+  await inNet(remote.netns, 'nft', counter);
+
+  await peers.web.dial(far.container, 53, flow);
+  await neighbour.knock(far.container, 53, flow);
+  assert.match(await inNet(remote.netns, 'nft', 'list', 'table', 'ip', 'counted'), /packets 1 /);
 });
 
 test('any other call is refused at once, and noted', async () => {

@@ -495,3 +495,23 @@ test('when a firewall script removes all rules, the agent knows at once; the pro
   agent.kill();
   await waitFor('its end', () => !isAlive(second, startTime));
 });
+
+test("a neighbour's packets with an address of the containers are dropped, also by IPv6", async (t) => {
+  const [unused, inOtherNetwork] = ['10.210.9.9', '10.210.7.7'];
+  const routedRange = { range: '10.210.0.0/18', except: ['10.210.7.0/24'] };
+  await peers.root.ask({ do: 'write', rules: { ...facts, routedRange }, range });
+  t.after(write);
+  await inNet(machine.netns, 'sysctl', '-qw', 'net.ipv4.conf.all.rp_filter=0', 'net.ipv4.conf.eth0.rp_filter=0');
+  const arrives = async (from: string): Promise<boolean> => {
+    const [to, flags] = from.includes(':') ? ['fd02::11', ['nodad']] : [machine.ip, []];
+    const counter = 'table inet counted { chain in { type filter hook input priority 0; udp dport 7 counter; }; }';
+    await inNet(machine.netns, 'nft', counter);
+    await inNet(neighbour.netns, 'ip', 'addr', 'add', from, 'dev', 'lo', ...flags);
+    await peers.neighbour.knock(to, 7, { udp: true, from });
+    await inNet(neighbour.netns, 'ip', 'addr', 'del', from, 'dev', 'lo');
+    const listed = await inNet(machine.netns, 'sh', '-c', 'nft list table inet counted; nft delete table inet counted');
+    return !listed.includes('packets 0 ');
+  };
+  for (const from of [web.container, web.container6, unused]) assert.equal(await arrives(from), false, from);
+  for (const from of [inOtherNetwork, 'fd09::1']) assert.equal(await arrives(from), true, from);
+});

@@ -72,6 +72,16 @@ export class LocalCalls implements Part {
     this.#refused = [...latest.values()].filter((one) => atMs - one.atMs < refusedMs).slice(-mostCalls);
   }
 
+  /**
+   * Returns the calls that have begun in the kernel since the table was written, and the active UDP flows. Empty if the
+   * kernel does not list them.
+   */
+  async recentCalls(): Promise<AddressPair[]> {
+    const noted = await this.#options.packetFilter?.notedCalls().catch(() => undefined);
+    const connections = await this.#connections().catch(() => []);
+    return [...(noted?.passed ?? []), ...connections.filter(({ protocol }) => protocol === 'udp')];
+  }
+
   /** Returns the callers of the last day, and the calls of the last minutes that the rules still refuse. */
   async seenCalls(): Promise<{ seen: CallView[]; refused: RefusedCall[] }> {
     await this.collect();

@@ -8,7 +8,7 @@ import type { Clock, Files, ProcessSpec, SidecarAdmin, Signer } from '#platform/
 import { parseCallCount } from '#plan/explain/usage/error-rates.ts';
 import { parseRequests } from '#plan/explain/usage/history.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { CallView } from '#model/network/sidecar-view.ts';
+import type { CallView, RecordText } from '#model/network/sidecar-view.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { type CertificateView, meshProcessOf } from '#plan/core/node/snapshot.ts';
 import { Certificates } from '#agent/certificates/certificate-store.ts';
@@ -285,6 +285,7 @@ interface AdminService {
   taken: unknown;
   closed_streams?: object;
   subsets?: [unknown, unknown][];
+  unreached?: { target: unknown; node: unknown }[];
 }
 
 // These throw for a value of another type: a sidecar that was taken over must not stop the agent.
@@ -315,6 +316,7 @@ const servedBy = ({
   problems,
   closed_streams,
   subsets,
+  unreached,
 }: AdminService) => ({
   service: text(service),
   configDigest: text(config_digest),
@@ -326,6 +328,7 @@ const servedBy = ({
     closedStreams: Object.fromEntries(Object.entries(closed_streams).map(([name, code]) => [name, text(code)])),
   }),
   ...(subsets && { subsets: subsets.map(([id, name]): [string, string] => [text(id), text(name)]) }),
+  ...(unreached && { unreached: unreached.map(({ target, node }) => ({ target: text(target), node: text(node) })) }),
   problems: problems.map((problem) =>
     text(typeof problem === 'string' ? problem : (problem.message ?? JSON.stringify(problem))),
   ),
@@ -344,6 +347,8 @@ const checkedCall = ({ source, target, last_seen, denied }: CallView): CallView 
   last_seen: number(last_seen),
   ...(denied === true && { denied }),
 });
+
+const checkedRecord = (record: RecordText): RecordText => ({ key: text(record.key), text: text(record.text) });
 
 /** Creates a client of a sidecar's admin API, over its Unix socket. */
 export function createSidecarAdmin(socketPath: string): SidecarAdmin {
@@ -371,6 +376,12 @@ export function createSidecarAdmin(socketPath: string): SidecarAdmin {
     takeRequests: async () =>
       ((await listOf('POST', '/requests', parseRequests)) ?? []).filter((one) => one !== undefined),
     seenCalls: () => listOf('GET', '/calls', checkedCall),
+    recordTexts: (keys) =>
+      listOf(
+        'GET',
+        `/records?${new URLSearchParams(keys.map((key): [string, string] => ['key', key])).toString()}`,
+        checkedRecord,
+      ),
     async handOver(launch) {
       try {
         await ask(socketPath, 'POST', '/successor', handOverTimeoutMs, JSON.stringify(launch));

@@ -77,7 +77,8 @@ async function contain(node: HostNet, app: HostNet, { container, gateway }: type
   await inNet(net.switchNs, 'ip', 'link', 'delete', app.port);
   await sh(
     node,
-    `echo 1 >/proc/sys/net/ipv4/ip_forward; ip link add br-app type veth peer name eth0 netns ${basename(app.netns)}
+    `echo 1 >/proc/sys/net/ipv4/ip_forward; ip link add br-app type bridge
+    ip link add to-app master br-app up type veth peer name eth0 netns ${basename(app.netns)}
     ip address add ${gateway}/26 dev br-app; ip link set br-app up`,
   );
   await sh(app, `ip address add ${container}/26 dev eth0; ip link set eth0 up; ip route add default via ${gateway}`);
@@ -148,6 +149,20 @@ test('a node, a device, and a neighbour with the address of a container reach no
     true,
     "the agent's table decides about other sources",
   );
+});
+
+test("a neighbour gets nothing into the tunnel, even if the node masquerades it, and the node's containers do", async (t) => {
+  const { app, far, farApp, neighbour, node } = hosts;
+  const forged = '10.208.0.9';
+  await sh(neighbour, `ip address add ${forged}/32 dev lo; ip route add ${other.address} via ${node.ip}`);
+  await sh(neighbour, `ip route add ${other.container} via ${node.ip}`);
+  assert.equal(await arrives(farApp, neighbour, other.container, allowed, forged), false);
+
+  await sh(node, `nft 'table ip router { chain out { type nat hook postrouting priority 100; masquerade; }; }'`);
+  t.after(() => sh(node, 'nft delete table ip router'));
+  for (const source of [neighbour.ip, forged])
+    assert.equal(await arrives(far, neighbour, other.address, unmarked, source), false, source);
+  assert.equal(await arrives(far, app, other.address, unmarked), true);
 });
 
 test('both containers learn of a narrow path behind the other node', async () => {

@@ -5,7 +5,7 @@
 import type { AgentConfig } from '#agent/config/config.ts';
 import type { AgentInterfaces, WireguardPart } from '#agent/core/interfaces.ts';
 import type { PassResult } from '#agent/core/part.ts';
-import type { NodeReport } from '#model/core/generated.ts';
+import type { NodeReport, Peer } from '#model/core/generated.ts';
 import { containerMeshOf, wireguardInterface } from '#model/network/wireguard.ts';
 import type { NodeRange } from '#plan/core/node/network-view.ts';
 import { wireguardTroubles } from '#plan/install/wireguard.ts';
@@ -141,6 +141,10 @@ export class Wireguard implements WireguardPart {
   directRanges(): NodeRange[] | undefined {
     const routed = this.#saved && routedRanges(this.#saved.state);
     return routed?.flatMap(({ node, range }) => (this.#connected.includes(node) ? [{ node, range }] : []));
+  }
+
+  peers(): readonly Peer[] | undefined {
+    return this.#problem === undefined ? (this.#saved?.state.peers ?? []) : undefined;
   }
 
   report(): NodeReport['wireguard'] {

@@ -38,6 +38,8 @@ export function createSimulatedSidecarAdmin(host: SimulatedMachine, life: Life, 
     takeRefusals: async () => (await ask(() => host.refusals.splice(0))) ?? [],
     countedCalls: () => ask(() => ({ calls: 0, failed: 0 })),
     takeRequests: async () => [],
+    // It follows no store.
+    recordTexts: () => ask(() => []),
     seenCalls: () => ask(() => [...host.calls]),
   };
 }

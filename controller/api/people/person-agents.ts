@@ -9,6 +9,7 @@ import {
   parseArchivePath,
   parseCallsPath,
   parseDataPath,
+  parseEnforcementPath,
   parseGonePath,
   parseHistoryPath,
   parseLogsPath,
@@ -49,6 +50,7 @@ type Asker = Pick<Caller, 'person' | 'signal'>;
 function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   if (path === usagePath) return { function: 'usage', isFiltered };
   if (path === systemPath || parseNetworkPath(path)) return { function: 'usage' };
+  if (parseEnforcementPath(path)) return { function: 'usage', isFiltered };
   const history = parseHistoryPath(path);
   // Each series has the stack of its time: another stack may have a service of the same name now.
   if (history)
@@ -166,6 +168,7 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
     calls: (...given) => agents.calls(...given),
     system: (...given) => agents.system(...given),
     tryPaths: (...given) => agents.tryPaths(...given),
+    lagging: (...given) => agents.lagging(...given),
     async *logs(instance, query, signal) {
       const stack =
         query.stack ??

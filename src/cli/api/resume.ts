@@ -176,6 +176,7 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   waitDatabaseChange: wait,
   waitDeployed: wait,
   waitDrained: wait,
+  waitEnforced: wait,
   waitGone: wait,
   waitMove: wait,
   waitRebalanced: wait,

@@ -10,6 +10,7 @@ import { follow, type WarningEvent } from '#ops/core/stream.ts';
 import type { InventoryEntry } from '#plan/certificates/inventory.ts';
 import type { Context } from '#cli/core/context.ts';
 import { ageOf, stateCell, untilOf } from '#cli/output/columns.ts';
+import { finishRevocation } from '#cli/output/enforcement.ts';
 import { printResult, printText, printWarnings } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
@@ -65,33 +66,34 @@ function describeCertificate(one: InventoryEntry, nowMs: number): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** Revokes certificates, and prints their number. */
+/** Revokes certificates, prints their number, and waits until the nodes refuse them. */
 export async function revoke(
   context: Context,
   input: CertificateSelector & { reason: string; reissue: boolean },
+  timeoutMs: number,
 ): Promise<number> {
   const result = await resultOf(context, context.ops.revokeCertificates(input));
-  return printChanged(context, result, input.reissue ? 'their owners get new ones' : 'their owners get no new ones');
+  printChanged(context, result, input.reissue ? 'their owners get new ones' : 'their owners get no new ones');
+  return finishRevocation(context, [result], timeoutMs);
 }
 
 /** Renews certificates, and prints their number. */
-export async function renew(context: Context, input: Omit<CertificateSelector, 'fingerprint'>): Promise<number> {
+export async function renew(context: Context, input: Omit<CertificateSelector, 'fingerprint'>): Promise<void> {
   const result = await resultOf(context, context.ops.renewCertificates(input));
   const effect =
     result.revoked_from === undefined
       ? 'the old ones stay revoked, and their owners get new ones again'
       : `their owners replace them now, and the old ones are revoked from ${result.revoked_from} on`;
-  return printChanged(context, result, effect);
+  printChanged(context, result, effect);
 }
 
-function printChanged(context: Context, result: CertificatesChanged, effect: string): number {
+function printChanged(context: Context, result: CertificatesChanged, effect: string): void {
   printText(
     context,
     result,
     ({ holder, certificates, action }) =>
       `${holder}: ${count(certificates.length, 'certificate')} ${action}; ${effect}\n`,
   );
-  return exitCodes.done;
 }
 
 /** Checks the certificate in a file. Returns 1 if a peer would refuse it. */

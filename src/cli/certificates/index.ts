@@ -3,6 +3,7 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { parseDuration } from '#model/core/duration.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Environment } from '#cli/core/options.ts';
+import { enforcementFlag } from '#cli/output/enforcement.ts';
 import { finishRotation, initCa, rotateCa, showRotation } from './ca.ts';
 import { caOptions, csrOption, readCaOptions, signedOption } from './ca-options.ts';
 import { list, renew, revoke, root, show, verify } from './certificates.ts';
@@ -28,7 +29,8 @@ export function addCertCommands(program: Command, env: Environment): void {
     .addOption(new Option('--fingerprint <sha256>', 'only this certificate').conflicts('node'))
     .requiredOption('--reason <text>', 'reason for the revocation')
     .option('--no-reissue', 'issue no new certificates to their owners')
-    .run((context, holder, options) => revoke(context, { holder, ...options }));
+    .addOption(enforcementFlag())
+    .run((context, holder, { wait, ...options }) => revoke(context, { holder, ...options }, wait));
   cert
     .command('renew <holder>')
     .option('--node <node>', 'only on this node')

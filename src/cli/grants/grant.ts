@@ -8,6 +8,7 @@ import { idArgument, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, confirm, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
 import { recordTable } from '#cli/output/columns.ts';
+import { enforcementFlag, finishRevocation } from '#cli/output/enforcement.ts';
 import { printText } from '#cli/output/result.ts';
 import type { Tone } from '#platform/terminal.ts';
 import { renderTable } from '#cli/output/table.ts';
@@ -29,7 +30,8 @@ export function addGrantCommands(program: Command): void {
     .command('revoke')
     .addArgument(idArgument('grant', '<grant>'))
     .addOption(yesFlag())
-    .run((context, service, { yes }) => revoke(context, service, yes));
+    .addOption(enforcementFlag())
+    .run((context, service, { wait, yes }) => revoke(context, service, yes, wait));
 }
 
 const toneOf = { covers: 'good', outdated: 'warn', unused: 'dim', invalid: 'bad' } as const satisfies Record<
@@ -62,7 +64,7 @@ async function add(context: Context, names: string[], flags: GrantFlags): Promis
   return exitCodeOf(written);
 }
 
-async function revoke(context: Context, service: string, isConfirmed: boolean): Promise<number> {
+async function revoke(context: Context, service: string, isConfirmed: boolean, timeoutMs: number): Promise<number> {
   const { terminal } = context;
   const { access, instances } = await context.ops.readForRevocation({ service });
   const lines = [
@@ -78,5 +80,5 @@ async function revoke(context: Context, service: string, isConfirmed: boolean): 
     });
   const deleted = await context.ops.revokeGrant({ service });
   printDeleted(context, deleted);
-  return exitCodeOf(deleted);
+  return exitCodeOf(deleted) || finishRevocation(context, deleted, timeoutMs);
 }

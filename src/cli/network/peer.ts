@@ -1,19 +1,29 @@
 // peer add|list|delete: manages people's devices in the WireGuard mesh. A device's private key is created here, and
 // only printed.
 import type { Command } from '@commander-js/extra-typings';
+import { exitCodes } from '#model/core/errors.ts';
 import { keepaliveS, wireguardMtu } from '#model/network/wireguard.ts';
 import type { AddedDevice } from '#ops/network/devices.ts';
 import { get } from '#cli/records/get.ts';
 import type { Context } from '#cli/core/context.ts';
+import { enforcementFlag, finishRevocation } from '#cli/output/enforcement.ts';
 import { printResult, printText } from '#cli/output/result.ts';
 
 export function addPeerCommands(program: Command): void {
   const group = program.command('peer');
   group.command('add <name>').run((context, name) => add(context, name));
   group.command('list').run((context) => get(context, { kind: 'peer' }));
-  group.command('delete <name>').run(async (context, name) => {
-    printText(context, await context.ops.deleteDevice({ name }), () => `device ${name} deleted\n`);
-  });
+  group
+    .command('delete <name>')
+    .addOption(enforcementFlag())
+    .run((context, name, { wait }) => remove(context, name, wait));
+}
+
+async function remove(context: Context, name: string, timeoutMs: number): Promise<number> {
+  const deleted = await context.ops.deleteDevice({ name });
+  const code = await finishRevocation(context, [deleted], timeoutMs);
+  printText(context, deleted, () => (code === exitCodes.done ? `device ${name} deleted\n` : ''));
+  return code;
 }
 
 async function add(context: Context, name: string): Promise<void> {

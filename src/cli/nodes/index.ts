@@ -11,6 +11,7 @@ import { get } from '#cli/records/get.ts';
 import { bandwidthFlag, deleteAfterFlag, moveInputOf, pathsFlag } from '#cli/moves/volume-move.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
+import { enforcementFlag, finishRevocation } from '#cli/output/enforcement.ts';
 import { printChange, printText, printWarnings, progressContext } from '#cli/output/result.ts';
 import { followWait, showWait } from '#cli/output/wait.ts';
 import { addJoinCommands, listPending } from './join.ts';
@@ -76,7 +77,10 @@ export function addNodeCommands(program: Command, env: Environment, join: () => 
     .run((context, node, { wait }) => leave(context, node, wait));
   command('delete')
     .option('--force', 'even if its agent is running, or it has instances, data or the only controller', false)
-    .run(async (context, node, { force }) => printDeleted(context, await context.ops.deleteNode({ node, force })));
+    .addOption(enforcementFlag())
+    .run(async (context, node, { force, wait }) =>
+      finishDeletion(context, await context.ops.deleteNode({ node, force }), wait),
+    );
 }
 
 async function label(context: Context, node: string, words: readonly string[]): Promise<void> {
@@ -120,12 +124,13 @@ async function leave(context: Context, node: string, timeoutMs: number): Promise
     }
   }
   const { code, ...left } = await followWait(context, wait(), timeoutMs);
-  if (left.outcome === 'done') printDeleted(context, left);
-  else context.terminal.err(`node/${node} was not deleted; to continue: photoncloud-ctl node leave ${node}\n`);
+  if (left.outcome === 'done') return finishDeletion(context, left);
+  context.terminal.err(`node/${node} was not deleted; to continue: photoncloud-ctl node leave ${node}\n`);
   return code;
 }
 
-function printDeleted(context: Context, result: NodeDeleted): void {
+function finishDeletion(context: Context, result: NodeDeleted, timeoutMs?: number): Promise<number> {
   printText(context, result, ({ id, revoked }) => `node/${id} deleted, ${count(revoked, 'certificate')} revoked\n`);
   printWarnings(context, result);
+  return finishRevocation(context, [result], timeoutMs);
 }

@@ -8,6 +8,7 @@ import { targetOf } from '#plan/apps/rollouts/progress.ts';
 import { collect, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
+import { finishRevocation } from '#cli/output/enforcement.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { exitCodeOf, finishDryRun, printPreview, printWritten } from '#cli/output/written.ts';
 import { readSources } from '#cli/core/sources.ts';
@@ -62,9 +63,13 @@ async function apply(
   return showWait(context, context.ops.waitFloatingAddress({ timeoutMs }), timeoutMs);
 }
 
-/** Returns the exit code of writes. With `timeoutMs`, first waits until their services are ready. */
+/**
+ * Returns the exit code of writes, once the nodes enforce the loss of access. With `timeoutMs`, also waits until their
+ * services are ready.
+ */
 export async function finishWrite(context: Context, written: readonly Written[], timeoutMs?: number): Promise<number> {
-  const code = exitCodeOf(written);
+  const enforced = await finishRevocation(context, written, timeoutMs);
+  const code = exitCodeOf(written) || enforced;
   const targets = written.filter(({ kind }) => kind === 'service').map(targetOf);
   if (code !== exitCodes.done || timeoutMs === undefined || targets.length === 0) return code;
   return showWaitWithOutput(context, context.ops.waitServices({ targets, timeoutMs }), timeoutMs);

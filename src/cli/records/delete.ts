@@ -4,6 +4,7 @@ import { exitCodes } from '#model/core/errors.ts';
 import type { Written } from '#ops/store/written.ts';
 import { splitKind, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
+import { finishRevocation } from '#cli/output/enforcement.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { exitCodeOf, printDeleted } from '#cli/output/written.ts';
 
@@ -21,15 +22,16 @@ export function addDeleteCommand(program: Command): void {
 }
 
 /**
- * Returns the exit code of a deletion. With `timeoutMs`, first waits until the instances of the deleted services are
- * gone.
+ * Returns the exit code of a deletion, once the nodes enforce the loss of access. With `timeoutMs`, also waits until the
+ * instances of the deleted services are gone.
  */
 export async function finishDeletion(
   context: Context,
   deleted: readonly Written[],
   timeoutMs?: number,
 ): Promise<number> {
-  const code = exitCodeOf(deleted);
+  const enforced = await finishRevocation(context, deleted, timeoutMs);
+  const code = exitCodeOf(deleted) || enforced;
   const services = deleted.flatMap(({ id, kind }) => (kind === 'service' ? [id] : []));
   if (code !== exitCodes.done || timeoutMs === undefined || services.length === 0) return code;
   return showWait(context, context.ops.waitGone({ services, timeoutMs }), timeoutMs);

@@ -12,6 +12,7 @@ import { splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
 import type { Environment } from '#cli/core/options.ts';
+import { finishRevocation } from '#cli/output/enforcement.ts';
 import { printText, renderData } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 import { showWait } from '#cli/output/wait.ts';
@@ -54,7 +55,8 @@ async function edit(context: Context, target: EditTarget, flags: GrantFlags, edi
     throw thrown;
   }
   await rm(dir, { recursive: true });
-  if (record.kind !== 'cluster' || !result.changed) return exitCodes.done;
+  const code = await finishRevocation(context, [result]);
+  if (code !== exitCodes.done || record.kind !== 'cluster' || !result.changed) return code;
   const previous = (base as ClusterMeta | undefined)?.floating_address;
   return showWait(
     context,

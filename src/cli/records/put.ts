@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
 import { writableKind } from '#ops/store/kinds.ts';
 import { allowFlag, laterFlag, withConsent } from '#cli/output/host-access.ts';
+import { finishRevocation } from '#cli/output/enforcement.ts';
 import { exitCodeOf, printWritten } from '#cli/output/written.ts';
 import { readSources } from '#cli/core/sources.ts';
 
@@ -27,6 +28,6 @@ export function addPutCommand(program: Command, stdin: () => Promise<Uint8Array>
       const input = { kind, id, expect, force, sources: await readSources(file, stdin) };
       const written = await withConsent(context, flags, (consent) => context.ops.putRecord({ ...input, ...consent }));
       printWritten(context, written);
-      return exitCodeOf(written);
+      return exitCodeOf(written) || finishRevocation(context, written);
     });
 }

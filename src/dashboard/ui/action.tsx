@@ -84,6 +84,23 @@ function checkWritten(result: unknown): void {
     });
 }
 
+const enforcementTimeoutMs = 60_000;
+
+/** A change that takes access away has succeeded only when the nodes enforce it. */
+async function waitEnforced(result: unknown): Promise<void> {
+  for (const one of [result].flat() as (Pick<ResultOf<'applyDocuments'>[number], 'revocation'> | undefined)[]) {
+    if (!one?.revocation) continue;
+    const { outcome, unenforced = [] } = await call('waitEnforced', {
+      ...one.revocation,
+      timeoutMs: enforcementTimeoutMs,
+    });
+    if (outcome === 'done') continue;
+    const places = unenforced.map(({ message, subject }) => `${subject}: ${message}`);
+    const detail = ['The change is stored, but the access may still work here:', ...places].join('\n');
+    throw new RequestError({ status: 409, detail });
+  }
+}
+
 function useConfirmation<N extends OperationName>({ operation, input, isIncomplete, onProgress }: ActionProps<N>) {
   const change = useMutation({
     gcTime: 0,
@@ -94,6 +111,7 @@ function useConfirmation<N extends OperationName>({ operation, input, isIncomple
         onProgress && { onProgress },
       );
       checkWritten(result);
+      await waitEnforced(result);
       return result;
     },
     onSettled: () => noteChanges(),

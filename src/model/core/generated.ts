@@ -5326,7 +5326,7 @@ export interface Peer {
   via?: string;
 }
 /**
- * The most CPU and memory that the instances of a stack may reserve together: key `quotas/{stack}`. Only operators of the cluster can write it. Each service of the stack then needs these `resources`. No instance starts beyond it, and running instances stay.
+ * The most that a stack may use: key `quotas/{stack}`. Only operators of the cluster can write it. With a limit of CPU or memory, each service of the stack needs these `resources`. The other fields replace the stack's default share of a shared pool. Nothing starts beyond it, and what runs stays.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "Quota".
@@ -5344,6 +5344,26 @@ export interface Quota {
    * Memory in bytes; absent: no limit.
    */
   memory_bytes?: number;
+  /**
+   * Virtual addresses of its services, ports and slots; absent: an eighth of `service_range`, and at least 128.
+   */
+  virtual_addresses?: number;
+  /**
+   * Services with an instance on one node, each of which has a bridge and a subnet there; absent: 128.
+   */
+  services_per_node?: number;
+  /**
+   * Ports of one node's `port_range`; absent: an eighth, and at least 256.
+   */
+  ports_per_node?: number;
+  /**
+   * TCP and UDP routes, of which a cluster has 256; absent: 64.
+   */
+  port_routes?: number;
+  /**
+   * `.local` names, of which a cluster announces 64; absent: 32.
+   */
+  local_names?: number;
 }
 /**
  * The last rebalance: key `rebalance`. `photoncloud-ctl rebalance` writes its steps, and the controller carries them out.

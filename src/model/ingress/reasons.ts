@@ -53,6 +53,8 @@ export const ingressReasons = {
       if (cause === 'grant')
         return `an operator applies the service with --allow-host-access; photoncloud-ctl why ${service} shows its grant`;
       if (cause === 'limit') return 'remove another TCP or UDP route';
+      if (cause === 'share')
+        return "remove another TCP or UDP route of the stack, or set port_routes in the stack's quota";
       if (cause === 'sidecar') return `read the sidecar's log: ${nodeLogsCommand({ node })}`;
       const other = `another port for listen: ${editCommand('service', service)}`;
       if (cause === 'policy')

@@ -44,6 +44,9 @@ export type UnroutedCause = keyof typeof unroutedCauses;
 const unroutedOf = (cause: unknown) =>
   unroutedCauses[Object.hasOwn(unroutedCauses, String(cause)) ? (cause as UnroutedCause) : 'no_path'];
 
+const repairPath =
+  'check the network and the firewalls between the two machines; to test their paths: photoncloud-ctl doctor network';
+
 export const networkReasons = {
   // Virtual addresses and names.
   addresses_used_up: row(
@@ -151,6 +154,18 @@ export const networkReasons = {
       `calls to the containers of ${nodes.join(', ')} pass the sidecars, and calls to their addresses fail: test packets do not get through`,
     `check that those nodes run, that UDP port ${wireguardPort} is open between the machines, and that their firewalls forward packets between the interface photoncloud0 and the bridges of Docker`,
     'notice',
+  ),
+  /** `calls`: results of `callText`. */
+  node_unreachable: row(
+    { peer: 'text', calls: 'texts' },
+    ({ calls, peer }) => `it cannot reach ${peer}, so these calls fail: ${listed(calls)}`,
+    repairPath,
+    'critical',
+  ),
+  calls_fail: row(
+    { source: 'text', node: 'text', target: 'text', peer: 'text' },
+    ({ node, peer, source, target }) => `calls of ${source} on ${node} do not reach ${target} on ${peer}`,
+    repairPath,
   ),
   call_unrouted: row(
     { source: 'text', target: 'text', address: 'text', cause: 'text' },

@@ -64,3 +64,16 @@ export interface CallView {
   /** The sidecar refused these calls. */
   denied?: boolean;
 }
+
+/** A called service, and another node on which one of its instances accepts no connection from this node. */
+export interface UnreachedTarget {
+  target: string;
+  node: string;
+}
+
+/** A policy, a revocation or the cluster's record, as one process of a sidecar enforces it. */
+export interface RecordText {
+  key: string;
+  /** Empty if the process has no such record. */
+  text: string;
+}

@@ -3,6 +3,7 @@ import { bytesText, cpusText } from '#model/core/bytes.ts';
 import { tieText } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { deleteCommand } from '#model/core/commands.ts';
+import { adviceOnShare, describeShare } from './shares.ts';
 
 export const placementReasons = {
   /**
@@ -33,6 +34,8 @@ export const placementReasons = {
         return `repair ${faulty}: photoncloud-ctl why node/${faulty} says how; or add a node that fits`;
       if (lacks.length === 1 && lacks[0]?.includes('max_per_node'))
         return 'add a node: placement.max_per_node allows no more on the present ones';
+      if (lacks.length === 1 && lacks[0]?.includes('the share of'))
+        return 'add a node, run less in the stack, or let an operator raise its share: see docs/guides/quotas.md';
       return 'free capacity on a node, add a node, or ask for less: lower its limits of CPU and memory, or change its placement or ports';
     },
   ),
@@ -158,6 +161,11 @@ export const placementReasons = {
     { node: 'text', pool: 'text', free: 'number?', needed: 'number?' },
     ({ node, pool, free, needed }) =>
       `the pool ${pool} of ${node} has too little room: ${bytesText(free)} free, ${bytesText(needed)} desired`,
+  ),
+  share_exceeded: row(
+    { pool: 'text', share: 'number', stack: 'text?', what: 'text' },
+    ({ what, ...share }) => `${what} would exceed ${describeShare(share)}`,
+    (_, share) => adviceOnShare(share),
   ),
   node_full: fact(
     { node: 'text', instances: 'number', max_per_node: 'number' },

@@ -37,6 +37,12 @@ export interface CertificatesChanged {
   certificates: RevokedCertificate[];
 }
 
+/** The result of a revocation. */
+export interface CertificatesRevoked extends CertificatesChanged {
+  /** For `waitEnforced`. */
+  revocation: { keys: string[] };
+}
+
 /** The result of a renewal. */
 export interface CertificatesRenewed extends CertificatesChanged {
   /** When the old certificates end. Absent if all were revoked already, and their owners only get new ones again. */
@@ -57,7 +63,7 @@ const yearsMs = 10 * 365 * 86_400_000;
 export function revokeCertificates(
   context: OpContext,
   { reason, reissue, ...selector }: CertificateSelector & { reason: string; reissue: boolean },
-): AsyncGenerator<WarningEvent, CertificatesChanged> {
+): AsyncGenerator<WarningEvent, CertificatesRevoked> {
   return stream(context.signal, async (emit) => {
     const whose = checkedSelector(selector);
     const how = { reason, by: context.operator, atMs: context.clock.now(), reissue };
@@ -82,7 +88,10 @@ export function revokeCertificates(
         'if the key of the node was stolen, use --no-reissue: otherwise the thief can request the next certificate';
       emit({ type: 'warning', message });
     }
-    return { holder: selectorName(whose), action: 'revoked', certificates };
+    const keys = [...first, ...certificates].map(({ fingerprint_sha256: fingerprint }) =>
+      keyOf(context.clusterId, 'revoked-certificate', fingerprint),
+    );
+    return { holder: selectorName(whose), action: 'revoked', certificates, revocation: { keys: [...new Set(keys)] } };
   });
 }
 

@@ -7,6 +7,7 @@ import type { ImageContent, ImageOfStack, PushRequest } from '#api/image-protoco
 import type { TunnelRequest } from '#api/tunnel-protocol.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import type { OpContext } from './context.ts';
+import type { Enforcer } from '#plan/access/enforcement.ts';
 import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
 import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
@@ -42,6 +43,8 @@ export interface Agents<Channel = unknown> {
   system(nodeId: string, signal: AbortSignal): Promise<OsFacts>;
   /** Lets a node try its paths to others. `peers`: as in `AddressesRequest`. */
   tryPaths(nodeId: string, peers: readonly string[], signal: AbortSignal): Promise<PathFacts[]>;
+  /** Returns parts of a node that do not enforce the current version of these records; empty if all do. */
+  lagging(nodeId: string, keys: readonly string[], signal: AbortSignal): Promise<Enforcer[]>;
   volumes(nodeId: string, signal: AbortSignal): Promise<NodeVolume[]>;
   /** Finds data of other programs. It needs the role `operator` for the cluster. */
   findData(nodeId: string, query: DataQuery, signal: AbortSignal): Promise<ForeignData[]>;

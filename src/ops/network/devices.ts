@@ -7,6 +7,7 @@ import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid, validated } from '#ops/store/change.ts';
 import { listKind, readRecords } from '#ops/store/read.ts';
+import type { Revocation } from '#plan/access/revocations.ts';
 import { assignAddress, hostsOfUrls, peersIn } from '#plan/network/wireguard/addresses.ts';
 
 /** What a device needs for its configuration. */
@@ -73,15 +74,18 @@ export async function addDevice(
   });
 }
 
-/** Deletes a device from the WireGuard mesh. Throws `not_found`. @role operator, changes */
+/**
+ * Deletes a device from the WireGuard mesh. It keeps its access until `waitEnforced` confirms the revocation. Throws
+ * `not_found`.
+ * @role operator, changes
+ */
 export async function deleteDevice(
   context: OpContext,
   { name }: { name: string },
-): Promise<{ name: string; address: string }> {
+): Promise<{ name: string; address: string; revocation: Revocation }> {
   return retryOnConflict(async () => {
-    const found = peersIn(await listKind(context, 'peer')).valid.find(
-      ({ record }) => record.type === 'device' && record.name === name,
-    );
+    const peers = peersIn(await listKind(context, 'peer')).valid;
+    const found = peers.find(({ record }) => record.type === 'device' && record.name === name);
     if (!found)
       throw new PhotonError('not_found', `there is no device ${name}`, {
         next: 'See: photoncloud-ctl peer list. A node leaves the mesh with: photoncloud-ctl node leave',
@@ -89,6 +93,8 @@ export async function deleteDevice(
     const { address } = found.record;
     const act = { action: 'device_deleted', subject: `peer/${address}`, reason: name };
     await commitAudited(context, { writes: [{ key: found.key, expect: found.modRevision }] }, [act]);
-    return { name, address };
+    // Only the node that the device dials has its key.
+    const via = peers.find(({ record }) => record.address === found.record.via)?.record.name;
+    return { name, address, revocation: { keys: [found.key], ...(via !== undefined && { nodes: [via] }) } };
   });
 }

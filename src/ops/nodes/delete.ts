@@ -6,6 +6,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { JoinToken } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
+import type { Revocation } from '#plan/access/revocations.ts';
 import { tokenState } from '#plan/nodes/join-admission.ts';
 import { nodeDeleted, revocationsOf } from '#plan/certificates/revocation.ts';
 import type { Write } from '#store/commit.ts';
@@ -33,6 +34,8 @@ export interface NodeDeleted {
   action: 'deleted';
   /** The number of revoked certificates. */
   revoked: number;
+  /** For `waitEnforced`; absent if the node had neither a certificate nor a place in the WireGuard mesh. */
+  revocation?: Revocation;
   warnings?: string[];
 }
 
@@ -116,6 +119,10 @@ async function deleteOnce(
     certificatesOf(context, node),
     admissionsOf(context, node),
   ]);
+  // A machine with a controller stays in the mesh.
+  const peers = controllers === 'none' ? await readEntries(context, 'peer') : [];
+  const ownPeers = peers.filter(({ record }) => record.type === 'node' && record.name === node);
+  const keys = [...revocations, ...ownPeers].map(({ key }) => key);
   const subject = `node/${node}`;
   const acts: OwnAct[] = [...admissions.acts, { action, subject }];
   if (revocations.length > 0)
@@ -143,6 +150,7 @@ async function deleteOnce(
     id: node,
     action: 'deleted',
     revoked: revocations.length,
+    ...(keys.length > 0 && { revocation: { keys } }),
     ...(warnings.length > 0 && { warnings }),
   };
 }

@@ -23,6 +23,7 @@ import { updateRecord } from '#store/update.ts';
 import { completed } from '#ops/write/field-ownership.ts';
 import type { Source } from '#ops/write/manifest.ts';
 import { dashboardWarningOf } from '#plan/ingress/floating-address.ts';
+import { type Revocation, revocationIn } from '#plan/access/revocations.ts';
 import { keyAndRevisionOf, entryIn } from '#plan/core/entries.ts';
 
 /** The record to edit. */
@@ -48,6 +49,8 @@ export interface Editable extends Omit<Changed, 'changed'> {
 export interface Edited extends Changed {
   /** A warning about the change. */
   note?: string;
+  /** Set if the change takes access away: pass it to `waitEnforced`. */
+  revocation?: Revocation;
 }
 
 function parseTarget({ force, id, kind: name }: EditTarget): { kind: Kind; ids: string[] } {
@@ -104,10 +107,11 @@ export async function writeEdit(
   const name = nameOf(kind, ids);
   const whole = (record: AnyRecord): AnyRecord =>
     completed(kind, record as unknown as Fields, context.clock.now()) as unknown as AnyRecord;
+  const key = keyOf(context.clusterId, kind, ...ids);
   let isMerged = false;
   const { before, changed, revision } = await updateRecord(
     context.store,
-    keyOf(context.clusterId, kind, ...ids),
+    key,
     (kv) => {
       if (!kv) throw new PhotonError('conflict', `${name} was deleted meanwhile`);
       const parsed = parseEntry(context.clusterId, kv);
@@ -136,6 +140,7 @@ export async function writeEdit(
     changed,
     mod_revision: changed ? revision : (before?.modRevision ?? revision),
     ...(note !== undefined && { note }),
+    ...(changed && revocationIn({ kind, key, before: base, after: edited })),
   };
 }
 

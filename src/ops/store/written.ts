@@ -1,6 +1,7 @@
 // The results of operations that write or delete several records, each of which may fail by itself.
 import type { ErrorCode } from '#model/core/errors.ts';
 import type { Kind } from '#model/core/kinds.ts';
+import type { Revocation } from '#plan/access/revocations.ts';
 import type { ServiceRequest } from '#plan/apps/rollouts/replaced-change.ts';
 
 /** What happened to one record. */
@@ -14,6 +15,8 @@ export interface Written {
   mod_revision?: number;
   /** Only of a service: a wait fails if a later change replaces this. */
   request?: ServiceRequest;
+  /** Set if the change takes access away: pass it to `waitEnforced`. */
+  revocation?: Revocation;
   /** Only with `conflict` and `failed`. `where`: the place of the document. `next`: the operator's next step. */
   error?: { code: ErrorCode; message: string; where?: string; next?: string };
   /** Warnings for the operator, such as ignored fields or data that remains. */

@@ -16,6 +16,7 @@ import { keyOf } from '#model/core/keys.ts';
 import type { Agents, PlacedInstance } from '#ops/core/agents.ts';
 import type { ImagesContext } from '#ops/images/push.ts';
 import type { OpContext } from '#ops/core/context.ts';
+import type { Enforcer } from '#plan/access/enforcement.ts';
 import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
 import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
@@ -40,6 +41,7 @@ export interface MemoryNode {
   traefikNetworks?: string[];
   system?: OsFacts;
   paths?: (peers: readonly string[]) => PathFacts[];
+  lagging?: Enforcer[];
   /** Ids of pushed images. */
   images?: string[];
   /** The log of its last build. */
@@ -105,6 +107,10 @@ export class MemoryAgents implements Agents<never> {
 
   async system(nodeId: string): Promise<OsFacts> {
     return this.#node(nodeId).system ?? { kernel: '6.1', is_flagged: false };
+  }
+
+  async lagging(nodeId: string): Promise<Enforcer[]> {
+    return this.#node(nodeId).lagging ?? [];
   }
 
   async tryPaths(nodeId: string, peers: readonly string[]): Promise<PathFacts[]> {

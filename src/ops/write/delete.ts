@@ -14,6 +14,7 @@ import { isOperatorKind, kindOf, nameOf, parseWholeIds, idsFormat, refuseSecrets
 import { refuseNodeInUse } from './node-in-use.ts';
 import { type Found, readExisting, readOne } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
+import { revocationIn } from '#plan/access/revocations.ts';
 import { keyAndRevisionOf, keyIdsOf, entryKindOf } from '#plan/core/entries.ts';
 
 /** The input of `deleteRecords`. */
@@ -158,7 +159,8 @@ export async function deleteFound(context: OpContext, found: Found, note?: strin
   if (outcome.status === 'fenced')
     return { ...record, action: 'failed', error: { code: 'internal', message: 'was not deleted' } };
   const current = outcome.status === 'conflict' ? outcome.current.get(key) : undefined;
-  if (!current) return { ...record, action: 'deleted', ...(notes.length > 0 && { notes }) };
+  const revoked = revocationIn({ ...record, before: found.ok ? found.entry.record : undefined, after: undefined });
+  if (!current) return { ...record, action: 'deleted', ...revoked, ...(notes.length > 0 && { notes }) };
   const message = `was changed meanwhile (mod_revision ${modRevision} → ${current.modRevision}) and was not deleted`;
   return { ...record, action: 'conflict', error: { code: 'conflict', message } };
 }

@@ -25,6 +25,7 @@ import { parseJsonObject, sameJson } from '#model/core/json.ts';
 import { desiredRecord, operatorPart, type WriteFacts } from './field-ownership.ts';
 import type { Manifest } from './manifest.ts';
 import { lastReadable, previousRecord } from '#ops/store/history.ts';
+import { revocationIn } from '#plan/access/revocations.ts';
 import type { Written } from '#ops/store/written.ts';
 import { outdatedVersions, pinVersions, readVersions } from './secret-versions.ts';
 import { noteStalledRollouts } from './stalled-rollouts.ts';
@@ -325,7 +326,9 @@ function resultOf(
 
 function done(change: Change, modRevision: number): Written {
   const request = change.manifest.kind === 'service' && { request: requestIn(change.record as Service) };
-  return { ...resultOf(change, { action: pastOf[change.verdict], mod_revision: modRevision }), ...request };
+  const revoked =
+    change.verdict !== 'unchanged' && revocationIn({ ...change.manifest, before: change.base, after: change.record });
+  return { ...resultOf(change, { action: pastOf[change.verdict], mod_revision: modRevision }), ...request, ...revoked };
 }
 
 function failed(change: Change, error: PhotonError): Written {

@@ -244,6 +244,8 @@ function redactNode(scope: StackScope, node: t.Node): t.Node {
     ...(caddy?.unusable_certificates && {
       caddy: { ...caddy, unusable_certificates: caddy.unusable_certificates.filter(hasHost(scope)) },
     }),
+    // It names the calls of all stacks. The status of a service has its own.
+    ...(node.conditions && { conditions: node.conditions.filter(({ reason }) => reason !== 'node_unreachable') }),
     ...(images && { images: images.filter((id) => used.has(id)) }),
     ...(names?.hosts && {
       local_names: {

@@ -217,6 +217,8 @@ function useOf(
     instances: 0,
     byService: new Map(),
     shared: new Map(),
+    allocated: new Map(),
+    quotas: snapshot.tables.quotas,
     tie: hashText(view.id),
     checkpoint,
   };

@@ -9,11 +9,13 @@ import { abilitiesOf, driverOfRun } from '#model/core/drivers.ts';
 import type { DriverName, Node, Run, Service } from '#model/core/generated.ts';
 import { type MachinePort, machinePortsOf } from '#model/network/publish.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import { describeShare, type Share } from '#model/placement/shares.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { policyRefusal, type PolicyRefusal, type PolicyRequest } from '#plan/grants/node-policy.ts';
 import { usesCopy } from '#plan/volumes/mounts.ts';
 import { isImageId } from '#plan/images/reference.ts';
+import { exceededShare } from './node-shares.ts';
 import { type Fleet, heldAddressOf, localAddressOf, mayShare, type NodeUse } from './node-usage.ts';
 import { MachinePorts, portKeyOf } from './ports.ts';
 import type { PlacementRequest } from './request.ts';
@@ -166,6 +168,17 @@ export const filters = {
     },
     relax: (search) =>
       changeNodes(search, () => ({ ports: new MachinePorts([], new Set()), range: { from: 1024, to: 65_535 } })),
+  },
+  share: {
+    scope: 'instance',
+    fits: (use, request) => !exceededShareOf(use, request),
+    lack: (request, refused) =>
+      `have room in ${either(refused.flatMap((use) => exceededShareOf(use, request) ?? []).map(describeShare))}`,
+    explain: (use, request) => {
+      const share = exceededShareOf(use, request) ?? { pool: '', share: 0 };
+      return reasonOf('share_exceeded', { ...share, what: `one more instance on ${use.view.id}` });
+    },
+    relax: (search) => changeNodes(search, () => ({ allocated: new Map(), quotas: new Map() })),
   },
   resources: {
     scope: 'instance',
@@ -374,6 +387,10 @@ function portsNeeded(use: NodeUse, { meshMode, ownPorts, run, service, upstreams
   );
   return ownPorts + (shared?.control === undefined ? 1 : 0) + missing.length;
 }
+
+/** Returns the share of its stack that one more instance would exceed on a node. */
+export const exceededShareOf = (use: NodeUse, request: PlacementRequest): Share | undefined =>
+  exceededShare(use, request, portsNeeded(use, request));
 
 /** Returns a node's free CPU, at least 0: instances can use more than a node has, if its capacity was lowered. */
 const freeCpu = ({ cpu, node }: NodeUse): number => Math.max(0, (node.capacity?.cpu_millicores ?? 0) - cpu);

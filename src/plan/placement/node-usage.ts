@@ -3,6 +3,8 @@
 import { appAddrOf } from '#model/nodes/defaults.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, Node, Resources, Run } from '#model/core/generated.ts';
+import { machinePortsOf } from '#model/network/publish.ts';
+import type { Quotas } from '#model/placement/shares.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import { type MachinePorts, portKeyOf, type PortRange, publicPortsOf } from './ports.ts';
@@ -14,6 +16,14 @@ export interface SharedPorts {
   upstreams: Map<string, number>;
   /** Address → shared ports that are taken there, each once. */
   held: Map<string, Set<number>>;
+}
+
+/** What the instances of one service count against the shares of their stack on a node. */
+export interface Allocated {
+  stack: string | undefined;
+  instances: number;
+  /** Of the node's range, without the ports that they share. */
+  ports: number;
 }
 
 /** What the instances on a node have allocated, including those that this plan adds. */
@@ -29,6 +39,10 @@ export interface NodeUse {
   byService: Map<string, number>;
   /** Shared ports by service. */
   shared: Map<string, SharedPorts>;
+  /** By service. */
+  allocated: Map<string, Allocated>;
+  /** Those of the cluster, which say how much of the node a stack may have. */
+  quotas: Quotas;
   /** A number derived from the id, for ties. */
   tie: number;
   checkpoint: Checkpoint;
@@ -93,8 +107,9 @@ function saveUse(use: NodeUse): void {
   use.checkpoint.save(use, () => {
     const { cpu, instances, memory, node } = use;
     const byService = new Map(use.byService);
+    const allocated = new Map(use.allocated);
     const shared = new Map([...use.shared].map(([service, ports]) => [service, copyShared(ports)]));
-    return () => Object.assign(use, { cpu, instances, memory, node, byService, shared });
+    return () => Object.assign(use, { cpu, instances, memory, node, byService, allocated, shared });
   });
 }
 
@@ -117,6 +132,36 @@ export function countIn(use: NodeUse, service: string, resources: Resources | un
   use.memory += sign * (resources?.memory_bytes ?? 0);
 }
 
+/** Counts an instance and its ports for its stack; with sign -1, removes them. */
+export function countAllocated(
+  use: NodeUse,
+  { service, stack }: Pick<Assignment, 'service'> & Pick<Allocated, 'stack'>,
+  ports: number,
+  sign: 1 | -1,
+): void {
+  saveUse(use);
+  const before = use.allocated.get(service) ?? { instances: 0, ports: 0 };
+  const after = { stack, instances: before.instances + sign, ports: before.ports + sign * ports };
+  if (after.instances === 0) use.allocated.delete(service);
+  else use.allocated.set(service, after);
+}
+
+/** Counts those of these TCP ports, and of the published ones, that are in a node's range. */
+export function countInRange(
+  { from, to }: PortRange,
+  ports: readonly (number | undefined)[],
+  run: Run | undefined,
+): number {
+  const published = machinePortsOf(run).flatMap(({ port, protocol }) => (protocol === 'udp' ? [] : [port]));
+  return [...ports, ...published].filter((port) => port !== undefined && port >= from && port <= to).length;
+}
+
+/** Counts the ports of a node's range that only this assignment uses. */
+export function ownPortCountOf(range: PortRange, { app, extra_ports: extra = [], mesh, run }: Assignment): number {
+  const ports = [app?.port, mesh.bind?.port, ...extra.flatMap((one) => [one.app_port, one.mesh_port])];
+  return countInRange(range, ports, run);
+}
+
 /** Counts copies that a move will bring as marked, before the agent of the target reports their marks. */
 export function markArriving(use: NodeUse, volumes: readonly string[]): void {
   saveUse(use);
@@ -124,14 +169,12 @@ export function markArriving(use: NodeUse, volumes: readonly string[]): void {
 }
 
 /** Takes what only this assignment uses; with sign -1, releases it. */
-export function countAssignment(
-  use: NodeUse,
-  { app, extra_ports: extra = [], mesh, resources, run, service }: Assignment,
-  sign: 1 | -1,
-): void {
+export function countAssignment(use: NodeUse, assignment: Assignment, sign: 1 | -1): void {
+  const { app, extra_ports: extra = [], mesh, resources, run, service, stack } = assignment;
   const change = sign === 1 ? 'take' : 'release';
   if (app) {
     countIn(use, service, resources, sign);
+    if (assignment.managed) countAllocated(use, { service, stack }, ownPortCountOf(use.range, assignment), sign);
     const addr = heldAddressOf(run, app.addr);
     use.ports[change](addr, app.port);
     for (const { app_port: port } of extra) use.ports[change](addr, port);

@@ -278,6 +278,7 @@ export class Placer {
       meshMode,
       ownPorts,
       upstreams,
+      request.predecessors.map(({ node_id: node }) => node),
     ]);
     const { releases } = this.#fleet;
     if (this.#order?.wants === wants && this.#order.releases === releases) {

@@ -3,6 +3,7 @@ import { hostPortsOf } from '#model/network/ports.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import type {
+  Assignment,
   DriverName,
   ExtraPort,
   Node,
@@ -18,6 +19,7 @@ import { type Affinity, ownAffinities, type PlacementSpec } from './constraints.
 /** The input of the placer for one instance. */
 export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' | 'protocol'> {
   service: string;
+  stack: string | undefined;
   slot: number;
   driver: DriverName;
   run: Run;
@@ -50,6 +52,8 @@ export interface PlacementRequest extends Pick<ServiceRevision['spec'], 'ports' 
   ignoresIntent: boolean;
   /** Nodes of the instances that this one replaces: until those end, each node may exceed max_per_node by one. */
   replaces: readonly string[];
+  /** The assignments that the slot has now, also of ended instances: the stack's share does not keep it from theirs. */
+  predecessors: readonly Assignment[];
   /** Other instances of the service are about to end: the new one may wait for a better node. */
   isPatient: boolean;
 }
@@ -68,6 +72,7 @@ export function placementRequestOf(
     architectures,
     senders = [],
     replaces = [],
+    predecessors = [],
   }: Pick<PlacementRequest, 'slot'> & Partial<PlacementRequest>,
 ): PlacementRequest {
   const { extra_ports = [], resources = {}, run } = spec;
@@ -75,6 +80,7 @@ export function placementRequestOf(
   const ports = 1 + extra_ports.length;
   return {
     service: service.name,
+    stack: service.stack,
     slot,
     driver: driverOfRun(run),
     run,
@@ -95,6 +101,7 @@ export function placementRequestOf(
     senders,
     ignoresIntent: service.mode === 'global',
     replaces,
+    predecessors,
     isPatient,
   };
 }

@@ -5,6 +5,7 @@ import { meshModeOf } from '#model/network/defaults.ts';
 import { hasEveryPort } from '#model/network/ports.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { needsSidecars } from '#plan/network/policies/local-calls.ts';
+import { exceededPorts } from './node-shares.ts';
 import { holdShared, localAddressOf, mayShare, type NodeUse, type SharedPorts, sharedPorts } from './node-usage.ts';
 
 /**
@@ -30,6 +31,8 @@ export function allocateSidecar(
   const upstreams: NonNullable<Assignment['mesh']['upstreams']> = [];
   for (const { bind: fixed, port, service: name } of service.upstreams ?? []) {
     const called = { service: name, ...(port !== undefined && { port }) };
+    // A running instance gets new upstreams without a placement. `upstreamsBeyondShare` names those that it lacks.
+    if (run && !shared.upstreams.has(calledName(called)) && exceededPorts(use, service.stack, 1)) continue;
     const bind = upstreamBind({ use, shared, addr, service: service.name }, calledName(called), fixed);
     if (bind !== undefined) upstreams.push({ ...called, bind });
   }

@@ -75,7 +75,7 @@ function dial({ host, port, from, fromPort = 0, udp, silentMs }: Dial, keep = fa
       finish(code === 'ECONNREFUSED' ? 'refused' : String(code));
     let end = (): void => undefined;
     if (udp) {
-      const socket = createSocket('udp4');
+      const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4');
       end = () => void socket.close();
       socket.on('error', failed).once('message', (text) => finish(text.toString()));
       const send = (): void => socket.connect(port, host, () => socket.send('?'));

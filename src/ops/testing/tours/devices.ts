@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/core/keys.ts';
+import { follow } from '#ops/core/stream.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
@@ -37,6 +39,11 @@ export const tour: Tour = async (ops, context) => {
 
   await assert.rejects(ops.deleteDevice(context, { name: 'one' }), { code: 'not_found' });
   await assert.rejects(ops.deleteRecords(context, { kind: 'peer', ids: [node.address] }), { code: 'unsupported' });
-  await ops.deleteDevice(context, { name: 'laptop' });
+  const { revocation } = await ops.deleteDevice(context, { name: 'laptop' });
+  assert.deepEqual(revocation.nodes, ['one']);
+  await putAs(context, keyOf('demo', 'node', 'one'), { node_id: 'one', ip: node.address, state: 'active' });
+  const withAgents = { ...context, openAgents: new MemoryAgents().openAgents };
+  const enforced = await follow(ops.waitEnforced(withAgents, { ...revocation, timeoutMs: 1000 }), () => undefined);
+  assert.deepEqual([enforced.outcome, enforced.unenforced?.[0]?.subject], ['failed', 'node/one']);
   assert.equal((await context.store.get(keyOf('demo', 'peer', address))).kv, undefined);
 };

@@ -57,6 +57,7 @@ import { appliedRevision, desiredPems } from '#plan/ingress/node/caddy.ts';
 import { floatingReport, keepalivedProblem } from '#plan/ingress/node/keepalived.ts';
 import { servicesWithoutNames } from '#plan/network/names/resolv-conf.ts';
 import { isAlmostFull } from '#plan/images/unused-images.ts';
+import { unreachableNodes } from '#plan/network/cuts/node-conditions.ts';
 import { localCallsProblem } from '#plan/network/firewall/local-path.ts';
 import { filterFailureOf, filterGate, filterProblem } from '#plan/network/firewall/updates.ts';
 import { trustedHere } from '#plan/certificates/trust-bundle.ts';
@@ -387,6 +388,7 @@ export const agentConditions = [
   'isolation_off',
   'local_calls_off',
   'remote_calls_off',
+  'node_unreachable',
   'outside_range',
   'range_in_use',
   'names_off',
@@ -506,6 +508,7 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
   const detour = localCallsProblem(snapshot);
   if (detour) add(detour.code, detour);
   for (const reason of [...routingProblems(snapshot), ...secondWriterProblems(snapshot)]) add(reason.code, reason);
+  for (const reason of unreachableNodes(snapshot)) add(reason.code, reason);
   const nameless = servicesWithoutNames(snapshot);
   if (nameless.length > 0) add('names_missing', reasonOf('names_missing', { services: nameless }));
   if (!snapshot.mesh.enabled && snapshot.assignments.some((assignment) => assignment.mesh.mode === 'agent')) {

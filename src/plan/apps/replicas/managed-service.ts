@@ -243,6 +243,9 @@ export function requestFor(
     affinities: context.affinitiesOf(service),
     architectures: architecturesOf(managed, decision.target.revision),
     replaces: replaced.map((view) => view.node.id),
+    predecessors: parts.instances.flatMap(
+      ({ assignment, record }) => (record.slot === slot && assignment?.record) || [],
+    ),
     ...more,
     ...(slotNodes && { boundTo: slotNodes.get(slot), isPatient: false }),
   });

@@ -23,7 +23,7 @@ import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import type { InstanceSpec, RevisionSpec } from '#plan/apps/rollouts/spec.ts';
 import { portKeyOf } from '#plan/placement/ports.ts';
-import { heldAddressOf, type NodeUse } from '#plan/placement/node-usage.ts';
+import { heldAddressOf, type NodeUse, countAllocated, countInRange } from '#plan/placement/node-usage.ts';
 import { oncePer } from '#model/core/once-per.ts';
 import { allocateSidecar } from '#plan/placement/sidecar-ports.ts';
 
@@ -52,6 +52,10 @@ export function takePorts(
   const extra = extraPortsOf(spec);
   for (const one of machinePortsOf(spec.run)) use.ports.take(one.addr, portKeyOf(one));
   const [main, ...others] = takePairs(use, service, fixedPortsOf({ ...spec, extra_ports: extra }), spec.run) ?? [];
+  if (main) {
+    const ports = [main, ...others].flatMap(({ app, mesh }) => [app, mesh]);
+    countAllocated(use, { service: service.name, stack: service.stack }, countInRange(use.range, ports, spec.run), 1);
+  }
   return (
     main && { port: main.app, ...(main.mesh !== undefined && { mesh_port: main.mesh }), ...withPairs(extra, others) }
   );

@@ -21,6 +21,9 @@ import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { volumeWrites } from '#plan/volumes/placement.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
+import { exceededPorts } from '#plan/placement/node-shares.ts';
+import type { ReportedCondition } from '#plan/core/cluster/status.ts';
+import { explain } from '#model/explain/reasons.ts';
 import { sameJson } from '#model/core/json.ts';
 import { workloadOfAssignment } from '#plan/grants/grants.ts';
 import { needsSidecars } from '#plan/network/policies/local-calls.ts';
@@ -56,6 +59,25 @@ export function keepUpToDate(
   }
 }
 
+function lacksUpstreams({ upstreams = [] }: Service, { desired, managed, mesh }: Assignment): boolean {
+  return managed && desired === 'running' && mesh.mode === 'agent' && (mesh.upstreams ?? []).length < upstreams.length;
+}
+
+/** Returns a condition if an instance gets no port for an upstream, because its stack has its share of the node. */
+export function upstreamsBeyondShare(context: PlanContext, name: string): ReportedCondition[] {
+  const { assignments, services } = context.snapshot.tables;
+  const service = services.get(name)?.record;
+  if (!service?.upstreams) return [];
+  const lacking = [...(assignments.get(name)?.values() ?? [])].filter(({ record }) => lacksUpstreams(service, record));
+  for (const node of lacking.map(({ record }) => record.node_id).sort()) {
+    const use = context.fleet().use(node);
+    const share = use && exceededPorts(use, service.stack, 1);
+    const what = `a port for each of its upstreams on ${node}`;
+    if (share) return [{ type: 'share_exceeded', ...explain('share_exceeded', { ...share, what }) }];
+  }
+  return [];
+}
+
 function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView, assignment: Entry<Assignment>): void {
   const { record } = assignment;
   const node = view.node.entry?.record;
@@ -80,8 +102,8 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
     // An operator may have written the record without its local ports.
     if (writes.length > 0)
       planAction(context, 'instance_ports', view.entry.key, 'its assignment has these ports', writes);
-    // What the grant holds back is due when the grant changes.
-    else if (next === desired)
+    // What the grant or the stack's share holds back is due when that changes.
+    else if (next === desired && !lacksUpstreams(entry.record, record))
       current.set(assignment, {
         service: entry,
         instance: view.entry,

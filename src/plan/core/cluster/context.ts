@@ -21,6 +21,8 @@ export interface CoreContext {
   nodes: NodeViews;
   /** Services without a virtual address, and why. */
   unaddressed: ReadonlyMap<string, Explained>;
+  /** The services with calls that do not get from one node to another. */
+  failingCalls: ReadonlyMap<string, Explained>;
   actions: ClusterAction[];
   blocked: Blocked[];
   /** Returns the key of a record of this cluster. */

@@ -464,7 +464,7 @@ export function removeKey(tables: ClusterTables, key: string): void {
   setRecord(tables, key, { kind, ids }, undefined);
 }
 
-const naming: ReadonlySet<Kind> = new Set(['cluster', 'service', 'grant', 'policy', 'service-address']);
+const naming: ReadonlySet<Kind> = new Set(['cluster', 'service', 'grant', 'policy', 'quota', 'service-address']);
 const ofNodes: ReadonlySet<Kind> = new Set(['cluster', 'node', 'peer', 'container-range']);
 
 function touch(tables: ClusterTables, kind: Kind, ids: Readonly<Record<string, string>>): void {

@@ -193,6 +193,8 @@ export function sharedConditions(context: CoreContext, name: string): ReportedCo
   if (invalid.nodes.size > 0) conditions.push(...brokenNodeConditions(context, name));
   const unaddressed = context.unaddressed.get(name);
   if (unaddressed) conditions.push({ type: 'no_address', ...unaddressed });
+  const failing = context.failingCalls.get(name);
+  if (failing) conditions.push({ type: 'calls_fail', ...failing });
   const massLoss = massLossCondition(context);
   if (massLoss) conditions.push(massLoss);
   return conditions;

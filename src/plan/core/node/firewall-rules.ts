@@ -154,6 +154,11 @@ export interface FirewallRules {
   /** Virtual addresses; absent if names are off. */
   range?: string | undefined;
   bridges: readonly BridgeRule[];
+  /**
+   * The addresses that other nodes accept as those of this node's containers, as CIDR. `except`: other networks of the
+   * machine among them. Absent without WireGuard.
+   */
+  routedRange?: { range: string; except: readonly string[] } | undefined;
   ports: readonly PortRule[];
   /** Services of processes with a user of their own. */
   callers: readonly (NamedCaller & { uid: number })[];

@@ -48,6 +48,8 @@ export interface ContainerRanges {
   hasWireguard: boolean;
   /** Ranges that overlap a network of this machine. They are not among `others`. Absent: none. */
   inUse?: readonly NodeRange[];
+  /** The networks of this machine that overlap `own`, also its bridges. Only in a WireGuard mesh. Absent: none. */
+  inOwn?: readonly string[];
 }
 
 /** Everything that `planPacketFilter` reads besides the instances. */
@@ -81,6 +83,8 @@ export interface PacketFilterSnapshot {
   local?: { callers: ByTarget; services: ReadonlyMap<string, CalledService>; isListed: boolean } | undefined;
   /** The nodes, also this one, to whose containers test packets do not get through. Absent: none. */
   blockedNodes?: readonly string[];
+  /** The recent calls in the kernel, by the addresses of their containers. Only read while a node is blocked. */
+  recentCalls?: readonly { caller: string; target: string }[];
   /** Absent: none. */
   ranges?: ContainerRanges;
   /** Docker's firewall backend is nftables. */

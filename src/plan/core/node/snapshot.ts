@@ -233,6 +233,8 @@ export interface ServedView {
   closedStreams?: Record<string, string>;
   /** The instances that are in a subset. */
   subsets?: [instance: string, subset: string][];
+  /** The called services to which it gets no connection on another node. */
+  unreached?: { target: string; node: string }[];
 }
 
 /** A program that the agent runs for itself, such as a sidecar. */

@@ -6,6 +6,7 @@ import { portUser } from '#plan/placement/explain.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import {
+  exceededShareOf,
   filters,
   missingPort,
   type PlacementFilter,
@@ -14,6 +15,7 @@ import {
   unmetAffinity,
 } from '#plan/placement/filters.ts';
 import type { PlacementRequest } from '#plan/placement/request.ts';
+import { adviceOnShare } from '#model/placement/shares.ts';
 import { Placer } from '#plan/placement/placer.ts';
 import { hostPortsOf } from '#model/network/ports.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
@@ -37,6 +39,7 @@ const order: readonly PlacementFilter[] = [
   'active',
   'image',
   'ports',
+  'share',
   'resources',
   'disks',
   'marks',
@@ -103,6 +106,10 @@ function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeU
       return adviceOnAffinity(nodes, search);
     case 'ports':
       return adviceOnPorts(why, nodes, search);
+    case 'share': {
+      const share = nodes[0] && exceededShareOf(nodes[0], search.request);
+      return `add a node, or ${adviceOnShare(share ?? { pool: '' })}`;
+    }
     case 'resources':
       return `free capacity on ${id}, add a node, or lower its limits of CPU and memory`;
     case 'disks':

@@ -2,13 +2,45 @@
 // Guarantees: one node for each site and subnet. It keeps the task while it is fit, and while no other node is. A
 // report of a node counts only at its own site. No node announces the name of another node.
 import { isLocalName, localNamesOf } from '#model/ingress/local-names.ts';
+import { listed } from '#model/core/phrases.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { shareOf, splitByShare } from '#model/placement/shares.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { siteOf } from '#plan/network/sidecars/sites.ts';
+import type { Reported } from './streams.ts';
 
 /** Each is in the record of the announcing node, and takes a second to probe. */
 const mostNames = 64;
+
+interface Claim {
+  host: string;
+  service: string;
+}
+
+/** Returns the `.local` names that fit the shares of their stacks, and reports the others. */
+function namesWithinShares(
+  { snapshot: { tables } }: PlanContext,
+  claims: readonly Claim[],
+  published: ReadonlySet<string>,
+  reported: Reported,
+): string[] {
+  const byHost = new Map(claims.flatMap((claim) => (isLocalName(claim.host) ? [[claim.host, claim]] : [])));
+  const describe = ({ host, service }: Claim) => ({
+    stack: tables.services.get(service)?.record.stack,
+    isInUse: published.has(host),
+  });
+  const shareOfStack = (stack: string | undefined): number => shareOf('local_names', mostNames, stack, tables.quotas);
+  const { beyond, within } = splitByShare([...byHost.values()], describe, shareOfStack);
+  for (const [service, own] of Map.groupBy(beyond, (claim) => claim.service)) {
+    const stack = tables.services.get(service)?.record.stack;
+    const what = `the announcement of ${listed(own.map(({ host }) => host))}`;
+    const reason = explain('share_exceeded', { pool: 'local_names', share: shareOfStack(stack), stack, what });
+    reported.set(service, [...(reported.get(service) ?? []), { type: 'share_exceeded', ...reason }]);
+  }
+  return within.map(({ host }) => host);
+}
 
 /** Ranks a node as the announcer of `.local` names; lower is better. */
 function rankOf(node: NodeView, announces: boolean): number {
@@ -27,13 +59,14 @@ function rankOf(node: NodeView, announces: boolean): number {
 export function settleLocalNames(
   context: PlanContext,
   nodes: readonly NodeView[],
-  claims: readonly { host: string }[],
+  claims: readonly Claim[],
+  reported: Reported,
 ): ReadonlyMap<string, string[]> {
   const { ingress } = context.snapshot.tables;
   const publishedOn = (id: string): string[] => ingress.get(id)?.record.announces ?? [];
   const published = new Set([...ingress.keys()].flatMap(publishedOn));
   // New names must not displace those in use.
-  const hosts = [...new Set(claims.map(({ host }) => host).filter(isLocalName))]
+  const hosts = namesWithinShares(context, claims, published, reported)
     .sort((a, b) => Number(published.has(b)) - Number(published.has(a)))
     .slice(0, mostNames)
     .sort();

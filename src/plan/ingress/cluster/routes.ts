@@ -67,7 +67,7 @@ export function planIngress(context: PlanContext): IngressPlan {
   const serving = nodes.map(({ id }) => id);
   const unreported = brokenWithoutRoutes(context);
   const dashboards = settleDashboard(context.snapshot.tables, serving);
-  const localNames = settleLocalNames(context, nodes, claims);
+  const localNames = settleLocalNames(context, nodes, claims, conflicts);
   const floating = settleFloatingAddress(context.snapshot.tables, nodes);
   for (const node of nodes) {
     if (!node.entry || node.health !== 'alive') continue;

@@ -5,6 +5,7 @@
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service, StreamRoute } from '#model/core/generated.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
+import { describeShare, shareOf, splitByShare } from '#model/placement/shares.ts';
 import { mostStreams, placeOfStream, type Stream, streamName, streamsOf } from '#model/ingress/routes.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { runGap, workloadWithRoute } from '#plan/grants/grants.ts';
@@ -22,7 +23,7 @@ interface StreamClaim {
 }
 
 /** Conditions by service. */
-type Reported = Map<string, ReportedCondition[]>;
+export type Reported = Map<string, ReportedCondition[]>;
 
 /** Returns the TCP and UDP routes of these services, those of the oldest service first. */
 export function streamClaims(services: Iterable<Entry<Service>>): StreamClaim[] {
@@ -80,9 +81,10 @@ export function planStreams(context: PlanContext, reported: Reported): StreamsOf
     });
     return false;
   });
-  const { conflicts, granted } = settleStreams(claims, (name) => published.get(name)?.service);
+  const { conflicts, granted: settled } = settleStreams(claims, (name) => published.get(name)?.service);
   for (const { at, conflict, key, stream } of conflicts)
     report(reported, stream, { type: 'route_conflict', ...conflict, key, path: `$.routes[${at}]` });
+  const granted = withinShares(context, settled, published, reported);
   for (const { stream } of granted.splice(mostStreams))
     reportClosed(reported, stream, {
       cause: 'limit',
@@ -97,6 +99,28 @@ export function planStreams(context: PlanContext, reported: Reported): StreamsOf
     const held = new Set(before?.mesh.streams?.map(streamName));
     return routes.filter((route) => held.has(streamName(route)) || takePort(context, node, route, reported));
   };
+}
+
+/** Returns the claims that fit the shares of their stacks, and reports the others. */
+function withinShares(
+  context: PlanContext,
+  claims: readonly StreamClaim[],
+  published: ReadonlyMap<string, StreamRoute>,
+  reported: Reported,
+): StreamClaim[] {
+  const { quotas, services } = context.snapshot.tables;
+  const describe = ({ stream }: StreamClaim) => ({
+    stack: services.get(stream.service)?.record.stack,
+    isInUse: published.get(streamName(stream))?.service === stream.service,
+  });
+  const shareOfStack = (stack: string | undefined): number => shareOf('port_routes', mostStreams, stack, quotas);
+  const { beyond, within } = splitByShare(claims, describe, shareOfStack);
+  for (const claim of beyond) {
+    const { stack } = describe(claim);
+    const problem = `it would exceed ${describeShare({ pool: 'port_routes', share: shareOfStack(stack), stack })}`;
+    reportClosed(reported, claim.stream, { cause: 'share', problem });
+  }
+  return within;
 }
 
 /** Returns the assignment of an ingress node with these routes. */

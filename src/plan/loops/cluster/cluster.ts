@@ -25,6 +25,7 @@ import { forgetPeers } from '#plan/network/wireguard/deleted-peers.ts';
 import { placementConditions } from '#plan/placement/misplaced-instances.ts';
 import { ownAffinities } from '#plan/placement/constraints.ts';
 import type { Plan } from '#plan/core/plan.ts';
+import { upstreamsBeyondShare } from '#plan/apps/services/sync-assignments.ts';
 import type { PlanCache } from './plan-cache.ts';
 import { advanceRebalance } from '#plan/moves/rebalance/advance.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
@@ -149,7 +150,10 @@ function serviceNames(context: PlanContext): string[] {
 
 function planService(context: PlanContext, cache: PlanCache | undefined, ingress: IngressPlan, name: string): void {
   const dependsOnOthers =
-    ingress.conflicts.has(name) || context.unaddressed.has(name) || context.joinedWith(name).length > 0;
+    ingress.conflicts.has(name) ||
+    context.unaddressed.has(name) ||
+    context.failingCalls.has(name) ||
+    context.joinedWith(name).length > 0;
   const isDirected = hasHeldInstance(context, name) || context.rebalancing.has(name);
   if (!dependsOnOthers && !isDirected && cache?.isServiceSettled(context.snapshot.tables, name)) return;
   const { actions, blocked } = context;
@@ -212,6 +216,7 @@ function planOne(context: PlanContext, ingress: IngressPlan, name: string): Serv
     );
   if (entry) report.hosts = ingress.hostsOf(entry.record);
   report.conditions.push(...(ingress.conflicts.get(name) ?? []), ...sharedConditions(context, name));
+  report.conditions.push(...upstreamsBeyondShare(context, name));
   reportStatus(context, name, entry?.modRevision ?? broken?.modRevision ?? 0, report);
   return report;
 }

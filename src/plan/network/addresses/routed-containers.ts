@@ -8,7 +8,7 @@ import { isInRange } from '#model/network/wireguard.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { ContainerRanges, NodeRange } from '#plan/core/node/network-view.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import { networkIn, type Subnet } from '#plan/core/subnet.ts';
+import { networkIn, type Subnet, subnetText } from '#plan/core/subnet.ts';
 import { needsMesh } from './service-addresses.ts';
 
 /** Returns the range for this node's bridges; undefined if it has none, or if its configuration names a pool. */
@@ -41,11 +41,13 @@ export function containerRangesOf({ direct, networks, nodeId, pool, records }: R
   const inUse = all.filter(({ range }) => networkIn(range, networks));
   const isDirect = ({ node, range }: NodeRange): boolean =>
     direct?.some((one) => one.node === node && one.range === range) === true;
+  const inOwn = direct && own !== undefined ? networks.filter((network) => networkIn(own, [network])) : [];
   return {
     ...(own !== undefined && { own }),
     others: all.filter((one) => !inUse.includes(one)).map((one) => ({ ...one, isDirect: isDirect(one) })),
     hasWireguard: direct !== undefined,
     ...(inUse.length > 0 && { inUse }),
+    ...(inOwn.length > 0 && { inOwn: inOwn.map(subnetText) }),
   };
 }
 

@@ -54,6 +54,7 @@ export function desiredRulesOf(observed: NodeSnapshot, packetFilter: PacketFilte
     processUids,
     range,
     bridges: bridgeRulesOf(snapshot, networks),
+    routedRange: routedRangeOf(packetFilter, networks),
     ports: portRulesOf(table),
     callers: callers.sort((a, b) => a.uid - b.uid),
     extraPorts: range === undefined ? [] : extraPortsOf(addresses),
@@ -63,6 +64,15 @@ export function desiredRulesOf(observed: NodeSnapshot, packetFilter: PacketFilte
     uplinkBridges: uplinkBridges.toSorted(),
     hasPodman,
   };
+}
+
+function routedRangeOf(
+  { ranges }: PacketFilterSnapshot,
+  networks: readonly UnitNetwork[],
+): FirewallRules['routedRange'] {
+  if (!ranges?.hasWireguard || ranges.own === undefined || ranges.others.length === 0) return undefined;
+  const bridged = new Set(networks.map(({ subnet }) => subnet));
+  return { range: ranges.own, except: [...new Set(ranges.inOwn).difference(bridged)].sort() };
 }
 
 /** Returns the rule for a row of the port table; undefined if the port gets none. */

@@ -333,3 +333,71 @@ test('in any history, a name keeps its address, and no other name gets it within
     { numRuns: 300 },
   );
 });
+
+/** Writes services without replicas, each with 128 addresses: four names with 32 ports. */
+function fill({ cluster }: Names, stack: string | undefined, count: number): string[] {
+  const ports = [...Array(31).keys()].map((at) => ({ port: 1000 + at }));
+  const subsets = ['a', 'b', 'c'].map((name) => ({ name, path: '/' }));
+  const names = [...Array(count).keys()].map((at) => `${stack ?? 'own'}-${at}`);
+  for (const name of names)
+    cluster.put('service', serviceOf(name, { ...(stack && { stack }), replicas: 0, extra_ports: ports, subsets }));
+  return names;
+}
+
+const recordsOf = ({ cluster }: Names, prefix: string): ServiceAddress[] =>
+  [...cluster.snapshot().tables.addresses.values()]
+    .map(({ record }) => record)
+    .filter(({ service }) => service.startsWith(prefix));
+
+test('a stack gets an eighth of the addresses, and services outside of stacks half; a status names the share', () => {
+  const names = new Names('10.211.0.0/21');
+  fill(names, 'greedy', 17);
+  fill(names, undefined, 17);
+  names.settle();
+  fill(names, 'shop', 1);
+  names.settle();
+  assert.deepEqual(
+    ['greedy-', 'own-', 'shop-'].map((prefix) => recordsOf(names, prefix).length),
+    [255, 1022, 128],
+  );
+  assert.ok(recordsOf(names, 'greedy-9').length > 0, 'each service has its own name');
+  names.cluster.settle();
+  assert.match(names.cluster.status('greedy-9')?.conditions[0]?.message ?? '', /stack greedy, 255 virtual addresses/);
+  assert.deepEqual(names.cluster.status('shop-0')?.conditions, []);
+
+  names.cluster.put('quota', { stack: 'greedy', virtual_addresses: 1 }, 'greedy');
+  assert.equal(names.settle(), 0, 'a lower share takes no address away');
+  names.cluster.put('quota', { stack: 'greedy', virtual_addresses: 300 }, 'greedy');
+  assert.equal(names.settle(), 45);
+});
+
+test('deleting the services that have filled the range frees their addresses at once, and none of another stack', () => {
+  const names = new Names('10.211.0.0/21');
+  names.cluster.put('service', serviceOf('old-web', { stack: 'old' }));
+  names.settle();
+  names.remove('service', 'old-web');
+  names.cluster.put('quota', { stack: 'greedy', virtual_addresses: 2044 }, 'greedy');
+  const greedy = fill(names, 'greedy', 16);
+  names.settle();
+  for (const name of greedy) names.remove('service', name);
+  for (const { writes } of planAddresses(names.cluster.snapshot())) assert.ok(writes.length <= 100);
+  names.settle();
+
+  fill(names, 'shop', 1);
+  names.settle();
+  assert.deepEqual([recordsOf(names, 'shop-').length, recordsOf(names, 'old-').length], [128, 1]);
+
+  names.cluster.delete(names.cluster.key('quota', 'greedy'));
+  names.settle();
+  assert.equal(recordsOf(names, 'greedy-').length, 255, 'a stack reserves no more than its share');
+});
+
+test('names that a stack only mentions count for its share', () => {
+  const names = new Names('10.211.0.0/21');
+  for (let at = 0; at < 10; at++) {
+    const upstreams = [...Array(64).keys()].map((other) => ({ service: `talk-to-${at}-${other}` }));
+    names.cluster.put('service', serviceOf(`talk-${at}`, { stack: 'talk', replicas: 0, upstreams }));
+  }
+  names.settle();
+  assert.equal(recordsOf(names, 'talk-').length, 255);
+});

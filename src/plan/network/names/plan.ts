@@ -8,9 +8,17 @@ import { remove, replace } from '#plan/core/cluster/context.ts';
 import { confirmedNowMs } from '#plan/nodes/clock-skew.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { addressCapacityOf, type AddressFacts, decideAddresses, type Naming } from './virtual-addresses.ts';
+import {
+  addressCapacityOf,
+  type AddressDecisions,
+  type AddressFacts,
+  decideAddresses,
+  type Naming,
+} from './virtual-addresses.ts';
 import { calledName, parseCalledName } from '#model/core/address.ts';
 import { dependenciesOf } from '#model/apps/defaults.ts';
+import type { ServiceAddress } from '#model/core/generated.ts';
+import { shareOf } from '#model/placement/shares.ts';
 import { declaredPortsOf, hasEveryPort } from '#model/network/ports.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { defaultServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
@@ -20,56 +28,104 @@ import { reservedIn } from '#plan/grants/cluster-reserved.ts';
 import { accessBeyond } from '#plan/grants/host-access.ts';
 import { partsOf, withRunningSubsets } from '#plan/network/sidecars/subsets.ts';
 
-/** Plans the writes of address records, as one transaction for each service. */
+/** A transaction has room for 128 guards, and the controller adds its own. */
+const mostWrites = 100;
+
+interface AddressWrite {
+  record: ServiceAddress;
+  reason: string;
+  write: RecordWrite;
+}
+
+/** Plans the writes of address records, as one transaction for each service if they fit. */
 export function planAddresses(snapshot: ClusterSnapshot): ClusterAction[] {
   const facts = addressFactsOf(snapshot, confirmedNowMs(snapshot));
   if (!facts) return [];
-  const { creations, releases, renewals, deletions } = decideAddresses(facts);
-  const byName = new Map<string, ClusterAction>();
-  const add = (service: string, reason: string, write: RecordWrite): void => {
-    const action = byName.get(service);
-    if (action) action.writes.push(write);
-    else byName.set(service, { kind: 'address_write', key: write.key, reason, writes: [write], guards: [] });
-  };
-  for (const record of creations)
-    add(record.service, `${record.service} has none`, {
-      key: keyOf(snapshot.tables.clusterId, 'service-address', record.address),
-      record,
-      expect: 0,
-    });
-  for (const { entry, record } of renewals)
-    add(
-      record.service,
-      `${record.service} ${entry.record.released_at === undefined ? 'has another stack or other aliases' : 'needs it again'}`,
-      replace(entry, record),
-    );
-  for (const entry of releases)
-    add(
-      entry.record.service,
-      `${entry.record.service} no longer needs it`,
-      replace(entry, { ...entry.record, released_at: timestamp(snapshot.nowMs) }),
-    );
-  for (const entry of deletions) add(entry.record.service, 'it was released a day ago', remove(entry));
-  return [...byName.values()];
+  const byService = Map.groupBy(writesOf(snapshot, decideAddresses(facts)), ({ record }) => record.service);
+  return [...byService.values()].flatMap(transactionsOf).flatMap((all): ClusterAction[] => {
+    const [first] = all;
+    const writes = all.map(({ write }) => write);
+    return first ? [{ kind: 'address_write', key: first.write.key, reason: first.reason, writes, guards: [] }] : [];
+  });
 }
 
+function writesOf({ nowMs, tables }: ClusterSnapshot, decisions: AddressDecisions): AddressWrite[] {
+  const { creations, releases, renewals, deletions } = decisions;
+  return [
+    ...creations.map((record) => ({
+      record,
+      reason: `${record.service} has none`,
+      write: { key: keyOf(tables.clusterId, 'service-address', record.address), record, expect: 0 },
+    })),
+    ...renewals.map(({ entry, record }) => ({
+      record,
+      reason: `${record.service} ${entry.record.released_at === undefined ? 'has another stack or other aliases' : 'needs it again'}`,
+      write: replace(entry, record),
+    })),
+    ...releases.map((entry) => ({
+      record: entry.record,
+      reason: `${entry.record.service} no longer needs it`,
+      write: replace(entry, { ...entry.record, released_at: timestamp(nowMs) }),
+    })),
+    ...deletions.map((entry) => ({ record: entry.record, reason: 'its reservation has ended', write: remove(entry) })),
+  ];
+}
+
+/** Splits the writes of one service into transactions. Those of one name stay together. */
+function transactionsOf(writes: readonly AddressWrite[]): AddressWrite[][] {
+  const transactions: AddressWrite[][] = [];
+  for (const ofName of Map.groupBy(writes, ({ record }) => calledName(record)).values()) {
+    const last = transactions.at(-1);
+    if (last && last.length + ofName.length <= mostWrites) last.push(...ofName);
+    else transactions.push(ofName);
+  }
+  return transactions;
+}
+
+/** The last result of `findUnaddressed` for some tables, and their `nameChanges` then. */
+const lastUnaddressed = new WeakMap<ClusterTables, { changes: number; found: ReadonlyMap<string, Explained> }>();
+
 /**
- * Finds the services that get no address, and why. It is cheap while addresses are free and all their records are
- * valid.
+ * Finds the services that get no address, and why. It is cheap while no stack can have reached its share and all
+ * records of addresses are valid, and otherwise until a name changes.
  */
 export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, Explained> {
-  const { addresses, invalid, meta } = snapshot.tables;
-  const broken = [...invalid.values()].filter(({ kind }) => kind === 'service-address').map(({ key }) => key);
-  const isFull = addresses.size + broken.length >= addressCapacityOf(serviceRangeOf(meta?.record));
-  const facts = isFull || broken.length > 0 ? addressFactsOf(snapshot, snapshot.nowMs) : undefined;
-  if (!facts) return new Map();
+  const { tables } = snapshot;
+  const broken = [...tables.invalid.values()].filter(({ kind }) => kind === 'service-address').map(({ key }) => key);
+  const capacity = addressCapacityOf(serviceRangeOf(tables.meta?.record));
+  // No stack has the empty name, so it has the default share.
+  const shares = ['', ...tables.quotas.keys()].map((stack) => addressShareOf(tables, stack));
+  if (broken.length === 0 && tables.addresses.size < Math.min(capacity, ...shares)) return new Map();
+
+  const last = lastUnaddressed.get(tables);
+  if (last?.changes === tables.nameChanges) return last.found;
+  const found = explainUnaddressed(snapshot, broken);
+  lastUnaddressed.set(tables, { changes: tables.nameChanges, found });
+  return found;
+}
+
+function explainUnaddressed(snapshot: ClusterSnapshot, broken: readonly string[]): Map<string, Explained> {
+  const facts = addressFactsOf(snapshot, snapshot.nowMs);
+  const found = new Map<string, Explained>();
+  if (!facts) return found;
   const reasons = {
-    full: explain('addresses_used_up', { range: meta?.record.service_range ?? defaultServiceRange }),
-    unreadable: explain('address_unknown', { keys: broken.sort().slice(0, 5) }),
+    full: explain('addresses_used_up', { range: snapshot.tables.meta?.record.service_range ?? defaultServiceRange }),
+    unreadable: explain('address_unknown', { keys: broken.toSorted().slice(0, 5) }),
   };
-  return new Map(
-    [...decideAddresses(facts).unaddressed].map(([name, why]) => [parseCalledName(name).service, reasons[why]]),
-  );
+  const beyondShare = (name: string): Explained => {
+    const stack = facts.stackOf(name);
+    const share = { pool: 'virtual_addresses', share: facts.shareOf(stack), stack };
+    return explain('share_exceeded', { ...share, what: `an address for the name ${name}` });
+  };
+  for (const [name, why] of decideAddresses(facts).unaddressed) {
+    const { service } = parseCalledName(name);
+    if (!found.has(service)) found.set(service, why === 'share' ? beyondShare(name) : reasons[why]);
+  }
+  return found;
+}
+
+function addressShareOf({ meta, quotas }: ClusterTables, stack: string | undefined): number {
+  return shareOf('virtual_addresses', addressCapacityOf(serviceRangeOf(meta?.record)), stack, quotas);
 }
 
 /** Collects the facts for deciding about addresses; undefined if the service range is unknown. */
@@ -80,7 +136,7 @@ function addressFactsOf(snapshot: ClusterSnapshot, confirmedMs: number): Address
   const unknown = broken
     .filter(({ kind }) => kind === 'service' || kind === 'policy')
     .map(({ createRevision }) => createRevision);
-  const names = namesToAddress(tables);
+  const { revisions: names, stackOf } = namesToAddress(tables);
   addListeningPorts(tables, names);
   const unreadable = new Set(broken.flatMap(({ ids, kind }) => (kind === 'service' ? (ids['name'] ?? []) : [])));
   return {
@@ -88,6 +144,8 @@ function addressFactsOf(snapshot: ClusterSnapshot, confirmedMs: number): Address
     nowMs,
     confirmedNowMs: confirmedMs,
     names,
+    stackOf,
+    shareOf: (stack) => addressShareOf(tables, stack),
     namings: namingsOf(tables, (name) => unreadable.has(name) || !names.has(name)),
     unknownSince: unknown.length === 0 ? undefined : Math.min(...unknown),
     addresses: [...tables.addresses.values()],
@@ -127,35 +185,67 @@ function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean):
   return namings;
 }
 
-/**
- * Returns all services, their parts and ports (`db.0`, `back:9443`) and the names that records mention, with the lowest
- * create_revision.
- */
-function namesToAddress(tables: ClusterTables): Map<string, number> {
-  const { policies, services } = tables;
-  const names = new Map<string, number>();
-  const add = (name: string, revision: number): void => {
-    if (revision < (names.get(name) ?? Number.POSITIVE_INFINITY)) names.set(name, revision);
+/** The names that need an address. */
+class Names {
+  /** With the lowest create_revision of the records that contain them. */
+  readonly revisions = new Map<string, number>();
+  readonly #tables: ClusterTables;
+  /** The stack that has first mentioned a name without a service. */
+  readonly #mentioning = new Map<string, string | undefined>();
+  readonly #counts = new Map<string | undefined, number>();
+
+  constructor(tables: ClusterTables) {
+    this.#tables = tables;
+  }
+
+  readonly stackOf = (name: string): string | undefined => {
+    const service = this.#tables.services.get(parseCalledName(name).service);
+    return service ? service.record.stack : this.#mentioning.get(name);
   };
-  for (const { createRevision, record: stored } of services.values()) {
+
+  add(name: string, revision: number, stack: string | undefined): void {
+    if (name === reservedService || name === peopleCaller) return;
+    const known = this.revisions.get(name);
+    if (known === undefined) this.#counts.set(stack, (this.#counts.get(stack) ?? 0) + 1);
+    this.revisions.set(name, Math.min(revision, known ?? revision));
+  }
+
+  /** Adds a name that a record mentions. Without a service, it gets only what the stack has left of its share. */
+  mention(name: string, revision: number, stack: string | undefined): void {
+    if (!this.revisions.has(name)) {
+      if ((this.#counts.get(stack) ?? 0) >= addressShareOf(this.#tables, stack)) return;
+      this.#mentioning.set(name, stack);
+    }
+    this.add(name, revision, stack);
+  }
+}
+
+const byAge = <T extends { createRevision: number; key: string }>(entries: Iterable<T>): T[] =>
+  [...entries].sort((a, b) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
+
+/** Returns all services, their parts and ports (`db.0`, `back:9443`) and the names that records mention. */
+function namesToAddress(tables: ClusterTables): Names {
+  const names = new Names(tables);
+  const services = byAge(tables.services.values());
+  for (const { createRevision, record: stored } of services) {
     const record = withRunningSubsets(tables, stored);
+    const { name: service, stack } = record;
     const ports = hasEveryPort(record) ? declaredPortsOf(record) : (record.extra_ports ?? []).map(({ port }) => port);
-    for (const host of [
-      { service: record.name },
-      ...partsOf(tables, record).map((part) => ({ service: record.name, part })),
-    ]) {
-      add(calledName(host), createRevision);
-      for (const port of ports) add(calledName({ ...host, port }), createRevision);
+    for (const host of [{ service }, ...partsOf(tables, record).map((part) => ({ service, part }))]) {
+      names.add(calledName(host), createRevision, stack);
+      for (const port of ports) names.add(calledName({ ...host, port }), createRevision, stack);
     }
     for (const port of record.udp_ports ?? [])
-      add(calledName({ service: record.name, port, udp: true }), createRevision);
-    for (const { service } of record.upstreams ?? []) add(service, createRevision);
-    for (const name of dependenciesOf(record)) add(name, createRevision);
+      names.add(calledName({ service, port, udp: true }), createRevision, stack);
   }
-  for (const { createRevision, record } of policies.values())
-    for (const name of [record.source_service, record.target_service]) if (name !== '*') add(name, createRevision);
-  names.delete(reservedService);
-  names.delete(peopleCaller);
+
+  for (const { createRevision, record } of services)
+    for (const name of [...(record.upstreams ?? []).map(({ service }) => service), ...dependenciesOf(record)])
+      names.mention(name, createRevision, record.stack);
+  for (const { createRevision, record } of byAge(tables.policies.values())) {
+    const { source_service: source, stack = tables.services.get(record.target_service)?.record.stack } = record;
+    for (const name of [source, record.target_service]) if (name !== '*') names.mention(name, createRevision, stack);
+  }
   return names;
 }
 

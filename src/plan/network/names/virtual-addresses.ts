@@ -1,7 +1,8 @@
 // Decides which virtual address each name has.
 // Guarantees: pure; the order of the facts does not matter. An address belongs to one name at a time: its record has
-// the address as its key. A name keeps its address as long as records need it and the range has it. After its release,
-// no other name gets the address for a day. What an unreadable record may describe stays as it is.
+// the address as its key. A name keeps its address as long as records need it and the range has it. A stack gets no
+// address beyond its share. After its release, no other name gets an address for a day, unless the range is full or its
+// stack has released more than its share. What an unreadable record may describe stays as it is.
 import { addressOfNumber, type CalledPort, calledName, numberOfAddress, parseCalledName } from '#model/core/address.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -23,7 +24,10 @@ export interface AddressFacts {
   confirmedNowMs: number;
   /** Names that need an address, with the lowest create_revision of the records that contain them. */
   names: ReadonlyMap<string, number>;
-  /** Of services in a stack. */
+  /** The stack for whose share a name counts; undefined: that of the services outside of stacks. */
+  stackOf: (name: string) => string | undefined;
+  shareOf: (stack: string | undefined) => number;
+  /** Of services in a stack, also of deleted ones that still have an address. */
   namings: ReadonlyMap<string, Naming>;
   /** The lowest create_revision of unreadable records that may contain any name; undefined if all are readable. */
   unknownSince: number | undefined;
@@ -39,8 +43,11 @@ export interface AddressDecisions {
   /** Released addresses that their service needs again, and those of services with another stack or other aliases. */
   renewals: { entry: AddressEntry; record: ServiceAddress }[];
   deletions: AddressEntry[];
-  /** Names that get no address, and why: the range is full, or an unreadable record may have their address. */
-  unaddressed: Map<string, 'full' | 'unreadable'>;
+  /**
+   * Names that get no address, and why: the range is full, their stack has its share, or an unreadable record may have
+   * their address.
+   */
+  unaddressed: Map<string, 'full' | 'share' | 'unreadable'>;
 }
 
 /** Decides which address records to create, release, renew and delete. */
@@ -53,6 +60,8 @@ export function decideAddresses(facts: AddressFacts): AddressDecisions {
     unaddressed: new Map(),
   };
   const addressed = new Set<string>();
+  const takeShare = shareCounter(facts);
+  const reserved: AddressEntry[] = [];
   const byName = new Map<string, AddressEntry[]>();
   for (const entry of facts.addresses) {
     const name = calledName(entry.record);
@@ -70,17 +79,73 @@ export function decideAddresses(facts: AddressFacts): AddressDecisions {
     const kept = isNeeded ? preferred(facts.range, entries) : undefined;
     if (kept) addressed.add(name);
     const renewed = kept && renew(facts, kept);
-    if (kept?.record.released_at !== undefined && hasUnreadable(name)) decisions.unaddressed.set(name, 'unreadable');
+    const isReleased = kept?.record.released_at !== undefined;
+    if (isReleased && hasUnreadable(name)) decisions.unaddressed.set(name, 'unreadable');
+    else if (isReleased && !takeShare(name)) decisions.unaddressed.set(name, 'share');
     else if (renewed) decisions.renewals.push({ entry: kept, record: renewed });
-    for (const entry of entries) if (entry !== kept) retire(facts, entry, decisions);
+    for (const entry of entries.filter((one) => one !== kept)) {
+      const step = retirementOf(facts, entry);
+      if (step) decisions[step].push(entry);
+      else reserved.push(entry);
+    }
   }
-  const left = [...facts.names.keys()].filter((name) => !addressed.has(name)).sort();
-  for (const name of left) if (hasUnreadable(name)) decisions.unaddressed.set(name, 'unreadable');
+  const left = ownNamesFirst([...facts.names.keys()].filter((name) => !addressed.has(name)));
+  for (const name of left) {
+    if (hasUnreadable(name)) decisions.unaddressed.set(name, 'unreadable');
+    else if (!takeShare(name)) decisions.unaddressed.set(name, 'share');
+  }
   const free = left.filter((name) => !decisions.unaddressed.has(name));
   create(facts, free, decisions);
+  const missing = free.length - decisions.creations.length - decisions.deletions.length;
+  decisions.deletions = decisions.deletions.concat(freedEarly(facts, reserved, missing));
   for (const entries of [decisions.releases, decisions.deletions]) entries.sort((a, b) => (a.key < b.key ? -1 : 1));
   decisions.renewals.sort((a, b) => (a.entry.key < b.entry.key ? -1 : 1));
   return decisions;
+}
+
+/** Sorts names so that each service gets an address before the ports and slots of any other one. */
+function ownNamesFirst(names: readonly string[]): string[] {
+  const { own = [], others = [] } = Object.groupBy(names, (name) =>
+    parseCalledName(name).service === name ? 'own' : 'others',
+  );
+  return [...own.sort(), ...others.sort()];
+}
+
+/** Returns a function that counts one more address for the stack of a name; it returns false beyond the share. */
+function shareCounter({ addresses, names, range, shareOf, stackOf }: AddressFacts): (name: string) => boolean {
+  const counts = new Map<string | undefined, number>();
+  const count = (stack: string | undefined): unknown => counts.set(stack, (counts.get(stack) ?? 0) + 1);
+  for (const { record } of addresses) {
+    const name = calledName(record);
+    if (record.released_at === undefined && names.has(name) && isUsable(range, record.address)) count(stackOf(name));
+  }
+  return (name) => {
+    const stack = stackOf(name);
+    const hasRoom = (counts.get(stack) ?? 0) < shareOf(stack);
+    if (hasRoom) count(stack);
+    return hasRoom;
+  };
+}
+
+/**
+ * Returns the released addresses whose day ends early: those beyond the share of their stack, and then as many as are
+ * `missing` in the range, from the stack that has the most. So the deletions of one stack free its own addresses.
+ */
+function freedEarly(facts: AddressFacts, reserved: readonly AddressEntry[], missing: number): AddressEntry[] {
+  // No app has cached the address of a port: only the firewall uses it.
+  const rank = ({ key, record }: AddressEntry): string =>
+    `${record.port === undefined ? 1 : 0} ${record.released_at} ${key}`;
+  const ranked = reserved
+    .filter(({ record }) => isUsable(facts.range, record.address))
+    .map((entry) => ({ entry, rank: rank(entry) }))
+    .sort((a, b) => (a.rank < b.rank ? -1 : 1));
+  const byStack = Map.groupBy(
+    ranked.map(({ entry }) => entry),
+    ({ record }) => facts.namings.get(record.service)?.stack,
+  );
+  const beyond = [...byStack].flatMap(([stack, own]) => own.splice(0, own.length - facts.shareOf(stack)));
+  const largestFirst = [...byStack.values()].sort((a, b) => b.length - a.length).flat();
+  return [...beyond, ...largestFirst.slice(0, Math.max(0, missing - beyond.length))];
 }
 
 /**
@@ -155,15 +220,15 @@ function preferred(range: ServiceRange, entries: readonly AddressEntry[]): Addre
   return usable.sort((a, b) => rank(a) - rank(b) || a.modRevision - b.modRevision || (a.key < b.key ? -1 : 1))[0];
 }
 
-function retire(
+/** Returns the next step for an address that no name needs; undefined while it stays reserved. */
+function retirementOf(
   { nowMs, confirmedNowMs }: AddressFacts,
   entry: AddressEntry,
-  { releases, deletions }: AddressDecisions,
-): void {
+): 'releases' | 'deletions' | undefined {
   const releasedMs = parseTimestamp(entry.record.released_at ?? '');
   // A clock that was far ahead must not reserve the address for longer.
-  if (releasedMs === undefined || releasedMs - nowMs > dayMs) releases.push(entry);
-  else if (confirmedNowMs - releasedMs >= dayMs) deletions.push(entry);
+  if (releasedMs === undefined || releasedMs - nowMs > dayMs) return 'releases';
+  return confirmedNowMs - releasedMs >= dayMs ? 'deletions' : undefined;
 }
 
 function create(

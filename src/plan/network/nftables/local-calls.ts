@@ -61,12 +61,6 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
       'ifname . inet_service',
       byBridge(({ sidecarPorts }) => sidecarPorts),
     ),
-    set(
-      'subnets',
-      'ipv4_addr',
-      bridges.map(({ subnet }) => subnet),
-      ' flags interval;',
-    ),
     noting(notedSets.passed, 'ipv4_addr . ipv4_addr', 65_535, '10m'),
     // An app that scans addresses fills it, and the agent lists it before each write.
     noting(notedSets.refused, 'ipv4_addr . ipv4_addr', 1024, '10m'),

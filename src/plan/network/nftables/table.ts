@@ -7,6 +7,7 @@ import { numberOfAddress } from '#model/core/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/network/service-range.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, hostSourceRules, inCgroup } from './host-network.ts';
 import type { BridgeRule, ExtraPort, FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
+import { wireguardInterface } from '#model/network/wireguard.ts';
 import { closedAddresses, openPorts } from '#plan/network/firewall/cloud-metadata.ts';
 import { localCallsScript, marked } from './local-calls.ts';
 import { bothFamilies, chain, list, quoted, replacement, set } from './syntax.ts';
@@ -52,6 +53,7 @@ function bridgeSets(bridges: readonly BridgeRule[]): string[] {
     ['bridges', 'ifname', each((name) => name)],
     ['same_bridge', 'ifname . ifname', each((name) => `${name} . ${name}`)],
     ['sources', 'ifname . ipv4_addr', each((name, { subnet }) => `${name} . ${subnet}`), interval],
+    ['subnets', 'ipv4_addr', each((_name, { subnet }) => subnet), interval],
     ['gateways', 'ipv4_addr', each((_name, { gateway }) => gateway)],
     [
       'own_gateway',
@@ -59,6 +61,7 @@ function bridgeSets(bridges: readonly BridgeRule[]): string[] {
       each((name, { gateway, sidecar = gateway }) => [`${name} . ${gateway}`, `${name} . ${sidecar}`]),
     ],
     ['sources6', 'ifname . ipv6_addr', each((name, { ipv6 }) => (ipv6 ? `${name} . ${ipv6.subnet}` : [])), interval],
+    ['subnets6', 'ipv6_addr', each((_name, { ipv6 }) => ipv6?.subnet ?? []), interval],
     ['gateways6', 'ipv6_addr', each((_name, { ipv6 }) => ipv6?.gateway ?? [])],
     ['own_gateway6', 'ifname . ipv6_addr', each((name, { ipv6 }) => (ipv6 ? `${name} . ${ipv6.gateway}` : []))],
   ];
@@ -229,15 +232,27 @@ function guardedPorts(range: string | undefined): string[] {
  * Checks frames before the kernel joins fragments: the result has the Ethernet header of the first one, and the
  * interface of the last one.
  */
-const framesChain = (): string =>
-  chain('frames', 'filter hook prerouting priority -450', [
+function framesChain({ routedRange }: FirewallRules): string {
+  const fromOutside = 'iifname != @bridges iifname != "lo" drop';
+  const except = routedRange?.except.map((network) => ` ip saddr != ${network}`).join('');
+  return chain('frames', 'filter hook prerouting priority -450', [
     // A bridge does not forward such a frame: it arrives on the container's own interface, which no other rule knows.
     'ether daddr & ff:ff:ff:ff:ff:f0 == 01:80:c2:00:00:00 drop',
     // A container can't take the address of another service.
     'iifname @bridges meta nfproto ipv4 iifname . ip saddr != @sources drop',
     // IPv6 neighbours find each other with link-local addresses, or without one.
     'ip6 saddr != { ::, fe80::/10 } iifname @bridges iifname . ip6 saddr != @sources6 drop',
+    // With a container's address, a packet of a neighbour would count as part of that container's connection.
+    ...bothFamilies((ip, v) => `${ip} saddr @subnets${v} ${fromOutside}`),
+    ...(routedRange ? [`ip saddr ${routedRange.range}${except} ${fromOutside}`] : []),
   ]);
+}
+
+/** Renders the chain that keeps neighbours out of the WireGuard mesh, whose own table trusts every bridge. */
+function uplinkChains({ uplinkBridges = [] }: FirewallRules): string[] {
+  const rules = uplinkBridges.map((name) => `iifname ${quoted(name)} oifname ${quoted(wireguardInterface)} drop`);
+  return rules.length === 0 ? [] : [chain('uplinks', 'filter hook forward priority -5', rules)];
+}
 
 function sourcesChain(bridges: readonly BridgeRule[], range: string | undefined): string {
   return chain('sources', 'filter hook prerouting priority raw', [
@@ -313,7 +328,8 @@ function isolationChains(rules: FirewallRules): string[] {
     ...closedChains(rules),
     ...internalChains(rules),
     ...metadataChains(rules),
-    framesChain(),
+    framesChain(rules),
+    ...uplinkChains(rules),
     sourcesChain(bridges, range),
     chain('input', 'filter hook input priority -1', [
       open,

@@ -2,8 +2,8 @@
 // Guarantees: a peer that is no node reaches only the open ports, and gets only answers. No peer reaches an address
 // outside the mesh through this node, and no other network can use an address of the mesh, or of another node's
 // containers, as its source. Those containers reach only the containers of this node. In both directions, such a call
-// passes only if the agent's table has marked it as allowed. WireGuard's own packets stay out of the tunnel, in which
-// they would circle.
+// passes only if the agent's table has marked it as allowed. Only this machine, its bridges and its peers send into the
+// tunnel. WireGuard's own packets stay out of it, as they would circle there.
 import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
 import { isForwarding, otherPeersOf, routedRanges, type WireguardState } from '#plan/network/wireguard/peers.ts';
 import { marked } from './local-calls.ts';
@@ -13,8 +13,8 @@ import { chain, quoted, replacement, set } from './syntax.ts';
 export const wireguardTable = 'photoncloud-wireguard';
 
 /**
- * Renders a script that replaces the whole table in one transaction. Its first chain runs before Docker translates
- * published ports.
+ * Renders a script that replaces the whole table in one transaction. The chain `incoming` runs before Docker
+ * translates published ports.
  */
 export function wireguardRules(state: WireguardState): string {
   const { address, containers, isForContainers, open, range } = state;
@@ -36,11 +36,19 @@ export function wireguardRules(state: WireguardState): string {
     ),
     set('open_tcp', 'inet_service', open.tcp.map(String)),
     set('open_udp', 'inet_service', open.udp.map(String)),
+    // Before the kernel joins fragments and tracks connections: a forged packet must change neither.
+    chain('sources', 'filter hook prerouting priority -450', [
+      'iifname "lo" accept',
+      `ip saddr ${address} drop`,
+      `iifname ${name} accept`,
+      'ip saddr @ranges drop',
+      `ip saddr ${range} drop`,
+      // Docker gives the node's address to all that has the source of one of its networks, wherever it comes from.
+      `ip daddr ${range} fib saddr . iif oif missing drop`,
+    ]),
     chain('incoming', 'filter hook prerouting priority mangle', [
       `iifname ${name} ip saddr @ranges goto from_containers`,
       `iifname ${name} goto from_peers`,
-      'iifname != "lo" ip saddr @ranges drop',
-      `iifname != "lo" ip saddr ${range} drop`,
     ]),
     // The gateways of the bridges are addresses of the machine.
     chain('from_containers', undefined, [...toOwn.map((to) => `${to} accept`), 'drop']),
@@ -53,6 +61,13 @@ export function wireguardRules(state: WireguardState): string {
       `ip daddr ${address} meta l4proto icmp ct state related accept`,
       `ip daddr ${address} drop`,
       ...(isForwarding(state) ? ['ip daddr @nodes accept', `ip daddr ${range} ct direction reply accept`] : []),
+      'drop',
+    ]),
+    // A machine that masquerades as a router would lend its address in the mesh to its neighbours.
+    chain('into_tunnel', 'filter hook forward priority -5', [
+      `oifname != ${name} accept`,
+      `iifname ${name} accept`,
+      'meta iifkind "bridge" accept',
       'drop',
     ]),
     // After the agent's table, which refuses a call at once. That table may be missing.

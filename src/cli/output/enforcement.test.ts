@@ -1,0 +1,77 @@
+// What the exit code of a command that takes access away says.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ctlWith, testContext } from '#cli/testing/context.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { MemoryAgents, type MemoryNode } from '#ops/testing/agents.ts';
+import { putAs } from '#ops/testing/context.ts';
+import { putWithLease } from '#store/testing/helpers.ts';
+
+const policy = { policy_id: 'p', environment: 'prod', source_service: 'web', target_service: 'db' };
+const documentOf = (access: string, id = 'p'): string =>
+  JSON.stringify({ kind: 'MTLSPolicy', ...policy, policy_id: id, access });
+
+/** Runs a command on the nodes `a` and `b`, and returns its exit code and its output. A device dials `a`. */
+async function run(args: string[], nodes: Record<string, MemoryNode>, { alive = ['a', 'b'], input = '' } = {}) {
+  const context = testContext({ openAgents: new MemoryAgents(nodes).openAgents });
+  const put = (kind: Parameters<typeof keyOf>[1], id: string, record: object) =>
+    putAs(context, keyOf('demo', kind, id), record);
+  const meta = { cluster_id: 'demo', environment: 'prod', created_at: '2026-01-01T00:00:00Z', network: 'wireguard' };
+  await putAs(context, keyOf('demo', 'cluster'), meta);
+  for (const [at, name] of ['a', 'b'].entries()) {
+    const address = `10.212.0.${at + 1}`;
+    await put('node', name, { node_id: name, ip: address, state: 'active' });
+    await put('peer', address, { address, type: 'node', name, public_key: `${name.repeat(42)}A=` });
+    const live = { session: 's', agent_uid: 'u', machine_id: name, boot_id: 'b', version: '1' };
+    if (alive.includes(name)) await putWithLease(context.store, keyOf('demo', 'liveness', name), live);
+  }
+  const device = { address: '10.212.255.254', type: 'device', name: 'laptop', via: '10.212.0.1' };
+  await put('peer', device.address, { ...device, public_key: `${'c'.repeat(42)}A=` });
+  await put('policy', 'p', { ...policy, access: 'allow' });
+  await put('grant', 'tool', { service: 'tool', access: ['process'] });
+
+  let code: number | undefined;
+  const ended = ctlWith(context, { input }, ...args).finally(() => (code ??= -1));
+  while (code === undefined) await context.clock.advance(500).then(() => new Promise(setImmediate));
+  return `${await ended}\n${context.printed.out}${context.printed.err}`;
+}
+
+test('peer delete says "deleted" only if the node that the device dials has confirmed it', async () => {
+  const command = ['peer', 'delete', 'laptop'];
+  assert.equal(await run(command, { a: {} }, { alive: ['a'] }), '0\ndevice laptop deleted\n');
+
+  const cases: [Record<string, MemoryNode>, string[], RegExp][] = [
+    [{ b: {} }, ['b'], /node\/a: its agent does not run/],
+    [{ b: {} }, ['a', 'b'], /timed out.*node\/a: /s],
+    [{ a: { lagging: ['wireguard'] } }, ['a'], /node\/a: its WireGuard interface still has the previous peer/],
+  ];
+  for (const [nodes, alive, named] of cases) {
+    const output = await run(command, nodes, { alive });
+    assert.match(output, named);
+    assert.doesNotMatch(output, /^0|deleted/);
+  }
+});
+
+test('each command that takes access away names a node that does not enforce it, and succeeds once all do', async () => {
+  const commands: [string, string?][] = [
+    ['delete peer 10.212.255.254'],
+    ['delete policy p'],
+    ['apply -f -', documentOf('deny')],
+    ['grant revoke tool --yes'],
+    [`cert revoke --fingerprint ${'f'.repeat(64)} --reason stolen`],
+  ];
+  for (const [command, input = ''] of commands) {
+    assert.match(await run(command.split(' '), { a: {}, b: {} }, { input }), /^0\n/, command);
+    const output = await run(command.split(' '), { a: {} }, { alive: ['a'], input });
+    assert.match(output, /^1\n.*may still work here:\n {2}node\/b: [^\n]*\nA node/s, command);
+  }
+});
+
+test('a policy that only allows calls waits for no node', async () => {
+  assert.match(await run(['apply', '-f', '-'], {}, { input: documentOf('allow', 'q') }), /^0\n/);
+});
+
+test('node delete waits until a controller has taken the node out of the WireGuard mesh', async () => {
+  const output = await run(['node', 'delete', 'b'], { a: {} }, { alive: ['a'] });
+  assert.match(output, /^[1-9].*cluster: no controller has removed it from the WireGuard mesh/s);
+});

@@ -1,0 +1,61 @@
+// How much one stack may take of the pools that all stacks share.
+import { editCommand } from '#model/core/commands.ts';
+import type { Quota } from '#model/core/generated.ts';
+
+/** By the field of a quota. `least`: the smallest default share, so that a small pool still fits an ordinary stack. */
+const pools = {
+  virtual_addresses: { least: 128, text: 'virtual addresses' },
+  services_per_node: { least: 128, text: 'services on a node' },
+  ports_per_node: { least: 256, text: 'ports on a node' },
+  port_routes: { least: 64, text: 'TCP and UDP routes' },
+  local_names: { least: 32, text: '.local names' },
+} as const satisfies Partial<Record<keyof Quota, object>>;
+
+export type SharedPool = keyof typeof pools;
+
+/** The quotas, by stack. */
+export type Quotas = Pick<ReadonlyMap<string, { record: Quota }>, 'get'>;
+
+/** Returns a stack's share of a pool with `size` entries. All services outside of stacks together have half of it. */
+export function shareOf(pool: SharedPool, size: number, stack: string | undefined, quotas: Quotas): number {
+  const byDefault = Math.max(pools[pool].least, Math.floor(size / (stack === undefined ? 2 : 8)));
+  return (stack === undefined ? undefined : quotas.get(stack)?.record[pool]) ?? byDefault;
+}
+
+/**
+ * Splits the claims for a small pool by the shares of their stacks. Those in use stay, even beyond the share. Claims
+ * outside of stacks have no share here: neither a quota nor a larger pool could raise it.
+ */
+export function splitByShare<T>(
+  claims: readonly T[],
+  describe: (claim: T) => { stack: string | undefined; isInUse: boolean },
+  shareOfStack: (stack: string) => number,
+): { within: T[]; beyond: T[] } {
+  const beyond = new Set<T>();
+  for (const [stack, own] of Map.groupBy(claims, (claim) => describe(claim).stack)) {
+    if (stack === undefined) continue;
+    const fresh = own.filter((claim) => !describe(claim).isInUse);
+    const room = Math.max(0, shareOfStack(stack) - (own.length - fresh.length));
+    for (const claim of fresh.slice(room)) beyond.add(claim);
+  }
+  return { within: claims.filter((claim) => !beyond.has(claim)), beyond: [...beyond] };
+}
+
+/** The details of a reason about a share. `stack` is absent for the services outside of stacks. */
+export interface Share {
+  pool: string;
+  share: number;
+  stack?: string | undefined;
+}
+
+export function describeShare({ pool, share, stack }: Share): string {
+  const text = Object.hasOwn(pools, pool) ? pools[pool as SharedPool].text : pool;
+  const owner = stack === undefined ? 'the services outside of stacks' : `the stack ${stack}`;
+  return `the share of ${owner}, ${share} ${text}`;
+}
+
+export function adviceOnShare({ pool, stack }: Omit<Share, 'share'>): string {
+  return stack === undefined
+    ? 'delete some of these services, or move them into stacks, each of which has its own share'
+    : `use fewer in the stack; or an operator sets ${pool} in its quota: ${editCommand('quota', stack)}, or apply a new one as in docs/guides/quotas.md`;
+}

@@ -1,0 +1,134 @@
+// Waits until the nodes enforce a change that takes access away.
+// Guarantees: a node counts only after its agent has confirmed it. Every other node is named, also a lost one: its
+// machine may still run with the previous rules.
+import type { PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { listed } from '#model/core/phrases.ts';
+import { nodeStateOf } from '#model/nodes/defaults.ts';
+import { type Agents, type AgentsContext, askEachNode } from '#ops/core/agents.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { listKind, readRecords } from '#ops/store/read.ts';
+import type { WaitEvent, WaitResult } from '#ops/store/wait-rows.ts';
+import { type Enforcer, enforcers } from '#plan/access/enforcement.ts';
+import type { Revocation } from '#plan/access/revocations.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
+import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
+
+const againMs = 500;
+/** Most changes take effect within this time, and then need no progress. */
+const quietMs = 3000;
+const limits = { atOnce: 32, limitMs: 10_000 };
+
+/** How a wait for a revocation ended. */
+export interface Enforced extends WaitResult {
+  /** Where the access may still work, such as `node/node-2`, and why. */
+  unenforced?: { subject: string; message: string }[];
+}
+
+type Rows = Map<string, Progress>;
+
+/**
+ * Waits until the nodes enforce the `revocation` in the result of another operation. Fails once only nodes without a
+ * running agent are left. Throws `api_denied`.
+ * @role viewer for stacks
+ */
+export async function* waitEnforced(
+  context: AgentsContext,
+  { timeoutMs, ...revocation }: Revocation & { timeoutMs: number },
+): AsyncGenerator<WaitEvent, Enforced> {
+  const untilMs = context.clock.monotonic() + timeoutMs;
+  const open = new Set(await enforcingNodes(context, revocation));
+  if (open.size === 0) return { outcome: 'done' };
+
+  const agents = await context.openAgents();
+  try {
+    return yield* repeatCheck(context, untilMs, () => checkNodes(context, agents, open, revocation.keys));
+  } finally {
+    await agents.close();
+  }
+}
+
+async function* repeatCheck(
+  { clock, signal }: OpContext,
+  untilMs: number,
+  check: () => Promise<Rows>,
+): AsyncGenerator<WaitEvent, Enforced> {
+  const quietUntilMs = clock.monotonic() + quietMs;
+  while (!signal.aborted) {
+    const rows = await check();
+    const outcome = outcomeOf(rows, clock.monotonic() >= untilMs);
+    if (outcome === 'done') return { outcome };
+    if (signal.aborted) break;
+    if (outcome) return { outcome, unenforced: [...rows].map(([subject, { text }]) => ({ subject, message: text })) };
+
+    if (clock.monotonic() >= quietUntilMs)
+      yield { type: 'progress', rows: [{ name: 'revocation', state: 'waiting', text: waitingFor(rows) }] };
+    await clock.sleep(againMs, signal).catch(() => undefined);
+  }
+  return { outcome: 'interrupted' };
+}
+
+const waitingFor = (rows: Rows): string => `waiting for ${listed([...rows.keys()])}`;
+
+function outcomeOf(rows: Rows, isLate: boolean): WaitResult['outcome'] | undefined {
+  if (rows.size === 0) return 'done';
+  if ([...rows.values()].every(({ state }) => state === 'failed')) return 'failed';
+  return isLate ? 'timed_out' : undefined;
+}
+
+/** Returns the nodes that have had an agent. A node whose own certificate is revoked can confirm nothing. */
+async function enforcingNodes(context: OpContext, { keys, nodes }: Revocation): Promise<string[]> {
+  const asked = new Set(keys);
+  const revoked = (await readRecords(context, 'revoked-certificate')).flatMap(({ fingerprint_sha256, subject }) =>
+    asked.has(keyOf(context.clusterId, 'revoked-certificate', fingerprint_sha256)) ? [subject.split('/node/')[1]] : [],
+  );
+  return (await listKind(context, 'node')).flatMap((found) => {
+    const [id = ''] = keyIdsOf(found);
+    const record = recordIn(found);
+    const isPending = record !== undefined && nodeStateOf(record) === 'pending';
+    return isPending || revoked.includes(id) || nodes?.includes(id) === false ? [] : [id];
+  });
+}
+
+/** Returns what has not confirmed the change, and removes the nodes that have from `open`. */
+async function checkNodes(
+  context: OpContext,
+  agents: Agents,
+  open: Set<string>,
+  keys: readonly string[],
+): Promise<Rows> {
+  if (await hasPeerOfDeletedNode(context, keys))
+    return new Map([['cluster', { state: 'waiting', text: 'no controller has removed it from the WireGuard mesh' }]]);
+
+  const alive = new Set((await listKind(context, 'liveness')).flatMap(keyIdsOf));
+  const { answers, errors } = await askEachNode(context, [...open], limits, (node, signal) =>
+    agents.lagging(node, keys, signal),
+  );
+  const rows: Rows = new Map();
+  for (const node of open) {
+    const lagging = answers.get(node);
+    if (lagging?.length === 0) open.delete(node);
+    else rows.set(`node/${node}`, lagging ? laggingRow(lagging) : silentRow(errors.get(node), alive.has(node)));
+  }
+  return rows;
+}
+
+/** Until the controller has deleted such a peer, the nodes rightly confirm that they have it. */
+async function hasPeerOfDeletedNode(context: OpContext, keys: readonly string[]): Promise<boolean> {
+  const peers = (await readRecords(context, 'peer')).filter(
+    ({ address, type }) => type === 'node' && keys.includes(keyOf(context.clusterId, 'peer', address)),
+  );
+  if (peers.length === 0) return false;
+  const nodes = (await listKind(context, 'node')).flatMap(keyIdsOf);
+  return peers.some(({ name }) => !nodes.includes(name));
+}
+
+function laggingRow(lagging: readonly Enforcer[]): Progress {
+  return { state: 'waiting', text: lagging.map((part) => enforcers[part]).join('; ') };
+}
+
+function silentRow(error: PhotonError | undefined, isAlive: boolean): Progress {
+  if (!isAlive) return { state: 'failed', text: 'its agent does not run, or does not reach the store' };
+  if (error?.code === 'not_found') return { state: 'failed', text: 'its agent is too old to confirm it' };
+  return { state: error?.code === 'unsupported' ? 'failed' : 'waiting', text: error?.message ?? '' };
+}

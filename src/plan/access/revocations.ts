@@ -1,0 +1,66 @@
+// Decides which changes of records take access away, so that a command must wait until the nodes enforce them. Pure.
+import type { ClusterMeta, Grant, MTLSPolicy } from '#model/core/generated.ts';
+import type { AnyRecord, Kind } from '#model/core/kinds.ts';
+import { meshAccessOf } from '#plan/network/policies/access-policy.ts';
+
+/** The kinds of records whose enforcement a node confirms. */
+export const enforcedKinds: ReadonlySet<Kind> = new Set(['cluster', 'grant', 'peer', 'policy', 'revoked-certificate']);
+
+/** A change that takes access away. It is in effect only when the nodes have applied it. */
+export interface Revocation {
+  /** Of the changed records. */
+  keys: string[];
+  /** The nodes that enforce it. Absent: all. */
+  nodes?: string[] | undefined;
+}
+
+/** `before` is undefined for a new record, and `after` for a deleted one. */
+interface RecordChange {
+  kind: Kind;
+  key: string;
+  before: AnyRecord | undefined;
+  after: AnyRecord | undefined;
+}
+
+/** Returns the field `revocation` for the result of a change; empty unless the change may take access away. */
+export function revocationIn(change: RecordChange): { revocation?: Revocation } {
+  return mayTakeAccess(change) ? { revocation: { keys: [change.key] } } : {};
+}
+
+/** Returns one revocation for all of these results; undefined if none takes access away. */
+export function joinRevocations(results: readonly { revocation?: Revocation }[]): Revocation | undefined {
+  const all = results.flatMap(({ revocation }) => revocation ?? []);
+  return all.length > 1 ? { keys: all.flatMap(({ keys }) => keys) } : all[0];
+}
+
+function mayTakeAccess({ after, before, kind }: RecordChange): boolean {
+  switch (kind) {
+    case 'peer':
+      return before !== undefined || after === undefined;
+    case 'revoked-certificate':
+      return after !== undefined;
+    case 'policy':
+      return mayRefuseCalls(before as MTLSPolicy | undefined, after as MTLSPolicy | undefined);
+    case 'grant':
+      return isNarrower(before as Grant | undefined, after as Grant | undefined);
+    case 'cluster':
+      return before !== undefined && after !== undefined && isDenying(after) && !isDenying(before);
+    default:
+      return false;
+  }
+}
+
+const isDenying = (meta: AnyRecord): boolean => meshAccessOf(meta as ClusterMeta) === 'deny';
+
+function mayRefuseCalls(before: MTLSPolicy | undefined, after: MTLSPolicy | undefined): boolean {
+  if (!after) return before?.access !== 'deny';
+  if (after.access === 'deny' || after.mode === 'strict' || after.mtls_required) return true;
+  // It may no longer match calls that it has allowed.
+  return before !== undefined && before.access !== 'deny';
+}
+
+function isNarrower(before: Grant | undefined, after: Grant | undefined): boolean {
+  // The valid fields of an invalid record may lack the list.
+  const had: readonly string[] = before?.access ?? [];
+  return !after || had.some((access) => !after.access.includes(access));
+}

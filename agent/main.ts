@@ -104,6 +104,8 @@ import { wireguardUnit } from '#model/install/installation.ts';
 import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { copyFinder } from '#agent/volumes/find-copy.ts';
 import { findDatabases } from '#agent/volumes/find-databases.ts';
+import { Kills } from '#loop/kills.ts';
+import { runWithin } from '#platform/time/time-limit.ts';
 import { whenAborted } from '#platform/promises.ts';
 
 const stopGraceMs = 15_000;
@@ -136,6 +138,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const { cluster, node, controller, caddy } = config;
   const ids = { clusterId: cluster.cluster_id, nodeId: node.node_id };
   const files = new StateFiles(diskFiles, log, () => systemClock.now());
+  const kills = await Kills.load({ clock: systemClock, files: diskFiles, log }, paths.kills);
   const outputs = new LogFiles(paths.processes, systemClock);
   const startsUnits = config.process.systemd && isAgentUnit();
   const starter = new LocalStarter({ dataDir: config.data_dir, clock: systemClock, files, logs: outputs, startsUnits });
@@ -169,6 +172,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
       engines,
       facts,
       files,
+      kills,
       log,
       outputs,
       policy,
@@ -191,6 +195,8 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     ...api,
     watchdog,
     watchHangs: (events) => new HangWatch({ clock: systemClock, config, events, log }),
+    kills,
+    runWithin,
     clock: systemClock,
     random: systemRandom,
     log,
@@ -268,6 +274,7 @@ interface ApiParts extends DebugParts, Pick<AgentApiOptions, 'credentials' | 'st
   engines: Engines;
   facts: MachineFacts;
   files: StateFiles;
+  kills: Kills;
   outputs: LogFiles;
   queue: BuildQueue;
 }
@@ -384,6 +391,7 @@ async function openBuilds(config: AgentConfig, parts: ApiParts, pushed: PushedIm
   const builds = new StackBuilds({
     clock: systemClock,
     log,
+    kills: parts.kills,
     directory: paths.builds,
     arch: (await readPlatform()).arch,
     limits: stackBuildLimits(config.builds, facts),

@@ -8,8 +8,11 @@ import { noteException } from '#platform/exceptions.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import type { Clock, KeyValue, Log, Random } from '#platform/ports.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
-import type { Node, ServiceInstance } from '#model/core/generated.ts';
+import type { Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, parseKey } from '#model/core/keys.ts';
+import type { Entry } from '#model/store/entry.ts';
+import type { Input } from '#loop/plan-guard.ts';
+import { frozenService } from '#plan/core/frozen.ts';
 import { type ClockSeen, clockSeen } from '#plan/nodes/clock-skew.ts';
 import { machineOf } from '#plan/nodes/node-health.ts';
 import { avoidPortMs, portsTaken, routePortsTaken } from '#plan/placement/ports.ts';
@@ -48,6 +51,8 @@ export class ClusterView {
   readonly #ahead = new Map<string, number>();
   /** Changes that caused an exception, by key. */
   readonly #missed = new Map<string, Change>();
+  /** The valid services that the tables have as invalid, by key. */
+  readonly #frozen = new Map<string, Entry<Service>>();
   #leaderSinceMs = Number.POSITIVE_INFINITY;
   #massLossMs: number | undefined;
   /** When every running agent has had the time to find the store. */
@@ -113,12 +118,41 @@ export class ClusterView {
   #takeOver(change: Change): void {
     const { key, after } = change;
     this.#missed.delete(key);
+    this.#frozen.delete(key);
     try {
       if (after) this.#put(after);
       else this.#remove(key);
     } catch (thrown) {
       noteException('record', thrown);
       this.#missed.set(key, change);
+    }
+  }
+
+  /** Returns the valid services, frozen or not. The key of each is its name. */
+  inputs(): Input[] {
+    const { instances, services } = this.tables;
+    return [...services.values(), ...this.#frozen.values()].map(({ modRevision, record }) => ({
+      key: record.name,
+      version: String(modRevision),
+      owner: record.stack ?? record.name,
+      instances: Math.max(instances.get(record.name)?.size ?? 0, record.replicas ?? 1),
+      record,
+    }));
+  }
+
+  /** Makes exactly these services count as invalid, unless they have changed since `inputs`. */
+  freeze(reasons: ReadonlyMap<Input, string>): void {
+    const records = new Set([...reasons.keys()].map(({ record }) => record));
+    for (const [key, entry] of this.#frozen) {
+      if (records.has(entry.record)) continue;
+      this.#frozen.delete(key);
+      putParsed(this.tables, { ok: true, kind: 'service', ids: { name: entry.record.name }, entry });
+    }
+    for (const [{ key: name, record }, why] of reasons) {
+      const entry = this.tables.services.get(name);
+      if (entry?.record !== record) continue;
+      this.#frozen.set(entry.key, entry);
+      putParsed(this.tables, frozenService(entry, why));
     }
   }
 

@@ -8,6 +8,8 @@ import { retryOnce } from '#platform/exceptions.ts';
 import { StateFiles } from '#platform/system/state-files.ts';
 import type { BasePorts, Files, KeyValue, Registries, Store } from '#platform/ports.ts';
 import type { Vault } from '#store/secrets/vault.ts';
+import { Kills } from '#loop/kills.ts';
+import { PlanGuard, type PlanGuardPorts } from '#loop/plan-guard.ts';
 import { type Pass, Runner } from '#loop/runner.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
@@ -15,14 +17,14 @@ import { clusterPrefix, keyOf, leaderKey } from '#model/core/keys.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { planCallTargets } from '#plan/network/sidecars/call-targets.ts';
 import { type OwnerlessSince, planCertificates } from '#plan/certificates/revoke-orphaned.ts';
-import { planCluster } from '#plan/loops/cluster/cluster.ts';
+import { type ClusterPlan, planCluster } from '#plan/loops/cluster/cluster.ts';
 import { type ClusterFindings, eventsOfAction, eventsOfFindings, findingsOf } from '#plan/loops/cluster/events.ts';
 import { planAddresses } from '#plan/network/names/plan.ts';
 import { planContainerMesh } from '#plan/network/wireguard/container-mesh.ts';
 import { planRanges } from '#plan/network/addresses/node-ranges.ts';
 import { neededImages } from '#plan/images/needed-images.ts';
 import { PlanCache } from '#plan/loops/cluster/plan-cache.ts';
-import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { brokenFileEvents } from '#plan/core/event.ts';
 import { wasJustMoved } from '#plan/store/copy-order.ts';
 import { fullReference } from '#plan/images/reference.ts';
@@ -35,6 +37,10 @@ import { type EventOutcome, EventRecorder } from '#store/events.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import { AddressChecks, type NodeNetwork } from '#controller/nodes/address-checks.ts';
 import type { Lead } from './alerts/alerts.ts';
+import { factsOf, parseCluster } from './alerts/problem-facts.ts';
+import { plannerOfServices } from './plan-alone.ts';
+import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
+import { findProblems } from '#plan/explain/problems/problems.ts';
 import { Applier } from './apply.ts';
 import { copyReports, type CopyPorts } from './copy-reports.ts';
 import { startCompaction } from '#controller/store/compaction.ts';
@@ -51,7 +57,7 @@ import type { Voter } from '#plan/reboots/impact.ts';
 import { QuorumCheck } from './quorum-check.ts';
 import { oncePer } from '#model/core/once-per.ts';
 
-export interface ControllerPorts extends BasePorts {
+export interface ControllerPorts extends BasePorts, Partial<Pick<PlanGuardPorts, 'kills' | 'runWithin'>> {
   store: Store;
   files: Files;
   /** Without them, every node chooses the image for a tag itself. */
@@ -135,7 +141,10 @@ export class Controller {
   readonly #probes: MachineProbes;
   readonly #prunes: Prunes;
   readonly #quorum: QuorumCheck;
+  readonly #guard: PlanGuard;
   readonly #planCache = new PlanCache();
+  /** Stays set if a plan is interrupted, which leaves its cache half updated. */
+  #isPlanning = false;
   readonly #parse = oncePer((kv: KeyValue) => parseEntry(this.#config.clusterId, kv));
   /** The state of `nameChanges` that needs no more writes; a full pass checks again, as time frees addresses. */
   #settledNames: number | undefined;
@@ -154,6 +163,7 @@ export class Controller {
     this.#config = config;
     this.#identity = identity;
     this.#view = new ClusterView(config.clusterId, ports);
+    this.#guard = new PlanGuard({ ...ports, kills: ports.kills ?? new Kills(ports) });
     this.#applier = new Applier({
       ...ports,
       audit: ports.audit,
@@ -324,6 +334,16 @@ export class Controller {
     return this.#mirror.state() === 'live' && this.#trustsStore() && this.#view.isComplete;
   }
 
+  /** Finds the problems within a time limit. Throws `too_large`: the leader then freezes the service that is slow. */
+  findProblems(facts: ProblemFacts): ClusterProblem[] {
+    try {
+      return this.#guard.limit('problems', () => findProblems(facts));
+    } catch (thrown) {
+      this.#runner.mark('problems');
+      throw thrown;
+    }
+  }
+
   /** Resolves when no pass is running or due. */
   idle(): Promise<void> {
     return this.#runner.idle();
@@ -362,10 +382,29 @@ export class Controller {
     await this.#keepIdentity(saveEveryRevisions);
     if (!isTrusted || !leadership) return undefined;
     if (this.#mirror.revision < this.#applier.writtenRevision) return { againInMs: mirrorWaitMs };
-    const next = await this.#act(leadership, full);
+    await this.#examineServices();
+    const next = await this.#guard.pass(this.#view.inputs(), (frozen) => {
+      this.#view.freeze(frozen);
+      return this.#act(leadership, full);
+    });
     const history = this.#mirror.get(keyOf(this.#config.clusterId, 'history'));
     const markInMs = await this.#history.mark(leadership.fence, history, this.#identity.mark);
     return markInMs === undefined ? next : { againInMs: Math.min(markInMs, next.againInMs ?? markInMs) };
+  }
+
+  async #examineServices(): Promise<void> {
+    const { clusterId, name } = this.#config;
+    const newPlanner = () => {
+      const facts = factsOf(clusterId, this.#mirror, {
+        leader: name,
+        nowMs: this.#ports.clock.now(),
+        access: undefined,
+      });
+      // A service whose status says that it is frozen gets another try.
+      const all = parseCluster(clusterId, this.#mirror);
+      return plannerOfServices(this.#view.snapshot(this.#mirror.revision), { ...facts, all });
+    };
+    await this.#guard.examine(() => this.#view.inputs(), newPlanner);
   }
 
   /** Leaves the election while the cluster has an unsupported format, and takes part again afterwards. */
@@ -402,6 +441,21 @@ export class Controller {
     return true;
   }
 
+  /** Plans all that the records of services decide. Throws `too_large` if that takes too long. */
+  #planServices(
+    snapshot: ClusterSnapshot,
+    plansAddresses: boolean,
+  ): { plan: ClusterPlan; targets: ClusterAction[]; addresses: ClusterAction[] | undefined } {
+    return this.#guard.limit('plan', () => {
+      if (this.#isPlanning) this.#planCache.forget();
+      this.#isPlanning = true;
+      const plan = planCluster(snapshot, this.#planCache);
+      this.#isPlanning = false;
+      const addresses = plansAddresses ? planAddresses(snapshot) : undefined;
+      return { plan, targets: planCallTargets(snapshot.tables), addresses };
+    });
+  }
+
   async #act(leadership: Leadership, full: boolean): Promise<{ againInMs?: number }> {
     const { clock } = this.#ports;
     const startedMs = clock.monotonic();
@@ -412,19 +466,19 @@ export class Controller {
       pruned: this.#prunes.results,
       quorumWithout: this.#quorum.confirmed,
     });
-    const plan = planCluster(snapshot, this.#planCache);
+    const plansAddresses = full || this.#settledNames !== snapshot.tables.nameChanges;
+    const { addresses, plan, targets } = this.#planServices(snapshot, plansAddresses);
     this.#images?.ask(plan.images);
     this.#probes.ask(plan.probes);
     this.#prunes.ask(plan.prunes);
     this.#quorum.ask(plan.quorumWithout);
-    plan.actions.push(...planCallTargets(snapshot.tables), ...this.#shares.plan());
+    plan.actions.push(...targets, ...this.#shares.plan());
     if (full) {
       const { actions, since } = planCertificates(snapshot, this.#ownerless);
       plan.actions.push(...actions);
       this.#ownerless = since;
     }
-    if (full || this.#settledNames !== snapshot.tables.nameChanges) {
-      const addresses = planAddresses(snapshot);
+    if (addresses) {
       plan.actions.push(...addresses);
       this.#settledNames = addresses.length === 0 ? snapshot.tables.nameChanges : undefined;
     }

@@ -2,6 +2,8 @@
 // photoncloud-controller: reads the settings, opens the ports and starts all parts.
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { Kills } from '#loop/kills.ts';
+import { runWithin } from '#platform/time/time-limit.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { diskFiles } from '#platform/system/files.ts';
@@ -39,6 +41,7 @@ import { Follower } from './stacks/follower.ts';
 import { openOwnStore } from './store/connect.ts';
 import { backupArgument, runBackupWorker } from '#controller/store/backup-worker.ts';
 import { whenAborted } from '#platform/promises.ts';
+import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { imageSourcesFor } from '#plan/images/sources.ts';
 
 const dayMs = 86_400_000;
@@ -78,7 +81,8 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const imageSources: ApiOptions['imageSources'] = (image, receiver) =>
     running.controller?.knowsCluster() ? imageSourcesFor(running.controller.tables, image, receiver) : undefined;
   const eventLog = openEventLog(settings, log);
-  const ofApi = { eventLog, store, log, audit, endpoints, inspector, neededImages, imageSources };
+  const kills = await Kills.load({ clock: systemClock, files: diskFiles, log }, stateFile(settings, 'kills', 'json'));
+  const ofApi = { kills, eventLog, store, log, audit, endpoints, inspector, neededImages, imageSources };
   const api = authorities && (await startApi(settings, { ...ofApi, authorities }, metrics.onCertificate));
   const identityFile = stateFile(settings, 'controller', 'json');
   const network = networkOf(settings, { store, endpoints });
@@ -91,9 +95,12 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
     network,
     audit,
     users,
+    kills,
+    runWithin,
+    findProblems: (facts: ProblemFacts) => controller.findProblems(facts),
     vault: api?.vault,
   };
-  const controller = await createController(
+  const controller: Controller = await createController(
     {
       ...ports,
       inspector,
@@ -134,6 +141,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   );
   await whenAborted(signal);
   log.info({}, 'stopping: finishing open requests and writes');
+  await kills.close();
   backups?.close();
   await follower?.close();
   await alerts.close();
@@ -220,7 +228,15 @@ async function openConfiguredCa({ api, cluster }: ControllerSettings, log: Log):
 interface ApiParts
   extends Pick<
     ApiOptions,
-    'store' | 'audit' | 'authorities' | 'endpoints' | 'eventLog' | 'inspector' | 'neededImages' | 'imageSources'
+    | 'store'
+    | 'audit'
+    | 'authorities'
+    | 'endpoints'
+    | 'eventLog'
+    | 'inspector'
+    | 'neededImages'
+    | 'imageSources'
+    | 'kills'
   > {
   log: Log;
 }

@@ -24,6 +24,7 @@ import type { OrderApp } from '#plan/backups/dumps.ts';
 import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
 import { isRemote } from '#plan/backups/repository.ts';
 import { appSpecOf, type Described } from '#plan/backups/one-shots.ts';
+import { Redactor } from '#plan/secrets/redactor.ts';
 import { secretsDirectoryOf, secretFilesOf, variablesOf } from '#plan/secrets/files-and-variables.ts';
 import type { RestServer } from '#platform/net/rest-relay.ts';
 import type { Clock, MemoryFiles, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
@@ -234,8 +235,7 @@ export class Session {
     const values = uses.map((use) => ({ use, value: get(use) }));
     this.#hidden = [...values.map(({ value }) => value.toString()), ...Object.values(variablesOf(values))]
       .flatMap((text) => text.split('\n').map((line) => line.trim()))
-      .filter((text) => text.length >= shortestSecret)
-      .sort((a, b) => b.length - a.length);
+      .filter((text) => text.length >= shortestSecret);
     const state = { revision: '', versions: [] };
     const about = {
       service: this.app.service,
@@ -262,7 +262,7 @@ export class Session {
   async runOnce(what: string, spec: UnitSpec, { signal, tolerated, ...streams }: RunOnce): Promise<string | undefined> {
     const { code, errors } = await this.#oneShots().run(spec, streams, signal);
     if (code === 0) return undefined;
-    const safe = this.#hidden.reduce((text, secret) => text.replaceAll(secret, '***'), errors);
+    const safe = new Redactor(this.#hidden).redact(errors);
     const lines = safe.split('\n').map((line) => line.replaceAll(/[\s\p{Cc}]+/gu, ' ').trim());
     const said = lines.filter(Boolean).slice(-3).join('; ').slice(-500);
     if (code === tolerated) return said;

@@ -1,4 +1,5 @@
 // Everything that an agent uses outside itself, real or simulated.
+import type { PlanGuardPorts } from '#loop/plan-guard.ts';
 import type { LoginRequest } from '#api/protocol.ts';
 import type { NodeReport, OsUpdate, Peer } from '#model/core/generated.ts';
 import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
@@ -82,7 +83,7 @@ export interface OsUpdater {
   slots?: { booted(): Promise<BootedSlot>; markGood(name: string): Promise<void> };
 }
 
-export interface AgentInterfaces extends BasePorts {
+export interface AgentInterfaces extends BasePorts, Partial<Pick<PlanGuardPorts, 'kills' | 'runWithin'>> {
   /** Called after each successful pass. */
   watchdog?: () => void;
   store: Store;

@@ -27,8 +27,10 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
 import { buildNameOf } from '#plan/images/build-container.ts';
 import { buildsService } from '#plan/network/addresses/service-addresses.ts';
+import { Kills } from '#loop/kills.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { runProgram } from '#platform/system/exec.ts';
+import { diskFiles } from '#platform/system/files.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { builderUid } from '#agent/core/driver.ts';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
@@ -91,6 +93,7 @@ before(async () => {
   openBuilds = (more) => {
     const opened = new StackBuilds({
       ...common,
+      kills: new Kills({ clock: systemClock, files: diskFiles, log: silentLog }),
       directory: join(scratch.dir, 'builds'),
       arch: undefined,
       limits,

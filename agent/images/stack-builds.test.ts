@@ -4,17 +4,23 @@ import { EventEmitter, once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
+import { Kills } from '#loop/kills.ts';
+import { killDuring, memoryDisk } from '#loop/testing/kills.ts';
+import { diskFiles } from '#platform/system/files.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
+import { runWithin } from '#platform/time/time-limit.ts';
 import { BuildQueue } from './build-queue.ts';
 import { type StackBuildOptions, StackBuilds } from './stack-builds.ts';
+
+const kills = new Kills({ clock: new SimulatedClock(), files: diskFiles, log: silentLog });
 
 test('a build continues while it has a caller, and is cancelled five minutes after the last one has left', async (t) => {
   const [clock, directory] = [new SimulatedClock(), mkdtempSync(join(tmpdir(), 'builds-'))];
   t.after(() => rmSync(directory, { recursive: true }));
-  const options = { clock, log: silentLog, directory, limits: {}, builder: {}, queue: new BuildQueue(clock) };
+  const options = { clock, log: silentLog, kills, directory, limits: {}, builder: {}, queue: new BuildQueue(clock) };
   const builds = new StackBuilds(options as unknown as StackBuildOptions);
   const [started, state] = [new EventEmitter(), { isHeld: true }];
   // Without its bridge, the build waits.
@@ -47,6 +53,7 @@ test('a failed commit is built again without the cache, and a builder that is un
   const queue = { run: () => Promise.reject(new PhotonError(code, 'failed')) };
   const builds = new StackBuilds({
     log: silentLog,
+    kills,
     directory,
     limits: {},
     builder: {},
@@ -72,4 +79,43 @@ test('a failed commit is built again without the cache, and a builder that is un
   code = 'unsupported';
   await fail('3');
   await assert.rejects(logOf('3'), { code: 'not_found' });
+});
+
+/** Builds a commit with a step that gets the function that prints to its log, and then fails. */
+async function failedBuild(
+  t: TestContext,
+  more: { kills?: Kills; variables?: Record<string, string> },
+  step: (print: (line: string) => void) => void,
+): Promise<string[]> {
+  const directory = mkdtempSync(join(tmpdir(), 'builds-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const run = async ({ show }: { show: (line: string) => void }): Promise<never> => {
+    step(show);
+    throw new PhotonError('process_failed', 'failed');
+  };
+  const options = { log: silentLog, kills: more.kills ?? kills, directory, limits: {}, builder: {}, queue: { run } };
+  const builds = new StackBuilds(options as unknown as StackBuildOptions);
+  builds.useOrders({ buildNetwork: () => undefined, holdBuildNetwork: () => () => undefined });
+  const request = { remote: { url: 'https://git.example/a' }, commit: '1', variables: more.variables ?? {} };
+  await assert.rejects(builds.build('shop', { ...request, builds: [{ image: 'app', args: ['/repository'] }] }));
+  return (await builds.lines('shop', { commit: '1' }, t.signal).next()).value as string[];
+}
+
+test('a secret of 40,000 lines is hidden in a log of 100,000 lines, in linear time', async (t) => {
+  const variables = { KEY: Array.from({ length: 40_000 }, (_, at) => `secret-${at}-line`).join('\n') };
+  const log = await failedBuild(t, { variables }, (print) => {
+    const printAll = (): void => {
+      for (let line = 0; line < 100_000; line++) print(`#5 0.123 ${line}`);
+      print('the key has secret-39999-line');
+    };
+    runWithin(20_000, printAll, () => undefined);
+  });
+  assert.equal(log.at(-2), 'the key has ***');
+});
+
+test('a commit whose build was in progress at two kills is not built again', async (t) => {
+  const start = memoryDisk(new SimulatedClock());
+  for (let kill = 0; kill < 2; kill++) await killDuring(await start(), 'build shop 1');
+  const log = await failedBuild(t, { kills: await start() }, (print) => print('it runs'));
+  assert.match(log.join('\n'), /^the build was in progress at 2 kills/);
 });

@@ -7,6 +7,7 @@ import { chown } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { plainText } from '#api/agent-protocol.ts';
 import type { BuildQuestion, BuildRequest, BuiltImages } from '#api/build-protocol.ts';
+import type { Kills } from '#loop/kills.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
@@ -21,6 +22,7 @@ import {
   type StackBuildLimits,
 } from '#plan/images/stack-builds.ts';
 import { lacksArchitecture } from '#model/nodes/architecture.ts';
+import { Redactor } from '#plan/secrets/redactor.ts';
 import { isRegistryHost } from '#plan/secrets/registry-logins.ts';
 import type { Clock, ClusterLogin, Log, Timer } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';
@@ -39,6 +41,7 @@ type BuildSource = Pick<CommitFiles, 'archive' | 'read'>;
 export interface StackBuildOptions {
   clock: Clock;
   log: Log;
+  kills: Kills;
   directory: string;
   arch: Node['arch'];
   limits: StackBuildLimits;
@@ -99,14 +102,14 @@ class Job {
   abandoned: Timer | undefined;
   readonly stack: string;
   readonly request: BuildRequest;
-  readonly #hidden: string[];
+  readonly #redactor: Redactor;
   #size = 0;
 
   constructor(stack: string, request: BuildRequest, run: (job: Job) => Promise<BuiltImages>) {
     this.stack = stack;
     this.request = request;
     const parts = Object.values(request.variables).flatMap((value) => value.split(/\r?\n/));
-    this.#hidden = parts.filter((part) => part.length >= shortestHidden).sort((a, b) => b.length - a.length);
+    this.#redactor = new Redactor(parts.filter((part) => part.length >= shortestHidden));
     this.ended = run(this).finally(() => {
       this.isOver = true;
       this.abandoned?.cancel();
@@ -114,7 +117,7 @@ class Job {
   }
 
   shown(text: string): string {
-    return plainText(this.#hidden.reduce((line, value) => line.replaceAll(value, '***'), text)).slice(0, longestLine);
+    return plainText(this.#redactor.redact(text)).slice(0, longestLine);
   }
 
   readonly print = (text: string): void => {
@@ -122,9 +125,16 @@ class Job {
     this.#lines.push(line);
     this.count++;
     // A line also takes memory if it is empty.
-    for (this.#size += line.length + lineOverhead; this.#size > largestLog; )
-      this.#size -= (this.#lines.shift()?.length ?? 0) + lineOverhead;
+    this.#size += line.length + lineOverhead;
+    if (this.#size > largestLog) this.#dropOldest();
   };
+
+  /** Drops many lines at once, because that moves all others. */
+  #dropOldest(): void {
+    let dropped = 0;
+    while (this.#size > largestLog * 0.95) this.#size -= (this.#lines[dropped++]?.length ?? 0) + lineOverhead;
+    this.#lines.splice(0, dropped);
+  }
 
   linesFrom(first: number): string[] {
     const at = first - this.count + this.#lines.length;
@@ -230,7 +240,8 @@ export class StackBuilds {
     if (kept?.isFailed) await this.#files.removeCache(stack);
     const record: Omit<BuildRecord, 'lines'> = { key };
     try {
-      return (record.built = await this.#buildAll(job));
+      const name = `build ${stack} ${request.commit}`;
+      return (record.built = await this.#options.kills.unlessFrozen(name, 'the build', () => this.#buildAll(job)));
     } catch (thrown) {
       const { code, message, next } = job.stop.signal.aborted
         ? new PhotonError('conflict', 'the build was cancelled')

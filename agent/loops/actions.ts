@@ -1,5 +1,7 @@
 // Runs the actions of each plan with the handlers of apply.ts.
-import { Executor } from '#loop/executor.ts';
+import { Executor, type Handlers } from '#loop/executor.ts';
+import { isLarge, type Kills } from '#loop/kills.ts';
+import { sha256Hex } from '#model/core/digest.ts';
 import { failureOf } from '#model/explain/of-error.ts';
 import { eventsOfOutcome } from '#plan/loops/node/events.ts';
 import { type NodeAction, waitName } from '#plan/core/node/snapshot.ts';
@@ -19,14 +21,31 @@ interface ActionsOptions {
 
 const concurrency = 16;
 
+/** Freezes the actions that process a large part of a user's record, if they were in progress at repeated kills. */
+function withKillsCounted(handlers: Handlers<NodeAction>, kills: Kills): Handlers<NodeAction> {
+  const counted =
+    <A extends NodeAction>(handler: (action: A, signal: AbortSignal) => Promise<void>) =>
+    (action: A, signal: AbortSignal) => {
+      if (!isLarge(action)) return handler(action, signal);
+      const name = `${action.kind} ${action.key} ${sha256Hex(JSON.stringify(action)).slice(0, 16)}`;
+      return kills.unlessFrozen(name, `the action ${action.kind}`, () => handler(action, signal));
+    };
+  return {
+    ...handlers,
+    create_unit: counted(handlers.create_unit),
+    write_mesh_config: counted(handlers.write_mesh_config),
+  };
+}
+
 /** The part that changes the machine. Each outcome goes to the events and the metrics. */
 export class Actions implements Part {
   readonly executor: Executor<NodeAction>;
 
   constructor({ context, events, metrics, onFree }: ActionsOptions) {
-    const { clock, random, log } = context.interfaces;
+    const { clock, kills, random, log } = context.interfaces;
+    const handlers = createHandlers(context);
     this.executor = new Executor<NodeAction>({
-      handlers: createHandlers(context),
+      handlers: kills ? withKillsCounted(handlers, kills) : handlers,
       clock,
       random,
       log,

@@ -3,10 +3,10 @@
 // outage of the store. If another living agent has this node id, this one exits. `stop` changes neither its lease nor
 // containers, sidecar and Caddy.
 import type { Registry } from 'prom-client';
+import { Kills } from '#loop/kills.ts';
 import { type Pass, Runner } from '#loop/runner.ts';
 import type { PhotonError } from '#model/core/errors.ts';
-import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
-import { planAgainInMs, planNode } from '#plan/loops/node/node.ts';
+import { planAgainInMs } from '#plan/loops/node/node.ts';
 import { isShutDown } from '#plan/apps/instances/shutdown.ts';
 import { refusalText } from '#plan/store/store-trust.ts';
 import { Enforcement } from '#agent/api/enforcement.ts';
@@ -21,6 +21,7 @@ import { adminSocket } from '#agent/network/sidecars/sidecar.ts';
 import { watchSubsets } from '#agent/network/sidecars/subset-watch.ts';
 import { BootEvents } from '#agent/reboots/boot-events.ts';
 import { deletionKnownAfterMs } from '#agent/store/desired.ts';
+import { type GuardedPass, GuardedPasses } from './guarded-pass.ts';
 import { MachineWatch } from './machine-watch.ts';
 import { PassEvents } from './pass-events.ts';
 import { createNamedParts, heartbeatKey, type NamedParts, type Wiring } from './wiring.ts';
@@ -38,6 +39,7 @@ export class Agent {
   readonly #metrics: AgentMetrics | undefined;
   readonly #parts: NamedParts;
   readonly #list: readonly Part[];
+  readonly #guarded: GuardedPasses;
   #runner: Runner | undefined;
   #lastPass: PassResult | undefined;
   /** When time alone changes the last plan. */
@@ -52,6 +54,8 @@ export class Agent {
 
   constructor(interfaces: LoopInterfaces, config: AgentConfig, registry?: Registry) {
     this.#interfaces = interfaces;
+    const kills = interfaces.kills ?? new Kills(interfaces);
+    this.#guarded = new GuardedPasses({ ...interfaces, kills }, config.cluster.cluster_id);
     this.#quietKeys = new Set([heartbeatKey, keyOf(config.cluster.cluster_id, 'history')]);
     this.#metrics =
       registry && createAgentMetrics(registry, { cluster: config.cluster.cluster_id, node: config.node.node_id });
@@ -102,6 +106,7 @@ export class Agent {
 
   /** Starts no new work. Running work gets graceMs, then is aborted. */
   async stop(graceMs: number): Promise<void> {
+    await this.#interfaces.kills?.close();
     await this.#runner?.stop();
     await closeParts(this.#list, graceMs);
   }
@@ -128,26 +133,26 @@ export class Agent {
     if (isQuiet && last?.reading.trustLevel === 'trusted' && reading.trustLevel === 'trusted') {
       const pass = {
         ...last,
-        reading,
+        reading: this.#guarded.withoutFrozen(reading),
         snapshot: { ...last.snapshot, nowMs: clock.now(), monotonicMs: clock.monotonic() },
       };
       if (dirty.has(heartbeatKey)) await reports.follow(pass);
       await saved.follow(pass);
-    } else await this.#reconcile({ reading, storeOutage, full });
+    } else await this.#guarded.run(reading, (guarded) => this.#reconcile(guarded, { storeOutage, full }));
     return this.#planAgainAtMs === Infinity ? {} : { againInMs: Math.max(10, this.#planAgainAtMs - clock.monotonic()) };
   }
 
   /** Observes the machine, plans, and lets all parts follow. */
-  async #reconcile({
-    reading,
-    storeOutage,
-    full,
-  }: Pick<SnapshotRequest, 'full' | 'reading' | 'storeOutage'>): Promise<void> {
+  async #reconcile(
+    { instancesOf, plan, reading }: GuardedPass,
+    { storeOutage, full }: Pick<SnapshotRequest, 'full' | 'storeOutage'>,
+  ): Promise<void> {
     const { actions, dependencies, orders, probes, snapshots } = this.#parts;
     const { executor } = actions;
     const reboot = { dependencies: dependencies.views, isShuttingDown: this.#shutdown !== undefined };
     const snapshot = await snapshots.make({
       reading,
+      instancesOf,
       storeOutage,
       full,
       executor,
@@ -155,8 +160,8 @@ export class Agent {
       ofOrders: { marks: orders.marks(), hasBuilds: orders.hasBuilds() },
       ...reboot,
     });
-    const work = localInstancesOf(snapshot);
-    const pass = { reading, snapshot, work, plan: planNode(snapshot, work) };
+    const pass = { reading, snapshot, ...plan(snapshot) };
+    const { work } = pass;
     this.#lastPass = pass;
     for (const part of this.#list) await part.follow?.(pass);
     this.#interfaces.watchdog?.();

@@ -1,6 +1,5 @@
 // Creates the planner's snapshot from the desired state, the observations and the agent's memory.
 // Guarantees: if an action was running when the observation began, its key counts as busy.
-import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import type { Executor } from '#loop/executor.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { failureOf } from '#model/explain/of-error.ts';
@@ -38,6 +37,7 @@ import { keepalivedProcess } from '#agent/ingress/keepalived.ts';
 import type { ListeningPorts } from '#agent/apps/health/listening-ports.ts';
 import type { StoreReading } from '#agent/core/part.ts';
 import type { CertificateCheck } from '#agent/certificates/node-certificate.ts';
+import type { GuardedPass } from './guarded-pass.ts';
 import type { Machine, Observer } from './observe.ts';
 import { ownPortsOf, machineAddresses } from '#agent/network/own-ports.ts';
 import type { Revocations } from '#agent/certificates/revocations.ts';
@@ -49,8 +49,7 @@ import type { Drains } from '#agent/apps/drains.ts';
 
 const takenAfterMs = 10_000;
 
-export interface SnapshotRequest {
-  reading: StoreReading;
+export interface SnapshotRequest extends Pick<GuardedPass, 'instancesOf' | 'reading'> {
   storeOutage: NodeSnapshot['storeOutage'];
   isShuttingDown: boolean;
   dependencies: NonNullable<NodeSnapshot['dependencies']>;
@@ -168,7 +167,7 @@ export class SnapshotMaker {
       busy,
       waits,
     };
-    const counted = localInstancesOf(base).map((one) => this.#drains.withCount(one));
+    const counted = (await request.instancesOf(base)).map((instance) => this.#drains.withCount(instance));
     const work = await this.#databases.observe(this.#listening.observe(counted, probes));
     this.#memory = remember(base, work, probes, () => interfaces.random.next());
     return {

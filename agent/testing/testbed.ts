@@ -99,6 +99,7 @@ export class Bed {
   /** The boot in which an agent has asked for each reboot. */
   readonly reboots: string[] = [];
   osUpdater: LoopInterfaces['osUpdater'];
+  runWithin: LoopInterfaces['runWithin'];
   #controller: { cancel(): void } | undefined;
 
   constructor(seed = 1) {
@@ -201,6 +202,7 @@ export class Bed {
         openHandlers: this.openHandlers,
         reboot: async () => void this.reboots.push(this.host.bootId),
         osUpdater: this.osUpdater,
+        runWithin: this.runWithin,
         localNetwork: {
           interfaces: () =>
             Promise.resolve([

@@ -45,6 +45,8 @@ export interface Lead {
 export interface AlertsOptions extends ClusterPorts {
   vault: Pick<Vault, 'value'> | undefined;
   lead(): Lead | undefined;
+  /** Has a time limit. */
+  findProblems?: typeof findProblems;
   inspect(): Promise<ProblemFacts['access']>;
   send(delivery: Delivery): Promise<string | undefined>;
 }
@@ -102,7 +104,7 @@ export class Alerts {
     // Without an answer, a full store does not count as repaired.
     this.#access = await this.#options.inspect().catch(() => this.#access);
     const facts = factsOf(clusterId, lead, { leader: 'this', nowMs: clock.now(), access: this.#access });
-    const problems = findProblems(facts);
+    const problems = (this.#options.findProblems ?? findProblems)(facts);
     for (const channel of validRecordsOf(facts.all, 'alert-channel'))
       this.#begin(channel.name, async () => {
         const known = this.#progress.get(channel.name);

@@ -2,6 +2,7 @@
 import { clusterPrefix } from '#model/core/keys.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
+import { withFrozenServices } from '#plan/core/frozen.ts';
 import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -13,12 +14,16 @@ export function parseOnce(clusterId: string, kv: KeyValue): ParsedEntry | undefi
   return parsed.get(kv);
 }
 
+export function parseCluster(clusterId: string, copy: Pick<Mirror, 'entries'>): ParsedEntry[] {
+  return [...copy.entries(clusterPrefix(clusterId))].flatMap((kv) => parseOnce(clusterId, kv) ?? []);
+}
+
 export function factsOf(
   clusterId: string,
   copy: Pick<Mirror, 'entries'>,
   others: Pick<ProblemFacts, 'access' | 'leader' | 'nowMs'>,
 ): ProblemFacts {
-  const all = [...copy.entries(clusterPrefix(clusterId))].flatMap((kv) => parseOnce(clusterId, kv) ?? []);
+  const all = parseCluster(clusterId, copy);
   // Unknown keys and waiting machines are notices, and a frozen controller reports that in its record.
-  return { ...others, all, strays: [], waiting: 0, previousMeta: undefined };
+  return { ...others, all: withFrozenServices(all), strays: [], waiting: 0, previousMeta: undefined };
 }

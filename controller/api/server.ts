@@ -22,6 +22,7 @@ import { createPeopleApi, type PeopleApi } from './people/app.ts';
 import { type MachineOptions, MachineRoutes } from './machine-routes.ts';
 import { SecretsApi } from '#controller/secrets/secrets-api.ts';
 import { KeyApi } from '#controller/secrets/key-api.ts';
+import type { Kills } from '#loop/kills.ts';
 import { Keyring } from '#controller/secrets/keyring.ts';
 import { EtcdTlsCheck } from '#controller/store/check-etcd-tls.ts';
 import { watchMembers } from '#controller/store/watch-members.ts';
@@ -33,6 +34,7 @@ const retryMs = 1000;
 export interface ApiOptions extends MachineOptions {
   random: Random;
   inspector?: StoreInspector;
+  kills?: Kills;
   eventLog?: OpContext['eventLog'];
   /** The store's endpoints for this controller; by default the same. */
   members?: () => readonly string[];

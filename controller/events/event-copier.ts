@@ -33,6 +33,8 @@ export interface CopierOptions extends ClusterPorts {
   /** Of all the cluster's keys. */
   mirror: Pick<Mirror, 'entries' | 'get' | 'onChange' | 'state'>;
   inspect: () => Promise<ProblemFacts['access']>;
+  /** Has a time limit. */
+  findProblems?: typeof findProblems;
 }
 
 const roundMs = 10_000;
@@ -126,7 +128,8 @@ export class EventCopier {
       if (acts) await eventLog.add(acts.events, acts.positions);
       const leader = mirror.get(leaderKey(clusterId))?.value;
       const facts = factsOf(clusterId, mirror, { leader, nowMs: clock.now(), access: this.#access });
-      await eventLog.setProblems(findProblems(facts).filter(({ severity }) => severity !== 'notice'));
+      const problems = (this.#options.findProblems ?? findProblems)(facts);
+      await eventLog.setProblems(problems.filter(({ severity }) => severity !== 'notice'));
       await this.#noteAlive();
       if (this.#rounds % roundsPerExpiry === roundsPerExpiry - 1) await eventLog.expire();
     });

@@ -2,6 +2,7 @@
 // Guarantees: it can be repeated at any point, so another leader continues it. Viewers and alerts read the status, so
 // that gets only the code of an error: each text may quote a variable or a file, and goes into a secret.
 import { describeFinding } from '#compose/file/findings.ts';
+import type { Kills } from '#loop/kills.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CommitAttempt, GitSource, StackStatus } from '#model/core/generated.ts';
 import { follow } from '#ops/core/stream.ts';
@@ -11,7 +12,14 @@ import { readVariables } from '#ops/stacks/record.ts';
 import type { Written } from '#ops/store/written.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { describeHostAccess } from '#plan/grants/describe-access.ts';
-import { type AttemptStep, afterRetry, afterStep, type Followed, isFaultOfCommit } from '#plan/stacks/following.ts';
+import {
+  type AttemptStep,
+  afterRetry,
+  afterStep,
+  type Followed,
+  isFaultOfCommit,
+  shortCommit,
+} from '#plan/stacks/following.ts';
 import type { Guard } from '#platform/ports.ts';
 
 /** One piece of work on a stack. */
@@ -32,8 +40,30 @@ export function checkWritten(records: readonly Written[]): void {
     if (error) throw new PhotonError(error.code, error.message, { where: `${kind}/${id}` });
 }
 
+/**
+ * Attempts a commit, unless it was in progress at repeated kills of this controller. Throws `too_large` then, after it
+ * has saved that, and otherwise as `attemptCommit`.
+ */
+export async function attemptUnlessFrozen(kills: Kills, work: Work, git: GitSource, commit: string): Promise<void> {
+  const { context, followed, save } = work;
+  const name = `commit ${followed.record.stack} ${commit} ${git.request}`;
+  const why = kills.whyFrozen(name);
+  if (why === undefined) return kills.during([name], () => attemptCommit(work, git, commit));
+
+  const trouble = { code: 'too_large', message: `commit ${shortCommit(commit)} ${why}` } as const;
+  await save((status) => {
+    const begun = afterStep(
+      { ...followed, status },
+      { commit, request: git.request, state: 'fetching' },
+      context.clock.now(),
+    );
+    return afterRetry(begun, commit, trouble, context.clock.now());
+  });
+  throw new PhotonError(trouble.code, trouble.message);
+}
+
 /** Throws the errors that are not the fault of the commit, after it has saved them. */
-export async function attemptCommit({ context, followed, save }: Work, git: GitSource, commit: string): Promise<void> {
+async function attemptCommit({ context, followed, save }: Work, git: GitSource, commit: string): Promise<void> {
   const { record, revision } = followed;
   const { stack } = record;
   const [errors, notes]: [string[], string[]] = [[], []];

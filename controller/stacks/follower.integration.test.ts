@@ -7,6 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { webhookPath } from '#model/stacks/git.ts';
 import { startTestApi } from '#controller/api/people/testing/api.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { memoryDisk } from '#loop/testing/kills.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CommitAttempt } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -63,7 +64,8 @@ async function bed(t: TestContext, controllers = 1) {
   });
 
   /** Starts a leader. After this number of writes it writes nothing more, as if it had been killed. */
-  async function lead(writes = Infinity) {
+  async function lead(writes = Infinity, start = memoryDisk(polls)) {
+    const kills = await start();
     await followers.at(-1)?.close();
     const life = { writes, isKilled: false };
     const mortal =
@@ -79,6 +81,7 @@ async function bed(t: TestContext, controllers = 1) {
       ...api,
       store: storeOf(api.store),
       clock: polls,
+      kills,
       lead: () => ({ term: life, fence, entries: (prefix) => mirror.entries(prefix) }),
       contextOf: (person, signal) => {
         const { audit, openSecrets, store, ...context } = contextOf(person, signal);
@@ -765,4 +768,34 @@ test('a commit that changes a writable mount fails, and :ro then deploys its fil
   assert.deepEqual([(await commit('two')).state, (await commit('one', 'rw', 'web:2')).state], ['failed', 'deployed']);
   assert.equal((await commit('two', 'ro')).state, 'deployed');
   assert.notEqual((await mounted()).source, source);
+});
+
+test('a commit that was in progress at two kills is frozen and named, and the next one is deployed', async (t) => {
+  const { admin, git, image, lead, open, polled, polls, problems, push, until } = await bed(t);
+  await open();
+  const start = memoryDisk(polls);
+  await lead(Infinity, start);
+  const fatal = git.push(url, composeOf('web:2'));
+  const answer = git.answer.bind(git);
+  const seen = { attempts: 0 };
+  git.answer = async function* (name, request) {
+    if (!('commit' in request) || request.commit !== fatal) return yield* answer(name, request);
+    // The end of this attempt does not reach the disk.
+    await start();
+    seen.attempts++;
+    throw new PhotonError('timeout', 'killed');
+  };
+  for (const attempts of [1, 2]) {
+    await until(() => seen.attempts >= attempts);
+    await lead(Infinity, start);
+    seen.attempts = attempts;
+  }
+  await until(async () => (await problems()).includes('warning following_blocked'));
+  const messages = (await ops.listProblems(admin)).map(({ message }) => message);
+  assert.match(messages.join('\n'), new RegExp(`commit ${fatal.slice(0, 12)} was in progress at 2 kills`));
+  await polled();
+  assert.equal(seen.attempts, 2);
+
+  await push('web:3');
+  assert.deepEqual([await image(), await problems()], ['web:3', []]);
 });

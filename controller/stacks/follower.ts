@@ -4,6 +4,7 @@
 // nothing new writes nothing.
 // Callers must: call `close`.
 import type { Lead } from '#controller/alerts/alerts.ts';
+import type { Kills } from '#loop/kills.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { GitSource } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -35,12 +36,13 @@ import { jittered } from '#platform/random.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { commitOne } from '#store/commit.ts';
 import { changeStackStatus } from '#store/stack-status.ts';
-import { attemptCommit, type Work } from './attempt.ts';
+import { attemptUnlessFrozen, type Work } from './attempt.ts';
 import { takeStep } from './rollout.ts';
 
 export interface FollowerOptions extends ClusterPorts {
   lead(): Lead | undefined;
   contextOf(person: Person, signal: AbortSignal): StackContext;
+  kills: Kills;
 }
 
 const everyMs = 500;
@@ -148,7 +150,8 @@ class Following {
     if (commit !== undefined)
       this.#run('attempt', commit, async (work) => {
         const now = await this.#read(work);
-        if (dueCommit(now, commit) === commit) await attemptCommit({ ...work, followed: now }, this.git, commit);
+        if (dueCommit(now, commit) === commit)
+          await attemptUnlessFrozen(this.#options.kills, { ...work, followed: now }, this.git, commit);
       });
 
     const step = rolloutStep(followed, clock.now());

@@ -6,7 +6,7 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock } from '#platform/ports.ts';
 import { ParserWorker } from './parser/worker.ts';
-import { runWithin } from '#controller/api/people/parser/time-limit.ts';
+import { runOrRefuse } from './parser/limits.ts';
 import { processorMs } from '#platform/time/clock.ts';
 
 /** A fifth of the leader's lease. */
@@ -31,8 +31,8 @@ export class Computations {
    * Runs pure `work`, which may be ended anywhere and repeated. Throws `too_large`, and `aborted` if the user left
    * during a long wait.
    */
-  run<T>(person: string, signal: AbortSignal, work: () => T): Promise<T> {
-    return this.#inTurn(`run ${person}`, signal, async () => runWithin(this.#longestMs, work));
+  run<T>(person: string, signal: AbortSignal, work: () => T, maxMs = this.#longestMs): Promise<T> {
+    return this.#inTurn(`run ${person}`, signal, async () => runOrRefuse(maxMs, work));
   }
 
   /** Runs a parser of src/ops/write/parsers.ts in the worker. Throws what the parser throws, and as `run`. */

@@ -4,6 +4,7 @@
 import type { WebSocket } from 'ws';
 import { ClusterSecrets } from '#api/cluster-secrets.ts';
 import { controllerApis } from '#api/person.ts';
+import type { Kills } from '#loop/kills.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ImagesContext } from '#ops/images/push.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
@@ -33,6 +34,7 @@ export interface ContextParts extends AgentAccess, Pick<OpContext, 'eventLog' | 
   keys: KeyApi;
   credentials: Credentials;
   computations: Computations;
+  kills?: Kills;
 }
 
 /** One for the process, as its event loop. */
@@ -62,7 +64,7 @@ export function contextFor(parts: ContextParts, caller: Caller): PersonContext {
     signal,
     giveWay,
     eventLog: parts.eventLog,
-    compute: (work) => parts.computations.run(account, signal, work),
+    compute: (work, maxMs) => parts.computations.run(account, signal, work, maxMs),
     holdCluster: (work) => parts.computations.hold(account, signal, work),
     parse: (name, input) => parts.computations.parse(account, signal, name, input),
     operator: person.name,

@@ -5,6 +5,9 @@ import { after, before, describe, test } from 'node:test';
 import { mediaTypes, operationPath } from '#api/people-protocol.ts';
 import { AgentRelay } from './relay.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
+import { memoryDisk } from '#loop/testing/kills.ts';
+import { poisonRecords } from '#loop/testing/poison.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { clusterPrefix, keyOf, prefixOf } from '#model/core/keys.ts';
 import { previewChanges } from '#ops/write/preview.ts';
@@ -77,6 +80,40 @@ describe('a viewer of a stack', () => {
     for (const response of open) response.on('error', () => undefined).destroy();
     await waitFor('room for another input', async () => (await statusOf().catch(() => 429)) === 200);
   });
+});
+
+test('a user whose large input was in progress at two kills is refused such input, and others are not', async () => {
+  const start = memoryDisk(systemClock);
+  const large = { sources: [{ ...source, text: source.text + ' '.repeat(20_000) }] };
+  for (let kill = 0; kill < 2; kill++) {
+    const api = await startTestApi(1, silentLog, await start());
+    const list = api.store.list.bind(api.store);
+    // The end of the request does not reach the disk.
+    api.store.list = async (prefix, options) => {
+      if (prefix === prefixOf('demo', 'quota')) await start();
+      return list(prefix, options);
+    };
+    await api.call('diffDocuments', large, { headers: await api.token(ofShop, 'eve') }).finally(() => api.close());
+  }
+  const api = await startTestApi(1, silentLog, await start());
+  const statusOf = async (user: string, input: object) =>
+    (await api.call('diffDocuments', input, { headers: await api.token(ofShop, user) })).status;
+  const statuses = [
+    await statusOf('eve', large),
+    await statusOf('eve', { sources: [source] }),
+    await statusOf('anna', large),
+  ];
+  await api.close();
+  assert.deepEqual(statuses, [413, 200, 200]);
+});
+
+test('a stored record on which a check of a change hangs fails only that request', async (t) => {
+  using _poison = poisonRecords();
+  const api = await startTestApi();
+  t.after(() => api.close());
+  await api.put(keyOf('demo', 'service', web.name), { ...web, run: { ...web.run, env: { HANG_IN: 'decide' } } });
+  const { status } = await api.call('diffDocuments', { sources: [source] }, { headers: await api.token(ofShop) });
+  assert.equal(status, 413);
 });
 
 test('an endless step is ended, and only the next step of its person waits for a pause', async () => {

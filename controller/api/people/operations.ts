@@ -5,14 +5,15 @@
 import { Transform } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest, preParsingHookHandler } from 'fastify';
 import { mediaTypes, nextCursorHeader, type OperationLine, operationPath, portsHeader } from '#api/people-protocol.ts';
+import { isLarge } from '#loop/kills.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CallerPorts } from '#ops/caller.ts';
 import * as operations from '#ops/index.ts';
 import type { OperationName } from '#ops/types.ts';
 import type { Written } from '#ops/store/written.ts';
 import { type FailedOperation, refusedSubject } from '#plan/access/audit/refusals.ts';
-import type { Person } from '#plan/access/person.ts';
 import { accountOf } from '#plan/access/credentials.ts';
+import type { Person } from '#plan/access/person.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import { operationRules } from '#model/access/operation-rules.ts';
 import type { Log } from '#platform/ports.ts';
@@ -163,8 +164,15 @@ async function answer(
       await giveWay();
     }
   };
+  // Not by the input, of which a user has any number of versions.
+  const runUnlessFrozen = (within: PersonContext): Promise<unknown> =>
+    options.kills && isLarge(input)
+      ? options.kills.unlessFrozen(`request ${accountOf(caller.holder)}`, 'large input of this user', () =>
+          runToEnd(within),
+        )
+      : runToEnd(within);
   const run = async (within: PersonContext): Promise<unknown> => {
-    const result = await runToEnd(within).catch((thrown: unknown) => {
+    const result = await runUnlessFrozen(within).catch((thrown: unknown) => {
       const { code, where } = asPhotonError(thrown);
       // A refused secret has its own record.
       if (!where?.startsWith('secret/')) auditRefusal(options, caller.person, name, { code, input });

@@ -35,6 +35,8 @@ export interface InvalidRecord {
   unsupportedFormat?: number;
   /** Of a service: its record, if only an expression is invalid. */
   service?: RecordByKind['service'];
+  /** Of a frozen service. */
+  stack?: string;
 }
 
 type ValidEntry<K extends Kind> = {

@@ -62,7 +62,7 @@ export interface OpContext {
   /** Set if the program serves others too: long loops await it between their steps. */
   giveWay?: () => Promise<void>;
   /** Set then too: see `compute`. */
-  compute?: <T>(work: () => T) => Promise<T>;
+  compute?: <T>(work: () => T, maxMs?: number) => Promise<T>;
   /** Set then too: see `holdCluster`. */
   holdCluster?: <T>(work: () => Promise<T>) => Promise<T>;
   /** Set then too: see `parse` in parsers.ts. */
@@ -79,8 +79,8 @@ export function holdCluster<T>(context: Pick<OpContext, 'holdCluster'>, work: ()
 
 /**
  * Runs a pure step whose duration the input decides. In a program that serves others too, throws `too_large` if it
- * takes too long.
+ * takes too long: a few seconds, or `maxMs`. The step may be interrupted anywhere, and repeated.
  */
-export async function compute<T>(context: Pick<OpContext, 'compute'>, work: () => T): Promise<T> {
-  return context.compute ? context.compute(work) : work();
+export async function compute<T>(context: Pick<OpContext, 'compute'>, work: () => T, maxMs?: number): Promise<T> {
+  return context.compute ? context.compute(work, maxMs) : work();
 }

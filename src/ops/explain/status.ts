@@ -5,7 +5,7 @@ import { isKnown } from '#plan/core/finding.ts';
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { type ClusterStatus, summarizeCluster } from '#plan/explain/status/status.ts';
-import type { OpContext } from '#ops/core/context.ts';
+import { compute, type OpContext } from '#ops/core/context.ts';
 import { inspectStore } from '#ops/store/inspect.ts';
 import { withoutOverdue } from '#plan/nodes/silent.ts';
 import { lastReadable } from '#ops/store/history.ts';
@@ -18,7 +18,8 @@ import { readCluster } from '#ops/store/snapshot.ts';
  * @role viewer for stacks
  */
 export async function clusterStatus(context: OpContext): Promise<ClusterStatus> {
-  return summarizeCluster(await readFacts(context));
+  const facts = await readFacts(context);
+  return compute(context, () => summarizeCluster(facts));
 }
 
 /**
@@ -28,7 +29,7 @@ export async function clusterStatus(context: OpContext): Promise<ClusterStatus> 
 export async function listProblems(context: OpContext): Promise<ClusterProblem[]> {
   const facts = await readFacts(context);
   if (facts.all.length === 0) await checkExists(context);
-  return findProblems(facts);
+  return compute(context, () => findProblems(facts));
 }
 
 async function readFacts(context: OpContext): Promise<ProblemFacts & { revision: number }> {

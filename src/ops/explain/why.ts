@@ -10,7 +10,7 @@ import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
 import { hostCertificates } from '#plan/explain/why/https.ts';
 import type { Explanation, WhySubject } from '#plan/explain/why/parts.ts';
 import { explain } from '#plan/explain/why/why.ts';
-import type { OpContext } from '#ops/core/context.ts';
+import { compute, type OpContext } from '#ops/core/context.ts';
 import { isStoreFull } from '#ops/store/inspect.ts';
 import { withoutOverdue } from '#plan/nodes/silent.ts';
 import { kindOf, parseIds } from '#ops/store/kinds.ts';
@@ -30,9 +30,8 @@ export async function explainSubject(context: OpContext, input: { subject: strin
   const subject = subjectOf(snapshot.tables, input.subject);
   const denied = deniedCalls(all, snapshot.nowMs);
   const certificates = hostCertificates(all, snapshot.nowMs);
-  const explanation = explain(
-    { snapshot, plan: planCluster(snapshot), events, leader, storeFull, denied, certificates },
-    subject,
+  const explanation = await compute(context, () =>
+    explain({ snapshot, plan: planCluster(snapshot), events, leader, storeFull, denied, certificates }, subject),
   );
   if (explanation) return explanation;
   await checkExists(context);

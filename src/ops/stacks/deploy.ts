@@ -20,7 +20,7 @@ import { noteFailedBases } from '#ops/write/stalled-rollouts.ts';
 import { refuseTakenRoutes } from '#ops/write/warnings.ts';
 import { changedValues } from '#ops/secrets/changed-values.ts';
 import { planChanges, stagesOf, writeChanges } from '#ops/write/write.ts';
-import type { OpContext } from '#ops/core/context.ts';
+import { compute, type OpContext } from '#ops/core/context.ts';
 import { refuseRenames } from '#ops/write/database-guards.ts';
 import { type Provision, planDatabases } from '#ops/databases/provide.ts';
 import { confirmedGrants, type GrantChange, type GrantOptions } from '#ops/write/grants.ts';
@@ -190,7 +190,8 @@ async function* convertForNodes(
     const { desired: confined, notes, places, taken, warnings } = existing;
     for (const message of warnings) yield { type: 'warning', message };
     for (const message of notes) yield { type: 'note', message };
-    for (const twin of notes.length === 0 && !isVersioned ? twinsOf(facts, others) : []) {
+    const twins = notes.length === 0 && !isVersioned ? await compute(context, () => twinsOf(facts, others)) : [];
+    for (const twin of twins) {
       const message = `The stack ${twin} has the same services and images. ${stack} gets new volumes, without its data`;
       yield { type: 'warning', message: `${message}; to update it instead: photoncloud-ctl stack deploy ${twin}` };
     }
@@ -219,8 +220,8 @@ async function* convertForNodes(
     containers: ofData && !old ? await findOldNames(context, ofData) : [],
   };
   const forNames = ofData && { ...ofData, mayGrant: ofData.mayGrant && basis.type === 'own' };
-  const named = converted.services.map((service) =>
-    forNames ? withAllowedName(service, forNames, holders) : { service },
+  const named = await compute(context, () =>
+    converted.services.map((service) => (forNames ? withAllowedName(service, forNames, holders) : { service })),
   );
   for (const { warning: message } of named) if (message !== undefined) yield { type: 'warning', message };
   converted.services = named.map(({ service }) => service);
@@ -295,11 +296,13 @@ async function* planStack(
   const supplied = secrets.map(({ value: _value, ...id }) => id);
   const pulls: PullInput = {
     stack,
-    manifests: records.map((record, at) => ({
-      ...manifestOf(context, record, `stack ${stack}`),
-      isStored,
-      isInternal: at >= apps.length,
-    })),
+    manifests: await compute(context, () =>
+      records.map((record, at) => ({
+        ...manifestOf(context, record, `stack ${stack}`),
+        isStored,
+        isInternal: at >= apps.length,
+      })),
+    ),
     plan: (manifests) => planChanges(context, manifests, { supplied, stack: { stack, ...(backup && { backup }) } }),
     digestOf: ({ name, run }) => {
       const pin = basis.type === 'rollback' ? basis.images.get(name) : undefined;

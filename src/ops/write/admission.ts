@@ -6,7 +6,7 @@ import { sameJson } from '#model/core/json.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import type { Explained } from '#model/explain/reasons.ts';
 import { nextStep } from '#model/explain/advice.ts';
-import type { OpContext } from '#ops/core/context.ts';
+import { compute, type OpContext } from '#ops/core/context.ts';
 import { refuseScaledServer } from './database-guards.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { changeBeyondQuota } from '#plan/placement/quotas.ts';
@@ -68,10 +68,12 @@ export async function checkQuotas(
 ): Promise<void> {
   const changed = changedOf(planned).filter(({ kind }) => kind === 'service');
   const services = changed.map(({ record }) => record as Service);
-  for (const { before, record } of changed)
-    refuse(
-      changeBeyondSize('service', (record as Service).name, before ? [before as Service] : [], [record as Service]),
-    );
+  await compute(context, () => {
+    for (const { before, record } of changed)
+      refuse(
+        changeBeyondSize('service', (record as Service).name, before ? [before as Service] : [], [record as Service]),
+      );
+  });
   const stacks = new Set(services.flatMap(({ stack }) => stack ?? []));
   if (stacks.size === 0) return;
   const given = planned.flatMap(({ kind, record }) => (kind === 'quota' ? [record as Quota] : []));
@@ -82,7 +84,12 @@ export async function checkQuotas(
   for (const name of stacks) {
     const isMember = ({ stack }: Service): boolean => stack === name;
     const [quota, was, is] = [quotas.get(name), before.filter(isMember), after.filter(isMember)];
-    refuse((quota && changeBeyondQuota(quota, was, is)) ?? changeBeyondSize('stack', name, was, is));
+    refuse(
+      await compute(
+        context,
+        () => (quota && changeBeyondQuota(quota, was, is)) ?? changeBeyondSize('stack', name, was, is),
+      ),
+    );
   }
 }
 

@@ -11,7 +11,7 @@ import { timestamp } from '#model/core/time.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { checkBuilds, checkClaims, checkQuotas, checkServers } from './admission.ts';
 import { changeOf, commitActs } from '#ops/store/audited-commit.ts';
-import type { OpContext } from '#ops/core/context.ts';
+import { compute, type OpContext } from '#ops/core/context.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import {
   gapAfter,
@@ -75,7 +75,7 @@ export async function planGrants(
   subjects: readonly Subject[],
   options: GrantOptions,
 ): Promise<GrantPlan> {
-  checkBuilds(subjects);
+  await compute(context, () => checkBuilds(subjects));
   await checkServers(context, subjects);
   await checkQuotas(context, subjects, options.deleted);
   const records = new GrantRecords(context, subjects, options.laterRevisions);

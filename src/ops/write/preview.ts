@@ -13,6 +13,7 @@ import { timestamp } from '#model/core/time.ts';
 import { hasRole, stacksWith } from '#plan/access/person.ts';
 import { type ClusterAction, runSpecWritesOf } from '#plan/core/cluster/actions.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
+import { withFrozenServices } from '#plan/core/frozen.ts';
 import type { Blocked } from '#plan/core/plan.ts';
 import { type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/core/cluster/snapshot.ts';
 import { compute, holdCluster, type OpContext } from '#ops/core/context.ts';
@@ -20,6 +21,7 @@ import { type GrantChange, planGrants } from './grants.ts';
 import { type Consent, GrantNeeded } from './grant-requests.ts';
 import type { AccessRequest } from '#plan/grants/request.ts';
 import { differences } from '#ops/store/differences.ts';
+import { parseAll } from '#ops/store/read.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 import type { Written } from '#ops/store/written.ts';
 
@@ -164,13 +166,12 @@ class Draft {
     this.tables = emptyTables(clusterId);
   }
 
-  static async of({ clusterId, giveWay }: OpContext, kvs: readonly KeyValue[]): Promise<Draft> {
-    const draft = new Draft(clusterId);
-    for (const kv of kvs) {
-      await giveWay?.();
-      draft.#createRevisions.set(kv.key, kv.createRevision);
-      const parsed = parseEntry(clusterId, kv);
-      if (parsed) putParsed(draft.tables, parsed);
+  static async of(context: OpContext, kvs: readonly KeyValue[]): Promise<Draft> {
+    const draft = new Draft(context.clusterId);
+    for (const kv of kvs) draft.#createRevisions.set(kv.key, kv.createRevision);
+    for (const parsed of withFrozenServices(await parseAll(context, kvs))) {
+      await context.giveWay?.();
+      putParsed(draft.tables, parsed);
     }
     return draft;
   }

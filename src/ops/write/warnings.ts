@@ -328,8 +328,9 @@ async function remarkStreams(
   const claims = streamClaims(all);
   if (claims.length < 2) return;
   const served = (await readRecords(context, 'node')).map(({ streams }) => streams);
-  for (const { at, conflict, key, stream } of settleStreams(claims, (name) => served.find((one) => one?.[name])?.[name])
-    .conflicts) {
+  const holderOf = (name: string) => served.find((one) => one?.[name])?.[name];
+  const { conflicts } = await compute(context, () => settleStreams(claims, holderOf));
+  for (const { at, conflict, key, stream } of conflicts) {
     const advice = adviceOn('route_conflict', { edit: editCommand('service', stream.service) });
     services
       .find(({ manifest }) => manifest.key === key)
@@ -359,7 +360,8 @@ async function remarkBackups(context: OpContext, services: readonly Change[], st
   const after = stack ? { ...tables, stacks: new Map([[stack.stack, { record: stack }]]) } : tables;
   for (const { base, notes, record } of services) {
     const service = record as Service;
-    if (!copiesChangingFiles(service, after) || (base && copiesChangingFiles(base as Service, tables))) continue;
+    const begins = () => copiesChangingFiles(service, after) && !(base && copiesChangingFiles(base as Service, tables));
+    if (!(await compute(context, begins))) continue;
     const exception = service.backup?.dump
       ? ''
       : 'PostgreSQL, MariaDB, MySQL and SQLite get their own tools. For other data, ';
@@ -387,7 +389,7 @@ async function checkProxyProtocol(context: OpContext, { base, record }: Change):
 /** Adds a note about existing data if a service is applied again, has fewer instances, or no longer uses a volume. */
 async function remarkData(context: OpContext, { base, notes, record }: Change): Promise<void> {
   const [before, after] = [base as Service | undefined, record as Service];
-  notes.push(...passwordWarnings(before, after));
+  notes.push(...(await compute(context, () => passwordWarnings(before, after))));
   const [had, has] = [before, after].map((service) => dataVolumes(service?.run).map(({ source }) => source)) as [
     string[],
     string[],
@@ -445,6 +447,7 @@ async function remarkShared(
   const others = [...(await servicesWith(context, []))].filter(([name]) => !given.has(name));
   for (const [change, sources] of added)
     for (const source of sources) {
+      await context.giveWay?.();
       const sharing = others.filter(([, service]) => shareableVolumes(service?.run).includes(source));
       const mounts = [serviceOf(change), ...sharing.map(([, service]) => service)].flatMap((service) =>
         dataVolumes(service?.run),
@@ -504,7 +507,7 @@ async function checkDependencies(
     await context.giveWay?.();
     const service = serviceOf(change);
     const { name, upstreams = [] } = service;
-    const way = cycleOf(name, (one) => after.get(one) ?? []);
+    const way = await compute(context, () => cycleOf(name, (one) => after.get(one) ?? []));
     if (way)
       throw new PhotonError(
         'invalid_record',

@@ -18,7 +18,7 @@ import { commitGranted, confirmedGrants, type GrantChange } from './grants.ts';
 import { type Consent, GrantNeeded } from './grant-requests.ts';
 import { checkCount } from './admission.ts';
 import { addWarnings } from './warnings.ts';
-import type { OpContext } from '#ops/core/context.ts';
+import { compute, type OpContext } from '#ops/core/context.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 import { type Difference, describeDifference, differences } from '#ops/store/differences.ts';
 import { parseJsonObject, sameJson } from '#model/core/json.ts';
@@ -34,6 +34,7 @@ import { type Change, firstKeysOf, grantSubject, type Verdict } from './change.t
 /** Limit of retries for a record that other writers change at the same time. */
 const maxRounds = 20;
 const readsAtOnce = 32;
+const maxValidationMs = 1000;
 
 /**
  * Compares each manifest with the store without writing. Throws `conflict` if an operator has changed the record since
@@ -53,10 +54,11 @@ export async function planChanges(
   checkCount(context, given.length);
   const services = whole ? [] : given.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
   const versionsOf = await readVersions(context, services, supplied);
-  const manifests = given.map((manifest) => {
+  const withVersions = (manifest: Manifest): Manifest => {
     if (manifest.kind !== 'service') return manifest;
     return { ...manifest, supplied, ...(!whole && { record: pinVersions(manifest.record as Service, versionsOf) }) };
-  });
+  };
+  const manifests = await compute(context, () => given.map(withVersions));
   const changes: Change[] = [];
   for (let at = 0; at < manifests.length; at += readsAtOnce) {
     const part = manifests.slice(at, at + readsAtOnce);
@@ -74,7 +76,9 @@ export async function planChanges(
 async function planChange(context: OpContext, manifest: Manifest, whole: boolean): Promise<Change> {
   const [{ kv }, facts] = await Promise.all([context.store.get(manifest.key), readWriteFacts(context, manifest)]);
   if (manifest.readAt !== undefined) await checkReadAt(context, manifest, kv, facts);
-  return decide(context, manifest, kv, facts, whole, kv && (await recordBefore(context, kv)));
+  const before = kv && (await recordBefore(context, kv));
+  // Every program validates a stored record again, and without a limit.
+  return compute(context, () => decide(context, manifest, kv, facts, whole, before), maxValidationMs);
 }
 
 /**

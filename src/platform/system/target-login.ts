@@ -1,6 +1,7 @@
 // The parts of commands with which restic and rclone log in at a target of backups.
 // Guarantees: the private key is in no argument and no file.
 import type { TargetKeys } from '#model/backups/backups.ts';
+import { Redactor } from '#plan/secrets/redactor.ts';
 
 const keyVariable = 'PHOTONCLOUD_SSH_KEY';
 
@@ -47,5 +48,5 @@ export function sshFlags({ port, username }: URL, more: string[]): string {
 /** Replaces the keys in the output of a program. */
 export function withoutKeys(text: string, keys: TargetKeys): string {
   const secrets = Object.values(keys).filter((value) => typeof value === 'string' && value !== '') as string[];
-  return secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), text);
+  return new Redactor(secrets).redact(text);
 }

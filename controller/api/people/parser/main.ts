@@ -2,7 +2,7 @@
 // Guarantees: each request gets one answer of a limited size, unless the process runs out of memory.
 import { asPhotonError } from '#model/core/errors.ts';
 import { type ParserName, parsers } from '#ops/write/parsers.ts';
-import { runWithin, tooCostly } from './time-limit.ts';
+import { runOrRefuse, tooCostly } from './limits.ts';
 import type { ParseAnswer, ParseRequest } from './protocol.ts';
 
 /** Twice the largest request. */
@@ -34,7 +34,7 @@ function answerOf(parse: () => unknown): ParseAnswer {
 
 async function answer({ input, mostMs, name }: ParseRequest): Promise<ParseAnswer> {
   const parser = (await parsers[name as ParserName]()) as (...input: unknown[]) => unknown;
-  return runWithin(mostMs, () => {
+  return runOrRefuse(mostMs, () => {
     const result = answerOf(() => parser(...input));
     if (sizeOf(result) > largestAnswer) throw tooCostly('within its limit of memory');
     return result;

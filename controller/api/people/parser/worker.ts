@@ -8,7 +8,7 @@ import PQueue from 'p-queue';
 import { killedFirst } from '#model/apps/oom-score.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
-import { tooCostly } from './time-limit.ts';
+import { tooCostly } from './limits.ts';
 import { workerProgram } from './program.ts';
 import { type ParseAnswer, type ParseRequest, workerArgument } from './protocol.ts';
 

@@ -7,6 +7,7 @@ import { type ClientIdentity, registerClient } from '#api/clients/register.ts';
 import { operationPath } from '#api/people-protocol.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
+import type { Kills } from '#loop/kills.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
@@ -38,7 +39,7 @@ export interface TestRequest {
 export type TestApi = Awaited<ReturnType<typeof startTestApi>>;
 
 /** Starts a cluster `demo` with the APIs of some controllers, and no leader. The caller must call `close`. */
-export async function startTestApi(controllers = 1, log = silentLog) {
+export async function startTestApi(controllers = 1, log = silentLog, kills?: Kills) {
   const clusterId = 'demo';
   const store = new MemoryStore(systemClock).client('controller');
   const ports = { store, clock: systemClock, random: systemRandom, log, clusterId };
@@ -62,6 +63,7 @@ export async function startTestApi(controllers = 1, log = silentLog) {
       await createApi({
         ...ports,
         eventLog,
+        ...(kills && { kills }),
         authorities: caDirectory,
         audit,
         listen: '127.0.0.1:0',

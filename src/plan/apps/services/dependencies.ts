@@ -184,26 +184,24 @@ export function cycleOf(name: string, afterOf: (name: string) => readonly string
   return undefined;
 }
 
-/**
- * Returns the services that may be part of a cycle: each waits for another of them, and another of them waits for it.
- */
-function suspects(after: ReadonlyMap<string, readonly string[]>): Map<string, string[]> {
-  let left = new Map([...after].map(([name, names]) => [name, names.filter((one) => after.has(one))]));
-  for (;;) {
-    const waitedFor = new Set([...left.values()].flat());
-    const next = new Map<string, string[]>();
-    for (const [name, names] of left) if (names.length > 0 && waitedFor.has(name)) next.set(name, names);
-    if (next.size === left.size) return next;
-    for (const [name, names] of next)
-      next.set(
-        name,
-        names.filter((one) => next.has(one)),
-      );
-    left = next;
+/** Returns the services that may be part of a cycle: another of them waits for each. */
+function suspects(after: ReadonlyMap<string, readonly string[]>): Map<string, readonly string[]> {
+  const waiters = new Map<string, number>();
+  for (const name of [...after.values()].flat()) waiters.set(name, (waiters.get(name) ?? 0) + 1);
+
+  const left = new Map(after);
+  const cleared = [...after.keys()].filter((name) => !waiters.has(name));
+  for (const name of cleared) {
+    left.delete(name);
+    for (const next of after.get(name) ?? []) {
+      waiters.set(next, (waiters.get(next) ?? 0) - 1);
+      if (waiters.get(next) === 0) cleared.push(next);
+    }
   }
+  return left;
 }
 
-const suspectsOf = new WeakMap<PlanContext, Map<string, string[]>>();
+const suspectsOf = new WeakMap<PlanContext, Map<string, readonly string[]>>();
 
 /** Returns the condition of a service that waits for itself, directly or through others: none of them can start. */
 export function cycleConditions(context: PlanContext, name: string): ReportedCondition[] {

@@ -120,7 +120,11 @@ function recordProblems({ all, strays }: ProblemFacts): ClusterProblem[] {
           message: `${path}${nearest ? `; did you mean ${nearest}?` : ''}`,
         }))
       : found.invalid.problems.map((problem) => ({ reason: 'invalid_record', message: describeProblem(problem) }));
-    return reasons.map((one) => clusterProblemOf([kind, ...ids].join('/'), one, { edit: editCommand(kind, ...ids) }));
+    const stack = found.ok ? undefined : found.invalid.stack;
+    return reasons.map((one) => ({
+      ...clusterProblemOf([kind, ...ids].join('/'), one, { edit: editCommand(kind, ...ids) }),
+      ...(stack !== undefined && { stack }),
+    }));
   });
   return [...strays.map((key) => clusterProblemOf(key, explain('unknown_key'))), ...ofRecords];
 }

@@ -1,0 +1,4 @@
+// Loaded into the real programs by slow-input.real.test.ts.
+import { poisonRecords } from '#loop/testing/poison.ts';
+
+poisonRecords();

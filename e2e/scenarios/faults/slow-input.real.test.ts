@@ -1,0 +1,109 @@
+// The real programs with records that are slow, and with records on which a planner hangs or dies.
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { type Cluster, logIn, startCluster } from '#e2e/harness/cluster.ts';
+import { demoAppPath } from '#e2e/harness/images.ts';
+import {
+  apply,
+  deleteByHand,
+  eventually,
+  instances,
+  type Manifest,
+  nodesActive,
+  nodesOf,
+  putByHand,
+  readyInstances,
+  serviceOf,
+  statusOf,
+} from '#e2e/scenarios/support.ts';
+
+let cluster: Cluster;
+
+before(async () => {
+  process.env['NODE_OPTIONS'] = `--import ${join(import.meta.dirname, 'poison-preload.ts')}`;
+  cluster = await startCluster({ name: 'slow-input', nodes: 1, firstHost: 74, caddy: false });
+  await apply(cluster, ...nodesOf(cluster));
+  await nodesActive(cluster);
+});
+after(async () => {
+  delete process.env['NODE_OPTIONS'];
+  await cluster?.stop();
+});
+
+const appOf = (name: string, env: Record<string, string> = {}): Manifest =>
+  serviceOf(name, {}, { driver: 'process', image: undefined, command: [process.execPath, demoAppPath], env });
+
+/** Needs no grant, and gets no instance. */
+const recordOf = (name: string, run: Manifest): Manifest => ({
+  name,
+  stack: 'shop',
+  replicas: 0,
+  ports: { http: 80 },
+  protocol: 'http',
+  run: { image: 'mariadb:11', ...run },
+});
+
+/** Returns the output of `problems` if it matches. */
+async function problemsWith(pattern: RegExp, ...flags: string[]): Promise<string | undefined> {
+  const { stdout } = await cluster.ctl([...flags, 'problems', '-o', 'json']);
+  return pattern.test(stdout) ? stdout : undefined;
+}
+
+/** Shows that the controller and the agent work. */
+async function deployAnother(name: string): Promise<void> {
+  await apply(cluster, appOf(name));
+  await readyInstances(cluster, name, 1);
+}
+
+test('a database with a command of 393,000 line breaks is compared and planned', async () => {
+  const record = recordOf('shop-db', { command: ['\n'.repeat(393_000)], env: { MARIADB_PASSWORD: 'a' } });
+  await apply(cluster, record);
+  await eventually(cluster, 'its status', () => statusOf(cluster, 'shop-db'));
+  const viewer = await logIn(cluster, 'viewer');
+  const changed = JSON.stringify({ kind: 'Service', ...record }).replace('"a"', '"b"');
+  const { stderr, stdout } = await cluster.ctl([...viewer, 'diff', '-f', '-'], changed);
+  assert.match(stdout, /MARIADB_PASSWORD/, stderr);
+  assert.equal(await problemsWith(/frozen/), undefined);
+  await deleteByHand(cluster, 'services/shop-db');
+});
+
+test('a record that hangs the planner of the controller is frozen and named, until it changes', async () => {
+  await putByHand(cluster, 'services/shop-hangs', recordOf('shop-hangs', { env: { HANG_IN: 'planCluster' } }));
+  const deployer = await logIn(cluster, 'deployer', '--stack', 'shop');
+  await eventually(cluster, 'the problem', () => problemsWith(/service\/shop-hangs[^]*too long to plan/, ...deployer));
+  await deployAnother('beside-hang');
+  // Both run the planner on all records.
+  assert.equal((await cluster.ctl(['why', 'beside-hang'])).code, 0);
+  const other = JSON.stringify({ kind: 'Service', ...recordOf('shop-other', {}) });
+  const { stderr, stdout } = await cluster.ctl(['diff', '-f', '-'], other);
+  assert.match(stdout, /shop-other/, stderr);
+
+  await apply(cluster, recordOf('shop-hangs', {}));
+  await eventually(cluster, 'the thaw', async () => (await statusOf(cluster, 'shop-hangs'))?.conditions.length === 0);
+  assert.equal(await problemsWith(/shop-hangs/), undefined);
+});
+
+test('an instance that hangs the planner of the agent is frozen and named, and can be deleted', async () => {
+  await apply(cluster, appOf('stuck', { HANG_IN: 'planNode' }));
+  await eventually(cluster, 'the problem', () => problemsWith(/node-1\/stuck\/[^]*too long to plan/));
+  await deployAnother('beside-stuck');
+
+  await deleteByHand(cluster, 'services/stuck');
+  await eventually(cluster, 'its removal', async () => (await instances(cluster, 'stuck')).length === 0);
+  await eventually(cluster, 'the end of the problem', async () => !(await problemsWith(/too long to plan/)));
+});
+
+test('a record that has killed the controller twice is frozen and named', async () => {
+  const [controller] = cluster.controllers;
+  assert.ok(controller);
+  const env = { DIE_IN: 'planCluster', PADDING: 'a'.repeat(20_000) };
+  await putByHand(cluster, 'services/shop-kills', recordOf('shop-kills', { env }));
+  for (const kill of ['first', 'second']) {
+    await eventually(cluster, `the ${kill} kill`, () => !controller.program.running());
+    await controller.kill();
+    controller.start();
+  }
+  await eventually(cluster, 'the problem', () => problemsWith(/service\/shop-kills[^]*at 2 kills/));
+  await deployAnother('beside-kill');
+});

@@ -1,0 +1,148 @@
+// Remembers across restarts which work on a user's input was in progress when the daemon was killed or crashed.
+// Guarantees: work that was in progress at two kills is frozen for five minutes, and four times as long after each
+// further kill. A disk that is full or hangs fails no work.
+// Callers must: call `close`, so that a normal stop is no kill.
+import { isObject, parseJsonObject } from '#model/core/json.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { timestamp } from '#model/core/time.ts';
+import type { BasePorts, Files } from '#platform/ports.ts';
+
+interface KillPorts extends Pick<BasePorts, 'clock' | 'log'> {
+  files: Pick<Files, 'read' | 'write'>;
+}
+
+interface Tally {
+  count: number;
+  /** Of the last kill, on the wall clock. */
+  atMs: number;
+}
+
+const killsToFreeze = 2;
+const firstFreezeMs = 300_000;
+const maxFreezeMs = 86_400_000;
+/** From the end of a freeze, or from a single kill. */
+const forgetAfterMs = 3_600_000;
+const maxWaitForDiskMs = 1000;
+/** In characters. Even quadratic work on a smaller input takes less than a second. */
+const largeInput = 16_384;
+
+/** Checks whether an input is large enough to be suspected of a kill that interrupts other work too. */
+export const isLarge = (input: unknown): boolean => JSON.stringify(input).length > largeInput;
+
+function freezeMsOf({ count }: Tally): number {
+  return count < killsToFreeze ? 0 : Math.min(maxFreezeMs, firstFreezeMs * 4 ** (count - killsToFreeze));
+}
+
+const isTally = (value: unknown): value is Tally =>
+  isObject(value) && typeof value['count'] === 'number' && typeof value['atMs'] === 'number';
+
+/** Work has a name, such as `commit shop 3f2a…`. Another version of its input must have another name. */
+export class Kills {
+  readonly #ports: KillPorts;
+  readonly #path: string | undefined;
+  readonly #tallies = new Map<string, Tally>();
+  readonly #running = new Set<readonly string[]>();
+  /** A daemon that has no such work never writes the file. */
+  #savedText = JSON.stringify({ running: [], tallies: {} });
+  #saving = Promise.resolve();
+  #isClosed = false;
+
+  /** Without a path, it remembers nothing. */
+  constructor(ports: KillPorts, path?: string) {
+    this.#ports = ports;
+    this.#path = path;
+  }
+
+  /** Counts a kill for all work that the previous process has not ended. Ignores an unreadable file. */
+  static async load(ports: KillPorts, path: string | undefined): Promise<Kills> {
+    const kills = new Kills(ports, path);
+    const text = path && (await ports.files.read(path).catch(() => undefined));
+    if (text) await kills.#take(text);
+    return kills;
+  }
+
+  async #take(text: string): Promise<void> {
+    const { clock, log } = this.#ports;
+    const { running, tallies } = parseJsonObject(text) ?? {};
+    for (const [name, tally] of Object.entries(isObject(tallies) ? tallies : {})) {
+      // The clock may have been set back.
+      if (isTally(tally) && Math.abs(clock.now() - tally.atMs) < freezeMsOf(tally) + forgetAfterMs)
+        this.#tallies.set(name, tally);
+    }
+
+    const interrupted = Array.isArray(running) ? running.map(String) : [];
+    for (const name of interrupted)
+      this.#tallies.set(name, { count: (this.#tallies.get(name)?.count ?? 0) + 1, atMs: clock.now() });
+    if (interrupted.length > 0)
+      log.warn({ work: interrupted.slice(0, 20) }, 'the previous process was killed or has crashed during this work');
+    this.#savedText = text;
+    await this.#save();
+  }
+
+  wasInterrupted(name: string): boolean {
+    return this.#tallies.has(name);
+  }
+
+  /** Returns why work is frozen, as a predicate for the name of its input; undefined if it may run. */
+  whyFrozen(name: string): string | undefined {
+    const tally = this.#tallies.get(name);
+    if (!tally || Math.abs(this.#ports.clock.now() - tally.atMs) >= freezeMsOf(tally)) return undefined;
+    const until = timestamp(tally.atMs + freezeMsOf(tally));
+    return `was in progress at ${tally.count} kills or crashes of the daemon, and is frozen until ${until}`;
+  }
+
+  /** Runs work unless it is frozen: then throws `too_large`. `what`: its input, for the message. */
+  async unlessFrozen<T>(name: string, what: string, work: () => Promise<T>): Promise<T> {
+    const why = this.whyFrozen(name);
+    if (why !== undefined) throw new PhotonError('too_large', `${what} ${why}`);
+    return this.during([name], work);
+  }
+
+  /** Runs work. If the process dies meanwhile, that counts for each of these names. */
+  async during<T>(names: readonly string[], work: () => Promise<T>): Promise<T> {
+    if (names.length === 0 || this.#path === undefined) return work();
+    const entry = [...names];
+    this.#running.add(entry);
+    try {
+      await this.#save();
+      return await work();
+    } finally {
+      this.#running.delete(entry);
+      void this.#save();
+    }
+  }
+
+  /** Forgets the kills of work that has succeeded since. */
+  forget(names: readonly string[]): void {
+    const known = names.filter((name) => this.#tallies.delete(name));
+    if (known.length > 0) void this.#save();
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#save();
+  }
+
+  /** Resolves when the present state is on the disk, or after a short time. Never rejects. */
+  async #save(): Promise<void> {
+    const path = this.#path;
+    if (path === undefined) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const timer = this.#ports.clock.after(maxWaitForDiskMs, resolve);
+    this.#saving = this.#saving.then(() => this.#write(path)).then(resolve);
+    await promise;
+    timer.cancel();
+  }
+
+  async #write(path: string): Promise<void> {
+    const running = this.#isClosed ? [] : [...new Set([...this.#running].flat())];
+    const text = JSON.stringify({ running, tallies: Object.fromEntries(this.#tallies) });
+    if (text === this.#savedText) return;
+    try {
+      await this.#ports.files.write(path, text, 0o600);
+      this.#savedText = text;
+    } catch (thrown) {
+      this.#ports.log.warn({ err: thrown }, 'could not save which work is in progress');
+    }
+  }
+}

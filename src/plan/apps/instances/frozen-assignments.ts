@@ -1,0 +1,61 @@
+// Takes the assignments that the agent has frozen out of its desired state (ADR 49). Pure.
+// Guarantees: a frozen instance stays as it is, like one whose record was never readable. It can still be removed.
+import type { Assignment } from '#model/core/generated.ts';
+import { driverOf } from '#model/core/drivers.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { explain } from '#model/explain/reasons.ts';
+import type { ConditionView } from '#plan/core/conditions.ts';
+import { wholeRecord } from '#plan/core/frozen.ts';
+import { instanceName } from '#plan/core/node/snapshot.ts';
+import type { DesiredState } from './remembered.ts';
+
+/** Why an assignment is frozen, by `service/instance`. */
+type Frozen = ReadonlyMap<string, string>;
+
+/** Returns only as much of an assignment as its stop needs. */
+function stoppedAssignment(assignment: Assignment): Assignment {
+  const { instance_id, managed, node_id, run = {}, service } = assignment;
+  const { stop_signal, stop_timeout_s, unit } = run;
+  const driver = driverOf(assignment);
+  const stop = {
+    ...(stop_signal !== undefined && { stop_signal }),
+    ...(stop_timeout_s !== undefined && { stop_timeout_s }),
+    ...(unit !== undefined && { unit }),
+  };
+  return {
+    instance_id,
+    service,
+    node_id,
+    managed,
+    desired: 'stopped',
+    ...(driver && { run: { driver, ...stop } }),
+    health: { type: 'none' },
+    mesh: { mode: 'none' },
+  };
+}
+
+export function withoutFrozen(desired: DesiredState, frozen: Frozen): DesiredState {
+  if (frozen.size === 0) return desired;
+  const running = desired.assignments.filter((assignment) => assignment.desired === 'running').map(instanceName);
+  const staying = new Set([...running, ...desired.broken].filter((name) => frozen.has(name)));
+  const plannable = (assignments: readonly Assignment[]): Assignment[] =>
+    assignments
+      .filter((assignment) => !staying.has(instanceName(assignment)))
+      .map((assignment) => (frozen.has(instanceName(assignment)) ? stoppedAssignment(assignment) : assignment));
+  return {
+    ...desired,
+    assignments: plannable(desired.assignments),
+    leaving: plannable(desired.leaving),
+    broken: [...new Set([...desired.broken, ...staying])].sort(),
+  };
+}
+
+/** Returns the conditions of the node that name its frozen assignments. */
+export function frozenConditions(clusterId: string, { assignments }: DesiredState, frozen: Frozen): ConditionView[] {
+  return assignments.flatMap((assignment) => {
+    const problem = frozen.get(instanceName(assignment));
+    if (problem === undefined) return [];
+    const key = keyOf(clusterId, 'assignment', assignment.node_id, assignment.service, assignment.instance_id);
+    return { type: 'invalid_assignment', ...explain('invalid_record', { key, problem }), key, path: wholeRecord };
+  });
+}

@@ -1,0 +1,37 @@
+// Makes a valid record count as invalid, because a daemon has frozen it (ADR 49). Pure.
+import type { Service } from '#model/core/generated.ts';
+import type { Entry, InvalidRecord, ParsedEntry } from '#model/store/entry.ts';
+import { byId } from './entries.ts';
+
+/** The path of the problem. A fault that only the controller finds in a valid record has that of a field. */
+export const wholeRecord = '$';
+
+/** Returns what stands in for a frozen service. `why`: a predicate for its record. */
+export function frozenService({ createRevision, key, modRevision, record }: Entry<Service>, why: string): ParsedEntry {
+  const invalid: InvalidRecord = {
+    key,
+    kind: 'service',
+    ids: { name: record.name },
+    modRevision,
+    createRevision,
+    problems: [{ path: wholeRecord, found: 'a valid record', rule: 'frozen', message: why }],
+    ...(record.stack !== undefined && { stack: record.stack }),
+  };
+  return { ok: false, invalid };
+}
+
+/** Replaces the services that the leading controller reports as frozen, so that they stop no other reader either. */
+export function withFrozenServices(all: readonly ParsedEntry[]): ParsedEntry[] {
+  const statuses = byId(all, 'service-status');
+  return all.map((parsed) => {
+    if (!parsed.ok || parsed.kind !== 'service') return parsed;
+    const { key, modRevision, record } = parsed.entry;
+    const status = statuses.get(record.name);
+    if (status?.observed_mod_revision !== modRevision) return parsed;
+    const frozen = status.conditions.find(
+      (condition) => condition.type === 'invalid_record' && condition.key === key && condition.path === wholeRecord,
+    );
+    const why = frozen?.details?.['problem'];
+    return typeof why === 'string' ? frozenService(parsed.entry, why) : parsed;
+  });
+}

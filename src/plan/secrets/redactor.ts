@@ -1,0 +1,86 @@
+// Hides secret values in texts, with the algorithm of Aho and Corasick. Pure.
+// Guarantees: a text takes time in proportion to its length, however many values there are, and however similar. Each
+// character of each occurrence is hidden, even if occurrences overlap.
+
+const root = 0;
+
+/** The values are a trie whose nodes are numbered level by level, so the children of a node are neighbours. */
+export class Redactor {
+  /** By node: the last character of its prefix. */
+  readonly #char: Uint16Array;
+  /** By node. Its children end where those of the next node begin. */
+  readonly #firstChild: Uint32Array;
+  /** By node: the node of the longest proper suffix of its prefix. */
+  readonly #fallback: Uint32Array;
+  /** By node: the length of the longest value with which its prefix ends, or 0. */
+  readonly #matchLength: Uint32Array;
+
+  constructor(values: readonly string[]) {
+    const maxNodes = values.reduce((sum, value) => sum + value.length, 1);
+    this.#char = new Uint16Array(maxNodes);
+    this.#firstChild = new Uint32Array(maxNodes + 1);
+    this.#fallback = new Uint32Array(maxNodes);
+    this.#matchLength = new Uint32Array(maxNodes);
+
+    let nodeCount = 1;
+    /** For each node of a level, the values that have its prefix. */
+    let level = [values.toSorted()];
+    for (let depth = 0, node = root; level.length > 0; depth++) {
+      const nextLevel: string[][] = [];
+      for (const ofNode of level) {
+        this.#firstChild[node] = nodeCount;
+        const longer = ofNode.filter((value) => value.length > depth);
+        for (const [char, ofChild] of Map.groupBy(longer, (value) => value.charCodeAt(depth))) {
+          const isValue = ofChild[0]?.length === depth + 1;
+          this.#addChild(node, nodeCount++, char, isValue ? depth + 1 : undefined);
+          nextLevel.push(ofChild);
+        }
+        this.#firstChild[++node] = nodeCount;
+      }
+      level = nextLevel;
+    }
+  }
+
+  /** Replaces each value in the text with `***`. */
+  redact(text: string): string {
+    const hidden: { start: number; end: number }[] = [];
+    for (let end = 1, node = root; end <= text.length; end++) {
+      node = this.#next(node, text.charCodeAt(end - 1));
+      let start = end - (this.#matchLength[node] ?? 0);
+      if (start === end) continue;
+      while ((hidden.at(-1)?.end ?? 0) > start) start = Math.min(start, hidden.pop()?.start ?? start);
+      hidden.push({ start, end });
+    }
+
+    const shown = hidden.map(({ start }, at) => text.slice(hidden[at - 1]?.end ?? 0, start));
+    return [...shown, text.slice(hidden.at(-1)?.end ?? 0)].join('***');
+  }
+
+  #addChild(parent: number, child: number, char: number, valueLength: number | undefined): void {
+    const fallback = parent === root ? root : this.#next(this.#fallback[parent] ?? root, char);
+    this.#char[child] = char;
+    this.#fallback[child] = fallback;
+    this.#matchLength[child] = valueLength ?? this.#matchLength[fallback] ?? 0;
+  }
+
+  /** Returns the node of the longest prefix with which the text ends after one more character. */
+  #next(from: number, char: number): number {
+    for (let node = from; ; node = this.#fallback[node] ?? root) {
+      const child = this.#childOf(node, char);
+      if (child !== undefined || node === root) return child ?? root;
+    }
+  }
+
+  #childOf(node: number, char: number): number | undefined {
+    let low = this.#firstChild[node] ?? 0;
+    let high = this.#firstChild[node + 1] ?? 0;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const found = this.#char[middle] ?? 0;
+      if (found === char) return middle;
+      if (found < char) low = middle + 1;
+      else high = middle;
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,28 @@
+// Interrupts a pure computation that takes too long, even within a regular expression (ADR 49).
+// Guarantees: only processor time counts, so a busy or paused machine delays a computation, but does not fail it.
+import { Script } from 'node:vm';
+import { processorMs } from './clock.ts';
+
+/** Only a script has a timeout, and it can reach its work only through a global. */
+const workName = 'photoncloudLimitedWork';
+const script = new Script(`${workName}()`);
+
+/**
+ * Runs `work`, which may be interrupted anywhere, and repeated. After about `maxMs` of processor time, and at least
+ * half of that, returns the result of `onTimeout` instead.
+ */
+export function runWithin<T>(maxMs: number, work: () => T, onTimeout: () => T): T {
+  // The timeout counts the time of other programs too, so work that got little of it runs again.
+  for (let timeout = Math.ceil(maxMs); ; timeout *= 2) {
+    const beginMs = processorMs();
+    try {
+      Reflect.set(globalThis, workName, work);
+      return script.runInThisContext({ timeout, displayErrors: false }) as T;
+    } catch (thrown) {
+      if ((thrown as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw thrown;
+    } finally {
+      Reflect.set(globalThis, workName, undefined);
+    }
+    if (processorMs() - beginMs >= maxMs / 2) return onTimeout();
+  }
+}

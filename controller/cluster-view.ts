@@ -175,7 +175,7 @@ export class ClusterView {
   /** Returns the input of a plan. `answers`: to the questions of previous plans. */
   snapshot(
     revision: number,
-    answers: Pick<ClusterMemory, 'images' | 'silentForMs' | 'pruned' | 'quorumWithout'> = {},
+    answers: Pick<ClusterMemory, 'images' | 'silentForMs' | 'maintained' | 'pruned' | 'quorumWithout'> = {},
   ): ClusterSnapshot {
     const missed = [...this.#missed.values()];
     for (const change of missed) this.#takeOver(change);

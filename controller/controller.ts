@@ -49,7 +49,8 @@ import { NodeShares, type NodeUsers } from '#controller/store/node-shares.ts';
 import { ImageDigests } from '#controller/images/image-digests.ts';
 import { MachineProbes } from '#controller/nodes/machine-probes.ts';
 import { HistoryWriter } from '#controller/store/store-history.ts';
-import { Prunes } from '#controller/backups/prunes.ts';
+import { RepositoryWork } from '#controller/backups/repository-work.ts';
+import type { MaintenanceResult, Prune, PruneResult, RemoteMaintenance } from '#model/backups/backups.ts';
 import type { Repositories } from '#controller/backups/repositories.ts';
 import { StoreIdentity } from './store/known-store.ts';
 import { ClusterView } from './cluster-view.ts';
@@ -65,7 +66,7 @@ export interface ControllerPorts extends BasePorts, Partial<Pick<PlanGuardPorts,
   /** Has the logins for registries. */
   vault?: Pick<Vault, 'value'> | undefined;
   /** Without them, old backups at S3 and SFTP targets stay. */
-  repositories?: Pick<Repositories, 'prune'> | undefined;
+  repositories?: Pick<Repositories, 'prune' | 'maintain'> | undefined;
   /** Without it, no address that needs a connection is verified. */
   network?: NodeNetwork;
   /** Records revoked certificates and moved nodes. */
@@ -139,7 +140,8 @@ export class Controller {
   readonly #shares: NodeShares;
   readonly #images: ImageDigests | undefined;
   readonly #probes: MachineProbes;
-  readonly #prunes: Prunes;
+  readonly #prunes: RepositoryWork<Prune, PruneResult>;
+  readonly #maintenance: RepositoryWork<RemoteMaintenance, MaintenanceResult>;
   readonly #quorum: QuorumCheck;
   readonly #guard: PlanGuard;
   readonly #planCache = new PlanCache();
@@ -194,7 +196,14 @@ export class Controller {
       ports.registries &&
       new ImageDigests({ ...ports, registries: ports.registries, onAnswer: () => this.#runner.mark('images') });
     this.#probes = new MachineProbes(ports, () => this.#runner.mark('machines'));
-    this.#prunes = new Prunes(ports.repositories, () => this.#runner.mark('prunes'));
+    this.#prunes = new RepositoryWork(
+      (prune, signal) => ports.repositories?.prune(prune, signal),
+      () => this.#runner.mark('prunes'),
+    );
+    this.#maintenance = new RepositoryWork(
+      (work, signal) => ports.repositories?.maintain(work, signal),
+      () => this.#runner.mark('maintenance'),
+    );
     this.#quorum = new QuorumCheck(ports, () => this.#runner.mark('quorum'));
     // Watches a single prefix, so that a transaction over several kinds of record arrives as one change.
     this.#mirror = openMirror(store, [clusterPrefix(config.clusterId)], { clock, random, log });
@@ -263,6 +272,7 @@ export class Controller {
         this.#images?.ask(new Map());
         this.#probes.ask(new Map());
         this.#prunes.ask(new Map());
+        this.#maintenance.ask(new Map());
         this.#quorum.ask(undefined);
         this.#events.forget();
       },
@@ -355,6 +365,7 @@ export class Controller {
     await this.#runner.stop();
     this.#probes.ask(new Map());
     this.#prunes.ask(new Map());
+    this.#maintenance.ask(new Map());
     this.#quorum.ask(undefined);
     await this.#shares.idle();
     this.#eventBound.stop();
@@ -464,6 +475,7 @@ export class Controller {
       ...(this.#images && { images: this.#images.answers }),
       silentForMs: this.#probes.silentForMs,
       pruned: this.#prunes.results,
+      maintained: this.#maintenance.results,
       quorumWithout: this.#quorum.confirmed,
     });
     const plansAddresses = full || this.#settledNames !== snapshot.tables.nameChanges;
@@ -471,6 +483,7 @@ export class Controller {
     this.#images?.ask(plan.images);
     this.#probes.ask(plan.probes);
     this.#prunes.ask(plan.prunes);
+    this.#maintenance.ask(plan.maintenance);
     this.#quorum.ask(plan.quorumWithout);
     plan.actions.push(...targets, ...this.#shares.plan());
     if (full) {

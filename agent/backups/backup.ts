@@ -27,11 +27,19 @@ import type { Snapshot } from '#platform/system/restic.ts';
 import { type Databases, findDatabases, type SqliteFile, sqliteProblems } from './databases.ts';
 import type { Shown } from './sandbox.ts';
 import { whileSpaceLasts } from './scratch.ts';
-import { type BackupContext, dumpPath, isFinished, toSaved, Session, sqliteFilePrefix, tags } from './session.ts';
+import {
+  type BackupContext,
+  dumpPath,
+  isFinished,
+  mostListed,
+  toSaved,
+  Session,
+  sqliteFilePrefix,
+  tags,
+} from './session.ts';
 import { copyTogether } from './sqlite.ts';
 
 const startMs = 60_000;
-const mostListed = 100;
 /** Each is an argument of restic, and a part of every list of snapshots. */
 const mostSqliteTags = 1000;
 

@@ -5,9 +5,18 @@ import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { OrderHandler, OrderHandlers, OrderRun, OrderTools, Progress } from '#agent/volumes/orders/handler.ts';
 import { replayInto, workOnArchive } from './archive.ts';
 import { backUp } from './backup.ts';
+import { maintainRepository, reportingDamage } from './maintenance.ts';
 import { commitRestore, prepareRestore, reportingCause, verify } from './restore.ts';
 import { Scratch } from './scratch.ts';
 import { type BackupContext, type BackupParts, cleanUp } from './session.ts';
+
+const replay = (context: BackupContext, run: OrderRun): Promise<Progress> =>
+  reportingCause(run, () => replayInto(context, run));
+
+function verifyOrMaintain(context: BackupContext, run: OrderRun): Promise<Progress> {
+  const { maintenance } = run.order;
+  return maintenance ? maintainRepository(context, run, maintenance) : verify(context, run);
+}
 
 export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Copies): OrderHandlers {
   const context: BackupContext = { ...parts, ...tools, copies, scratch: new Scratch(copies, tools.marks, parts.named) };
@@ -21,7 +30,7 @@ export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Co
     async (run) => {
       await removeOf(run);
       try {
-        return await work(context, run);
+        return await reportingDamage(work)(context, run);
       } finally {
         await removeOf(run);
       }
@@ -31,9 +40,7 @@ export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Co
     if (step === 'commit') await commitRestore(context, run);
     await removeOf(run);
     if (step !== 'prepare') return undefined;
-    const preparing = run.order.archive
-      ? reportingCause(run, () => replayInto(context, run))
-      : prepareRestore(context, run);
+    const preparing = reportingDamage(run.order.archive ? replay : prepareRestore)(context, run);
     const result = await preparing.catch((error: unknown) => removeOf(run).then(() => Promise.reject(error)));
     await cleanUp(context, (id) => id === own);
     return result;
@@ -43,7 +50,7 @@ export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Co
   const archive = { run: tidy(workOnArchive) };
   return {
     backup: { run: tidy(backUp), sweep },
-    verify: { run: tidy(verify) },
+    verify: { run: tidy(verifyOrMaintain) },
     restore: { run: restore },
     archive,
     replay: archive,

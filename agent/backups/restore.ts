@@ -3,7 +3,7 @@
 // Guarantees: neither changes a volume before the step `commit`, which sets the existing copy aside and renames. A
 // directory inside another one of the same restore gets the data of its own backup.
 import { constants, createReadStream } from 'node:fs';
-import { chmod, copyFile, lstat, rename, rm, stat } from 'node:fs/promises';
+import { chmod, copyFile, lstat, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { withRegularFile } from '#agent/grants/host-paths.ts';
 import { type OpenCopy, unusable } from '#agent/volumes/orders/copies.ts';
@@ -11,14 +11,17 @@ import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
 import { mountBelow } from '#agent/volumes/orders/directory-in-use.ts';
 import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { imagesOfOrder, type OrderVolume } from '#model/volumes/orders.ts';
-import { normalizePath } from '#model/core/path.ts';
+import { restoreCommand } from '#model/core/commands.ts';
+import { count } from '#model/core/count.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { databaseKinds, dumpMount, loadOf, partialCode } from '#plan/backups/dumps.ts';
+import { joinWarnings } from '#plan/backups/findings.ts';
 import { isUncheckable, sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
 import { specForLoad, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
 import { isInside } from '#plan/volumes/holds.ts';
 import { runProgram } from '#platform/system/exec.ts';
-import { ResticUnfinished, type Snapshot } from '#platform/system/restic.ts';
+import { type LostItem, ResticDamaged, ResticUnfinished, type Snapshot } from '#platform/system/restic.ts';
 import { unlessMissing } from '#platform/system/files.ts';
 import { directoriesAmong } from './backup.ts';
 import { findDatabases, type SqliteFile, sqliteProblems } from './databases.ts';
@@ -28,6 +31,9 @@ import { type BackupContext, dumpPath, isFinished, toSaved, Session, tags } from
 
 /** In the first volume: a dump that the service has no `load` for. */
 const unloadedDump = 'photoncloud.dump';
+
+/** In the first volume: the paths that a restore has left out. */
+const lostList = 'photoncloud.damaged';
 
 const checkOuterEveryMs = 50;
 
@@ -62,15 +68,21 @@ export async function reportingCause(run: OrderRun, check: () => Promise<Progres
   try {
     return await check();
   } catch (thrown) {
-    run.report({ inconclusive: thrown instanceof ResticUnfinished || ofNode.includes(asPhotonError(thrown).code) });
+    run.report({ inconclusive: isInconclusive(thrown) });
     throw thrown;
   }
 }
 
+const isInconclusive = (thrown: unknown): boolean =>
+  thrown instanceof ResticUnfinished || ofNode.includes(asPhotonError(thrown).code);
+
 async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progress> {
   const session = await Session.open(context, run, 'read');
-  if (!session.isAppendOnly) await session.restic.unlock();
-  await session.restic.check();
+  await session.restic.check().catch((thrown: unknown) => {
+    if (!(thrown instanceof ResticDamaged)) throw thrown;
+    // Only the restore shows whether this backup needs the damaged part.
+    run.report({ is_damaged: true });
+  });
   const { snapshot } = await chosen(session, run);
   const pathOf = pathsIn(snapshot, run.order.volumes);
   // Also the volumes that the app no longer has.
@@ -160,7 +172,12 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
     if (beside) await copies.withDirectory(beside, (copy) => checkMovable(beside, copy));
     filled.push({ volume, path: pathOf(volume), beside });
   }
-  const { result } = await fill(context, run, session, snapshot, filled);
+  const { result } = await fill(context, run, session, snapshot, filled).catch((thrown: unknown) => {
+    run.report({ snapshot: toSaved(snapshot), inconclusive: isInconclusive(thrown) });
+    throw thrown instanceof ResticDamaged
+      ? withOffer(thrown, run, `${session.app.service}/${session.app.slot}`, snapshot)
+      : thrown;
+  });
   // The step `commit` must find a way to each inner directory.
   for (const { volume } of filled) await withInner(context, run, volume, async () => undefined);
   const problems = [
@@ -172,6 +189,18 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
     ...(newer.length > 0 && { snapshots: newer.map(toSaved) }),
     ...(problems.length > 0 && { problem: problems.join('; ') }),
   };
+}
+
+function withOffer(
+  { code, message }: ResticDamaged,
+  { order }: OrderRun,
+  slot: string,
+  { id }: Snapshot,
+): ResticDamaged {
+  const next = order.skips_damaged
+    ? 'The repository must be repaired first, which starts now. Run the command again'
+    : `Take another backup, or restore the undamaged files: ${restoreCommand(slot)} ${id} --skip-damaged`;
+  return new ResticDamaged(code, message, { next });
 }
 
 /**
@@ -260,7 +289,19 @@ async function chosen(
   { app, isAppendOnly, restic }: Session,
   { order: { at, node_id: node, snapshot: id } }: OrderRun,
 ) {
-  const found = chooseSnapshot((await restic.snapshots(id)).filter(isFinished), id, at);
+  const all = (await restic.snapshots()).filter(isFinished);
+  const named = all.find((one) => one.id === id);
+  // An unreadable one may be the newest.
+  const unreadable = (named ? [named] : all).find((one) => one.isUnreadable);
+  if (unreadable)
+    throw new ResticDamaged(
+      'process_failed',
+      `the backup ${unreadable.id} is damaged: restic cannot read its snapshot`,
+      {
+        next: 'Name another one of: photoncloud-ctl backup list',
+      },
+    );
+  const found = chooseSnapshot(all, id, at);
   if (found) return found;
   const which = id ?? (at && `of ${at} or earlier`) ?? 'yet';
   const elsewhere = isAppendOnly
@@ -289,7 +330,9 @@ async function fill(
   volumes: Filled[],
 ) {
   const { app, restic } = session;
-  const hasDump = snapshot.paths.includes(dumpPath);
+  const lost = run.order.skips_damaged ? await lostIn(session, snapshot, run) : [];
+  // A part of a dump would load as a wrong database.
+  const hasDump = snapshot.paths.includes(dumpPath) && !lost.some(isInDump);
   const added = addedPaths
     .filter((path) => snapshot.paths.includes(path))
     .map((path): Filled => ({ volume: { source: `.${basename(path)}`, service: app.service }, path }));
@@ -300,7 +343,8 @@ async function fill(
     const beside = added.includes(one) ? volumes[0]?.volume : one.beside;
     places.push({ ...one, name: await scratch.create(run.order.order_id, one.volume, beside) });
   }
-  const bytes = await restic.sizeOf(snapshot.id);
+  // restic cannot measure a snapshot that lacks a directory.
+  const bytes = lost.length > 0 ? 0 : await restic.sizeOf(snapshot.id);
   const directories = await Promise.all(places.map(({ name }) => scratch.with(name, async ({ real }) => real)));
   await requireSpace(directories, bytes, `the backup ${snapshot.id}`);
   const shown = places.map(({ name, path }) => ({
@@ -308,12 +352,14 @@ async function fill(
     open: <T>(use: (copy: OpenCopy) => Promise<T>) => scratch.with(name, use),
   }));
   const paths = places.map(({ path }) => path);
+  const others = snapshot.paths.filter((path) => !paths.includes(path));
+  const excluded = lost.length > 0 ? [...others, ...lost.map(({ pattern }) => pattern)] : undefined;
   // The room may be on another of these disks, and other orders may use it too.
   const copied = await whileSpaceLasts(
     { clock, directories, what: `the restore of the backup ${snapshot.id}` },
     async (signal) => {
       await session.showing(shown, 'directories', (options) =>
-        restic.restore(snapshot.id, paths, '/', { ...options, signal }),
+        restic.restore(snapshot.id, paths, '/', { ...options, excluded, signal }),
       );
       return restoreSqlite(shown, AbortSignal.any([run.signal, signal]));
     },
@@ -351,11 +397,37 @@ async function fill(
     });
   };
   const needsLoad = hasDump && snapshot.tags.includes(tags.load);
-  const problem = needsLoad ? await whileSpaceLasts({ clock, directories, what }, load) : undefined;
+  const unloaded = needsLoad ? await whileSpaceLasts({ clock, directories, what }, load) : undefined;
+  const skipped = lost.length > 0 ? await scratch.with(places[0]?.name ?? '', (to) => listLost(lost, to)) : undefined;
+  const problem = joinWarnings(unloaded, skipped);
   if (hasDump && !needsLoad) await withFile((file) => scratch.with(places[0]?.name ?? '', (to) => keep(file, to)));
   if (run.order.task === 'restore') await runProgram('sync', ['-f', ...directories]);
   const result = { snapshot: toSaved(snapshot), total_bytes: bytes, ...(problem !== undefined && { problem }) };
   return { copied, result, shown: shown.slice(0, volumes.length) };
+}
+
+const isInDump = ({ path }: LostItem): boolean => isWithin(path, dumpPath);
+
+/** Returns what a restore must leave out. No app may start without a whole volume, or without its database. */
+async function lostIn({ restic }: Session, { id, paths }: Snapshot, { order }: OrderRun): Promise<LostItem[]> {
+  const lost = await restic.lostIn(id);
+  const isLost = (volume: string): boolean => lost.some(({ path }) => isWithin(volume, path));
+  if (paths.every(isLost))
+    throw new PhotonError('process_failed', `all of the backup ${id} is damaged`, { next: 'Take another backup' });
+  const isInPlace = order.volumes.some(({ from }) => from === undefined);
+  if (isInPlace && (lost.some(isInDump) || paths.some(isLost)))
+    throw new PhotonError('process_failed', `the dump or a whole volume of the backup ${id} is damaged`, {
+      next: 'Take another backup, or restore its other files with --as NAME',
+    });
+  return lost;
+}
+
+/** Writes the paths into a restored volume, and returns a summary. */
+async function listLost(lost: readonly LostItem[], { held }: OpenCopy): Promise<string> {
+  const paths = lost.map(({ path }) => path);
+  await rm(`${held}/${lostList}`, { force: true });
+  await writeFile(`${held}/${lostList}`, `${paths.join('\n')}\n`, { flag: 'wx', mode: 0o600 });
+  return `it lacks ${count(lost.length, 'damaged path')}, which ${lostList} in the volume lists, such as ${paths[0]}`;
 }
 
 async function keep(file: string, { held }: OpenCopy): Promise<void> {

@@ -84,6 +84,9 @@ export function toSaved({ atMs, id, tags: own }: Snapshot): SavedSnapshot {
   return { id, at: timestamp(atMs), content: own.includes(tags.load) ? 'dump' : ofFiles };
 }
 
+/** The limit of a report. */
+export const mostListed = 100;
+
 export const isFinished = (snapshot: Snapshot): boolean => !snapshot.tags.includes(tags.unfinished);
 
 /** Removes what the selected orders have left, except their scratch directories. */
@@ -135,6 +138,7 @@ export class Session {
       signal: run.signal,
       clock: context.clock,
       server,
+      onDamage: () => run.report({ is_damaged: true }),
       ...(cache && { cache }),
     });
     this.app = app;

@@ -1,18 +1,21 @@
-// Backups of a directory with SQLite, and their verification, with this machine's restic and sqlite3.
+// Backups of a directory with SQLite, their verification and their repair, with real restic and sqlite3.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Copies } from '#agent/volumes/orders/copies.ts';
 import type { Progress } from '#agent/volumes/orders/handler.ts';
 import { Marks } from '#agent/volumes/orders/marks.ts';
+import { condaProgram } from '#e2e/harness/real-parts.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import { diskFiles } from '#platform/system/files.ts';
+import { damages } from '#platform/system/testing/damage.ts';
 import { systemClock as clock } from '#platform/time/clock.ts';
 import { backUp } from './backup.ts';
-import { verify } from './restore.ts';
+import { maintainRepository, reportingDamage } from './maintenance.ts';
+import { prepareRestore, verify } from './restore.ts';
 import { Scratch } from './scratch.ts';
 import type { BackupContext } from './session.ts';
 
@@ -36,9 +39,20 @@ function appOn(t: TestContext) {
   scratch.create = (id, volume, beside) => create(id, { ...volume, source: resolve(source, volume.source) }, beside);
   const config = { data_dir: root, policy: {} } as BackupContext['config'];
   const askKeys = async () => ({ keys: { password: 'secret' }, secrets: [] });
-  const context: Partial<BackupContext> = { askKeys, clock, config, copies, marks, scratch, usersOf };
+  const context: Partial<BackupContext> = {
+    askKeys,
+    clock,
+    config,
+    copies,
+    marks,
+    scratch,
+    usersOf,
+    ordersOf: () => [],
+    pullImage: async () => undefined,
+  };
   let count = 0;
-  const run = async (task: 'backup' | 'verify', more: Partial<VolumeOrder> = {}): Promise<Progress> => {
+  const reports: Progress[] = [];
+  const run = async (task: 'backup' | 'verify' | 'restore', more: Partial<VolumeOrder> = {}): Promise<Progress> => {
     const order: VolumeOrder = {
       node_id: 'n1',
       order_id: `order-${(count += 1)}`,
@@ -49,17 +63,18 @@ function appOn(t: TestContext) {
       repository: { target: 'disk', path: 'web', storage: { type: 'directory', location } },
       ...more,
     };
+    const attempt = { order, signal: t.signal, report: (progress: Progress) => void reports.push(progress) };
+    if (order.maintenance) return maintainRepository(context as BackupContext, attempt, order.maintenance);
     try {
-      return await (task === 'backup' ? backUp : verify)(context as BackupContext, {
-        order,
-        signal: t.signal,
-        report: () => undefined,
-      });
+      return await reportingDamage({ backup: backUp, verify, restore: prepareRestore }[task])(
+        context as BackupContext,
+        attempt,
+      );
     } finally {
-      await scratch.remove(() => true);
+      if (task !== 'restore') await scratch.remove(() => true);
     }
   };
-  return { sh, run, backUp: () => run('backup', { content: 'dump' }) };
+  return { sh, run, reports, root, backUp: () => run('backup', { content: 'dump' }) };
 }
 
 const namesApp = /SQLite can no longer open \/volumes\/\S+\/app\.db: /;
@@ -97,4 +112,30 @@ test('a file with a WAL and no header makes even the first backup only readable'
   const { opened, problem } = await app.run('verify');
   assert.equal(opened, false);
   assert.match(problem ?? '', /app\.db: damaged or encrypted/);
+});
+
+test('a node repairs its directory, restores the undamaged files, and verifies a new backup beside a damaged one', async (t) => {
+  const path = process.env['PATH'];
+  t.after(() => (process.env['PATH'] = path));
+  process.env['PATH'] = `${dirname(condaProgram('restic'))}:${path}`;
+  const app = appOn(t);
+  app.sh(`rm *.db; head -c 200000 /dev/urandom >'a [*] "\\ ä'; echo rows >'a b "\\ ä'`);
+  const { id = '' } = (await app.run('backup')).snapshot ?? {};
+  damages['a flipped byte in a pack of data'](`${app.root}/target/web`);
+  await assert.rejects(app.run('verify'), /it is damaged/);
+  assert.deepEqual(app.reports.at(-1), { inconclusive: false, is_damaged: true });
+  assert.deepEqual((await app.run('verify', { maintenance: { work: 'repair' } })).damaged, [id]);
+
+  app.sh('rm a\\ \\[*');
+  await app.run('backup');
+  assert.equal((await app.run('verify')).is_damaged, true);
+  await assert.rejects(app.run('verify', { snapshot: id }), /it is damaged/);
+
+  assert.match((await app.run('restore', { snapshot: id, skips_damaged: true })).problem ?? '', /lacks 1 damaged path/);
+  const restored = join(app.root, readdirSync(app.root).find((name) => name.includes('scratch')) ?? assert.fail());
+  assert.deepEqual(readdirSync(restored), ['a b "\\ ä', 'photoncloud.damaged']);
+  assert.match(readFileSync(`${restored}/photoncloud.damaged`, 'utf8'), /\/a \[\*\] /);
+
+  await app.run('verify', { maintenance: { work: 'delete_damaged', damaged: [id] } });
+  assert.equal((await app.run('verify')).is_damaged, undefined);
 });

@@ -13,7 +13,8 @@ import { type TargetKeys, unfinishedTag } from '#model/backups/backups.ts';
 import type { BackupStorage } from '#model/core/generated.ts';
 import { contentOf } from '#platform/net/rest-relay.ts';
 import { runProgram } from '#platform/system/exec.ts';
-import { Restic, ResticUnfinished } from '#platform/system/restic.ts';
+import { Restic, ResticDamaged, ResticUnfinished } from '#platform/system/restic.ts';
+import { damages } from '#platform/system/testing/damage.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { Rclones } from './rclone.ts';
 import { Repository } from './repository.ts';
@@ -200,12 +201,91 @@ async function forgeIndex(program: string): Promise<void> {
   rmSync(forged);
   assert.deepEqual([readdirSync(`${dir}/snapshots`).length, String(await restic.read(saved, '/f'))], [1, 'rows']);
   await add('snapshots', randomBytes(100));
-  assert.equal((await restic.snapshots(saved)).length, 1);
+  assert.deepEqual(
+    (await restic.snapshots()).map(({ isUnreadable }) => isUnreadable),
+    [undefined, true],
+  );
 }
 
 test('a forged index makes no prune delete good data, even if it arrives during the prune', async (t) => {
   await t.test('restic 0.14', () => forgeIndex('/usr/bin/restic'));
   await t.test('restic 0.18', () => forgeIndex(condaProgram('restic')));
+});
+
+/** A repository with one backup of a large and a small file, as a node and as the controller reach it. */
+async function withBackup(program = condaProgram('restic')) {
+  const ordered = await node();
+  const { dir, password, repository, server } = ordered;
+  await openThroughController(server);
+  const files = `${dir}-files`;
+  mkdirSync(files);
+  writeFileSync(`${files}/large`, randomBytes(200_000));
+  writeFileSync(`${files}/small`, 'rows');
+  const restic = new Restic(repository, { password }, { program, server });
+  const { id } = await restic.backup([files]);
+  const controller = new Repository(rclones, repository, { ...keys, password }, { program });
+  return { ...ordered, controller, files, id, restic };
+}
+
+for (const [name, damage] of Object.entries(damages))
+  test(`after ${name}, a repair forgets no snapshot, and the next backup is whole`, async () => {
+    const { controller, dir, files, id, restic } = await withBackup();
+    damage(dir);
+    await assert.rejects(restic.restore(id, [files], `${dir}-before`), ResticDamaged);
+
+    const { damaged } = await controller.maintain({ work: 'repair' });
+    assert.deepEqual([damaged, readdirSync(`${dir}/snapshots`).length], [name.includes('index') ? [] : [id], 1]);
+
+    const next = await restic.backup([files], { parent: id });
+    await restic.restore(next.id, [files], `${dir}-after`);
+    assert.deepEqual(readFileSync(`${dir}-after${files}/large`), readFileSync(`${files}/large`));
+
+    // The new backup has stored the same data again, so only an unreadable snapshot is still damaged.
+    const { deleted } = await controller.maintain({ work: 'delete_damaged', damaged });
+    assert.deepEqual(
+      [deleted, readdirSync(`${dir}/snapshots`).length],
+      name.includes('snapshot') ? [[id], 1] : [[], 2],
+    );
+  });
+
+test('a false report of damage changes no file, and a forged index makes no repair delete a good pack', async () => {
+  const { add, controller, dir, files, id, password, restic } = await withBackup();
+  const filesIn = (folder: string) => readdirSync(`${dir}/${folder}`, { recursive: true, encoding: 'utf8' }).sort();
+  const [all, packs] = [filesIn('.').filter((path) => !path.startsWith('locks')), filesIn('data')];
+  assert.deepEqual(await controller.maintain({ work: 'repair' }), { damaged: [], isIntact: true });
+  assert.deepEqual(
+    filesIn('.').filter((path) => !path.startsWith('locks')),
+    all,
+  );
+
+  const masterKey = await runProgram('restic', ['-r', dir, '--no-cache', 'cat', 'masterkey'], {
+    env: { RESTIC_PASSWORD: password },
+  });
+  const blobs = [{ id: hash('sha256', 'none'), type: 'data', offset: 1, length: 36 }];
+  const forged = packs.filter((path) => path.length > 2).map((path) => ({ id: path.slice(3), blobs }));
+  await add('index', sealed(masterKey, { packs: forged }));
+  assert.deepEqual([await controller.maintain({ work: 'repair' }), filesIn('data')], [{ damaged: [] }, packs]);
+  await restic.restore(id, [files], `${dir}-after`);
+});
+
+test('a restic that is too old for a repair says which version is needed', async () => {
+  const { controller, dir } = await withBackup('/usr/bin/restic');
+  assert.equal((await controller.maintain({ work: 'repair' })).isIntact, true);
+  damages['a flipped byte in a pack of data'](dir);
+  await assert.rejects(controller.maintain({ work: 'repair' }), /needs restic 0\.17 or newer, and \S+ has 0\.14/);
+});
+
+test('inherited backups are deleted only if no cluster has saved one there since the restore', async () => {
+  const { controller, dir } = await withBackup();
+  const deleteAfter = (time: Date) =>
+    controller.maintain({ work: 'delete_inherited', restored_at: time.toISOString() });
+  await assert.rejects(deleteAfter(new Date(0)), /another cluster still uses/);
+  await deleteAfter(new Date());
+  const left = readdirSync(dir, { recursive: true, encoding: 'utf8' });
+  assert.deepEqual(
+    left.filter((path) => /^(data|snapshots)\/.*\w{64}$/.test(path)),
+    [],
+  );
 });
 
 test('a prune that names the snapshots to keep deletes the others, except later ones', async () => {

@@ -1,4 +1,5 @@
-// Connects nodes with the repositories of their orders, and prunes for the planner. The keys of targets stay here.
+// Connects nodes with the repositories of their orders, and prunes and repairs for the planner. The keys of targets
+// stay here.
 // Guarantees: each request needs a valid certificate, and an order that the store has now. The work for each order is
 // limited.
 import { createServer } from 'node:http';
@@ -8,13 +9,13 @@ import PQueue from 'p-queue';
 import { repositoryProtocol } from '#api/protocol.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, BackupTarget } from '#model/core/generated.ts';
-import type { Prune, TargetKeys } from '#model/backups/backups.ts';
+import type { MaintenanceResult, Prune, PruneResult, RemoteMaintenance, TargetKeys } from '#model/backups/backups.ts';
 import type { LoginTest } from '#model/secrets/secrets.ts';
 import { isRemote, repositoryOf } from '#plan/backups/repository.ts';
 import { type RestServer, serveRest } from '#platform/net/rest-relay.ts';
 import type { Clock } from '#platform/ports.ts';
 import { findProgram } from '#platform/system/exec.ts';
-import { ResticUnfinished } from '#platform/system/restic.ts';
+import { ResticDamaged, type ResticOptions, ResticUnfinished } from '#platform/system/restic.ts';
 import { openRepository } from '#store/secrets/backups.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import type { SecretsApi } from '#controller/secrets/secrets-api.ts';
@@ -36,6 +37,11 @@ export async function missingPrograms(): Promise<string[]> {
   return (await Promise.all(['rclone', 'restic'].map(async (name) => ((await findProgram(name)) ? [] : name)))).flat();
 }
 
+function statusOfOpen(error: PhotonError): number {
+  if (error instanceof ResticUnfinished) return repositoryProtocol.unfinished;
+  return error.code === 'not_found' ? repositoryProtocol.missing : 424;
+}
+
 export class Repositories {
   readonly #options: RepositoriesOptions;
   readonly #rclones: Rclones;
@@ -47,6 +53,8 @@ export class Repositories {
   readonly #pruning = new PQueue({ concurrency: 4 });
   /** An archive gets no WAL meanwhile, so it must not wait for the prunes of dumps. */
   readonly #pruningArchives = new PQueue({ concurrency: 4 });
+  /** A repair reads a whole repository, so it must delay no prune. */
+  readonly #maintaining = new PQueue({ concurrency: 2 });
   /** A target that does not respond must not delay backups. */
   readonly #testing = new PQueue({ concurrency: 2 });
 
@@ -64,7 +72,7 @@ export class Repositories {
     const readOrder = () => this.#options.secrets.orderOf(nodeOf(), orderId);
     const order = await readOrder();
     if (!isRemote(order.repository)) throw new PhotonError('api_denied', 'the target is a directory of the node');
-    const repository = await this.#repository(order.repository, this.#closed.signal);
+    const repository = await this.#repository(order.repository, { signal: this.#closed.signal });
     const server: RestServer = async (request) => {
       const { task } = await readOrder();
       if (request.path !== repositoryProtocol.open) return repository.answer(task, request);
@@ -75,7 +83,7 @@ export class Repositories {
           (error: unknown) => {
             if (!(error instanceof PhotonError)) throw error;
             return {
-              status: error instanceof ResticUnfinished ? repositoryProtocol.unfinished : 424,
+              status: statusOfOpen(error),
               reason: error.explain(),
               body: [],
             };
@@ -95,11 +103,26 @@ export class Repositories {
     };
   }
 
-  /** Prunes as `Repository.prune`. */
-  prune(prune: Prune, signal: AbortSignal): Promise<string[]> {
-    const ended = AbortSignal.any([signal, this.#closed.signal]);
-    return (prune.keep ? this.#pruningArchives : this.#pruning).add(async () =>
-      (await this.#repository(prune.repository, ended)).prune(prune),
+  /** Prunes as `Repository.prune`. Damage is part of the result. */
+  async prune(prune: Prune, signal: AbortSignal): Promise<PruneResult> {
+    let isDamaged = false;
+    const options = { signal: AbortSignal.any([signal, this.#closed.signal]), onDamage: () => (isDamaged = true) };
+    try {
+      const staying = await (prune.keep ? this.#pruningArchives : this.#pruning).add(async () =>
+        (await this.#repository(prune.repository, options)).prune(prune),
+      );
+      return { staying, isDamaged };
+    } catch (thrown) {
+      if (!(thrown instanceof ResticDamaged)) throw thrown;
+      return { problem: thrown.explain(), isDamaged: true };
+    }
+  }
+
+  /** Does the work as `Repository.maintain`. */
+  maintain(maintenance: RemoteMaintenance, signal: AbortSignal): Promise<MaintenanceResult> {
+    const options = { signal: AbortSignal.any([signal, this.#closed.signal]) };
+    return this.#maintaining.add(async () =>
+      (await this.#repository(maintenance.repository, options)).maintain(maintenance),
     );
   }
 
@@ -109,10 +132,9 @@ export class Repositories {
    */
   async test(target: BackupTarget, keys?: TargetKeys): Promise<LoginTest> {
     if (!isRemote(target)) return { warning: 'the target is a directory of each node' };
+    const [repository, { signal }] = [repositoryOf({ repository: '_test' }, target), this.#closed];
     return this.#testing
-      .add(async () =>
-        (await this.#repository(repositoryOf({ repository: '_test' }, target), this.#closed.signal, keys)).test(),
-      )
+      .add(async () => (await this.#repository(repository, { signal }, keys)).test())
       .catch((thrown: unknown) => ({ problem: asPhotonError(thrown).explain() }));
   }
 
@@ -121,16 +143,19 @@ export class Repositories {
     this.#rclones.close();
   }
 
-  async #repository(repository: BackupRepository, signal: AbortSignal, keys?: TargetKeys): Promise<Repository> {
-    if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
+  async #repository(repository: BackupRepository, options: ResticOptions, keys?: TargetKeys): Promise<Repository> {
+    if (options.signal?.aborted) throw new PhotonError('aborted', 'interrupted');
     const missing = await missingPrograms();
     if (missing.length > 0)
       throw new PhotonError('unsupported', `the controller on ${hostname()} lacks ${missing.join(' and ')}`, {
         next: `Install that there. On Debian 12 and 13: apt install ${missing.join(' ')}`,
       });
-    return new Repository(this.#rclones, repository, await openRepository(this.#options.vault, repository, keys), {
-      signal,
-    });
+    return new Repository(
+      this.#rclones,
+      repository,
+      await openRepository(this.#options.vault, repository, keys),
+      options,
+    );
   }
 
   /** Returns false if too many requests wait. */

@@ -7,10 +7,11 @@ import { basename } from 'node:path';
 import { Readable } from 'node:stream';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, VolumeOrder } from '#model/core/generated.ts';
-import { isSurplus, type Prune, unfinishedTag } from '#model/backups/backups.ts';
+import { isSurplus, type Maintained, type Maintenance, type Prune, unfinishedTag } from '#model/backups/backups.ts';
 import type { LoginTest } from '#model/secrets/secrets.ts';
 import { addsBackups, repositoryAccessOf } from '#plan/backups/node-access.ts';
 import { contentOf, type RestRequest, type RestResponse, type RestServer } from '#platform/net/rest-relay.ts';
+import { maintain } from '#platform/system/maintenance.ts';
 import { Restic, type ResticKeys, type ResticOptions } from '#platform/system/restic.ts';
 import type { Rclones } from './rclone.ts';
 
@@ -49,11 +50,7 @@ export class Repository {
    * Logs in with restic, and writes, reads and deletes a file with rclone: backups use both. Throws `process_failed`.
    */
   async test(): Promise<LoginTest> {
-    await this.#restic({})
-      .open('read')
-      .catch((thrown: unknown) => {
-        if (asPhotonError(thrown).code !== 'not_found') throw thrown;
-      });
+    await this.#restic({}).exists();
     const [content, path] = [randomBytes(32), `/locks/${randomBytes(32).toString('hex')}`];
     const send = async (request: Omit<RestRequest, 'path'>): Promise<Buffer> => {
       const response = await this.#full({ ...request, path });
@@ -148,7 +145,7 @@ export class Repository {
     });
     const all = await restic.snapshots();
     const finished = all.filter(({ tags }) => !tags.includes(unfinishedTag)).map(({ id }) => id);
-    if (!finished.includes(saved)) return finished;
+    if (!finished.includes(saved) || all.some(({ id, isUnreadable }) => id === saved && isUnreadable)) return finished;
     const surplus = all.flatMap((one) =>
       forget.includes(one.id) || (keep && isSurplus(one, keep, since)) ? one.id : [],
     );
@@ -159,6 +156,12 @@ export class Repository {
     if (await restic.hasDuplicates()) await restic.check('content');
     await restic.forget(all.map(({ id }) => id).filter((id) => !staying.includes(id)));
     return staying;
+  }
+
+  /** Does the work as `maintain`. A repository that does not exist has no damaged backups. */
+  async maintain(maintenance: Maintenance): Promise<Maintained> {
+    if (!(await this.#restic({}).exists())) return { damaged: [] };
+    return maintain(this.#restic({ server: this.#full }), maintenance);
   }
 }
 

@@ -184,9 +184,9 @@ export interface InstanceSecretsAnswer {
 /**
  * restic's REST protocol, and one more path. It needs an upgrade, because other requests must arrive within seconds.
  * `unfinished`: the status for `open` if restic could not reach the target. It is below 500, because an order must fail
- * then.
+ * then. `missing`: the status if the repository does not exist.
  */
-export const repositoryProtocol = { name: 'restic', open: '/open', unfinished: 408 } as const;
+export const repositoryProtocol = { name: 'restic', open: '/open', unfinished: 408, missing: 410 } as const;
 
 /** An order of the calling node that names a repository. */
 export interface BackupKeysRequest {

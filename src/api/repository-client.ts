@@ -28,7 +28,7 @@ export function reachRepository(options: SignerOptions, orderId: string, signal:
 
 /**
  * Lets a controller open the repository, and create it for a backup. Throws `api_unreachable` if a retry may succeed,
- * `ResticUnfinished` if the target is unreachable, otherwise `process_failed`.
+ * `ResticUnfinished` if the target is unreachable, `not_found` if it lacks the repository, otherwise `process_failed`.
  */
 export async function openThroughController(server: RestServer): Promise<void> {
   const response = await server({ method: 'POST', path: repositoryProtocol.open }).catch((error: unknown) => {
@@ -37,6 +37,7 @@ export async function openThroughController(server: RestServer): Promise<void> {
   await contentOf(response);
   const { status, reason = '' } = response;
   if (status === repositoryProtocol.unfinished) throw new ResticUnfinished('process_failed', reason);
+  if (status === repositoryProtocol.missing) throw new PhotonError('not_found', reason);
   if (status !== 200) throw new PhotonError(status < 500 ? 'process_failed' : 'api_unreachable', reason);
 }
 

@@ -84,6 +84,7 @@ export { listPreviousData, listVolumes, showVolume } from '#ops/volumes/read.ts'
 
 // Backups
 export { includeInBackups } from './backups/coverage.ts';
+export { deleteBackups, waitBackupDeletion } from './backups/delete.ts';
 export { listBackups, readBackupAccess, runBackup, waitBackup } from './backups/backups.ts';
 export { restoreBackup, restoreRevision } from '#ops/moves/restore.ts';
 export { addBackupTarget, listBackupTargets, removeBackupTarget, testBackupTarget } from './backups/targets.ts';

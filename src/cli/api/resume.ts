@@ -171,6 +171,7 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   listUsage: () => ({ interrupted: () => [] }),
   leaveNode: wait,
   waitBackup: wait,
+  waitBackupDeletion: wait,
   waitCommit: wait,
   waitConnected: wait,
   waitDatabaseChange: wait,

@@ -1,12 +1,16 @@
-// backup run|verify|list|access: backs up the volumes of services, and shows their backups.
+// backup run|verify|list|delete|access: backs up the volumes of services, and shows their backups.
 import type { Command } from '@commander-js/extra-typings';
 import { changingFilesNote, contentWords } from '#model/backups/words.ts';
 import { bytesText } from '#model/core/bytes.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import type { BackupDeletion } from '#ops/backups/delete.ts';
 import type { BackupRun, ListedBackups } from '#ops/backups/backups.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
+import { yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
+import { withConfirmation } from '#cli/output/host-access.ts';
 import { printResult, printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
@@ -26,13 +30,23 @@ export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Ar
   group.command('exclude <name>').run((context, name) => include(context, name, false));
   group.command('list [service]').run((context, slots) => list(context, slots));
   group
-    .command('access <service>')
+    .command('delete [service]')
+    .option('--damaged', 'those that a repair has found damaged')
+    .option('--inherited', 'those from before the last install --restore')
+    .option('--keep-files', 'only remove inherited backups from the lists of this cluster')
+    .addOption(yesFlag())
+    .run((context, slots, { damaged, inherited, keepFiles, yes }) => {
+      if (damaged === inherited) throw new PhotonError('invalid_argument', 'give either --damaged or --inherited');
+      return deleteBackups(context, { slots, which: damaged ? 'damaged' : 'inherited', keepFiles }, yes);
+    });
+  group
+    .command('access <service> [id]')
     .option('--target <name>', 'in this target; by default that of the newest backup')
     .option('--wal', 'that of the base backups and the WAL of a PostgreSQL server')
-    .run(async (context, slots, { target, wal }) => {
+    .run(async (context, slots, snapshot, { target, wal }) => {
       printText(
         context,
-        await context.ops.readBackupAccess({ slots, target, wal }),
+        await context.ops.readBackupAccess({ slots, snapshot, target, wal }),
         ({ password, repository }) => `RESTIC_REPOSITORY=${repository}\nRESTIC_PASSWORD=${password}\n`,
       );
     });
@@ -42,6 +56,18 @@ async function run(context: Context, input: BackupRun): Promise<number> {
   const requested = await context.ops.runBackup(input);
   printResult(context, requested, () => undefined);
   return showWait(context, context.ops.waitBackup(requested), forEverMs);
+}
+
+async function deleteBackups(context: Context, input: BackupDeletion, yes: boolean): Promise<number> {
+  const { ops, terminal } = context;
+  const started = await withConfirmation(terminal, yes, (confirm) => ops.deleteBackups({ ...input, confirm }));
+  printResult(context, started, ({ includes_cluster: includesCluster }) => {
+    if (input.keepFiles) terminal.out('the inherited backups are no longer listed; their files stay\n');
+    if (includesCluster)
+      terminal.out('the controller deletes the inherited backups of the cluster itself after its next one\n');
+  });
+  if (input.keepFiles || started.repositories.length === 0) return exitCodes.done;
+  return showWait(context, ops.waitBackupDeletion({ repositories: started.repositories }), forEverMs);
 }
 
 async function include(context: Context, name: string, isIncluded: boolean): Promise<void> {
@@ -57,6 +83,8 @@ async function list(context: Context, slots: string | undefined): Promise<void> 
     const [head = [], ...rows] = (slots === undefined ? slotTable : snapshotTable)(found, context.clock.now());
     out(renderTable(head, rows, colour));
     err(changingFilesNote(found));
+    if (found.some(({ snapshots }) => snapshots.some(({ repository }) => repository !== undefined)))
+      err('note: inherited backups do not expire. To delete them: photoncloud-ctl backup delete --inherited\n');
     for (const [why, some] of Map.groupBy(found, (one) => one.incomplete))
       if (why !== undefined)
         err(`${paint(`${some.map((one) => `${one.service}/${one.slot}`).join(', ')}: ${why}`, 'warn', colour)}\n`);
@@ -79,28 +107,22 @@ function slotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
 
 function snapshotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   const rows = found.flatMap(({ service, slot, snapshots }) =>
-    snapshots.map(
-      ({
-        at,
-        bytes,
-        content = 'files',
-        found_at: foundAt,
-        id,
-        readable_at: readableAt,
-        target,
-        verified_at: verifiedAt,
-      }) => [
-        id,
-        `${service}/${slot}`,
-        foundAt === undefined ? at : `${at} (unconfirmed)`,
-        contentWords[content],
-        bytesText(bytes),
-        target,
-        readableAt === undefined
-          ? 'no'
-          : `${verifiedAt === undefined ? 'readable' : 'verified'} ${ageOf(readableAt, nowMs)} ago`,
-      ],
-    ),
+    snapshots.map((one) => [
+      one.id,
+      `${service}/${slot}`,
+      one.found_at === undefined ? one.at : `${one.at} (unconfirmed)`,
+      contentWords[one.content ?? 'files'],
+      bytesText(one.bytes),
+      one.repository === undefined ? one.target : `${one.target} (inherited)`,
+      checkOf(one, nowMs),
+    ]),
   );
   return [['ID', 'SLOT', 'TIME', 'CONTENT', 'SIZE', 'TARGET', 'CHECKED'], ...rows];
+}
+
+function checkOf(backup: ListedBackups['snapshots'][number], nowMs: number): string {
+  const { failed_at: failedAt, readable_at: readableAt, verified_at: verifiedAt } = backup;
+  if (failedAt !== undefined) return `failed ${ageOf(failedAt, nowMs)} ago`;
+  if (readableAt === undefined) return 'no';
+  return `${verifiedAt === undefined ? 'readable' : 'verified'} ${ageOf(readableAt, nowMs)} ago`;
 }

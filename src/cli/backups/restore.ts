@@ -21,36 +21,44 @@ export function addRestoreCommand(group: Command): void {
     .option('--to <node>', 'restore on this node (default: the one with the data; if it is lost, another one)')
     .option('--as <volume>', 'restore into this new volume, and stop nothing')
     .option('--target <name>', 'read from this target (default: the one with the backup)')
+    .option('--skip-damaged', 'restore the undamaged files of a damaged backup')
     .option('--machine-is-off', 'state that the machine of the lost node is off, so that no second instance runs')
     .option('--to-revision <revision>', 'also roll back to this revision, once the data is restored')
     .addOption(allowFlag())
     .addOption(yesFlag())
     .option('--detach', 'do not wait', false)
-    .run(async (context, slots, snapshot, { as, at, detach, machineIsOff, target, to, toRevision, yes, ...flags }) => {
-      const time = at === undefined ? undefined : parseRestoreTime(at, context.clock.now());
-      const input = { slots, at: time, target, to, isMachineOff: machineIsOff };
-      if (toRevision !== undefined) {
-        if (detach || (snapshot ?? as) !== undefined)
-          throw new PhotonError('invalid_argument', '--to-revision excludes an id, --as and --detach');
-        return withRevision(context, { ...input, toRevision }, yes, flags);
-      }
-      const started = await withConfirmation(context.terminal, yes, (confirm) =>
-        context.ops.restoreBackup({ ...input, snapshot, as, confirm }),
-      );
-      printResult(context, started, ({ moves }) => {
-        for (const { changed, move } of moves)
-          context.terminal.out(
-            `${changed ? 'restoring' : 'already restoring'} ${move.volumes?.join(', ')} of ${slotName(move)} on ${move.to}\n`,
-          );
-      });
-      const [first] = started.moves;
-      if (detach || !first) return exitCodes.done;
-      const code = await showWait(context, context.ops.waitMove({ move: first.id }), 0);
-      if (code !== exitCodes.done || printsData(context)) return code;
-      if (as === undefined) await printPreviousData(context, started.service);
-      else context.terminal.out(started.is_database ? readingAdvice + forRows : readingAdvice);
-      return code;
-    });
+    .run(
+      async (
+        context,
+        slots,
+        snapshot,
+        { as, at, detach, machineIsOff, skipDamaged, target, to, toRevision, yes, ...flags },
+      ) => {
+        const time = at === undefined ? undefined : parseRestoreTime(at, context.clock.now());
+        const input = { slots, at: time, target, to, isMachineOff: machineIsOff, skipDamaged };
+        if (toRevision !== undefined) {
+          if (detach || (snapshot ?? as) !== undefined)
+            throw new PhotonError('invalid_argument', '--to-revision excludes an id, --as and --detach');
+          return withRevision(context, { ...input, toRevision }, yes, flags);
+        }
+        const started = await withConfirmation(context.terminal, yes, (confirm) =>
+          context.ops.restoreBackup({ ...input, snapshot, as, confirm }),
+        );
+        printResult(context, started, ({ moves }) => {
+          for (const { changed, move } of moves)
+            context.terminal.out(
+              `${changed ? 'restoring' : 'already restoring'} ${move.volumes?.join(', ')} of ${slotName(move)} on ${move.to}\n`,
+            );
+        });
+        const [first] = started.moves;
+        if (detach || !first) return exitCodes.done;
+        const code = await showWait(context, context.ops.waitMove({ move: first.id }), 0);
+        if (code !== exitCodes.done || printsData(context)) return code;
+        if (as === undefined) await printPreviousData(context, started.service);
+        else context.terminal.out(started.is_database ? readingAdvice + forRows : readingAdvice);
+        return code;
+      },
+    );
 }
 
 const ifNotReturned =

@@ -11,5 +11,6 @@ export function backupCells(ages: BackupAges, nowMs: number): [string, string, s
   const { backup_at: last, backup_content: content, readable_backup_at: readable, verified_backup_at: verified } = ages;
   const checked =
     readable === undefined ? '' : `${readable === verified ? 'verified' : 'readable'}, ${ageOf(readable, nowMs)} old`;
-  return [ageOf(last, nowMs), content ? contentWords[content] : '', checked];
+  const results = [ages.has_backup_failed ? 'failed' : '', checked].filter(Boolean);
+  return [ageOf(last, nowMs), content ? contentWords[content] : '', results.join('; earlier one ')];
 }

@@ -17,6 +17,7 @@ import { generationOf, saveAuthorities } from '#pki/ca/authority.ts';
 import { MasterKeyFiles, readMasterKey } from '#pki/ca/master-keys.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { readPrivateKey } from '#pki/x509/keys.ts';
+import { foldersAfterRestore } from '#plan/backups/repository.ts';
 import { parseTargetKeys, storageOf } from '#plan/backups/targets.ts';
 import { lostNodeId, nodeToTakeOver, type Restore, restoreRisks, takenOver } from '#plan/install/recovery/restore.ts';
 import { storeFilesDir } from '#plan/store/store-tls.ts';
@@ -24,6 +25,7 @@ import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { diskFiles, fileError } from '#platform/system/files.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { systemctl } from '#platform/system/systemd.ts';
+import { visible } from '#platform/terminal.ts';
 import { Credentials } from '#store/access/credentials.ts';
 import { readClusterBackups } from '#store/secrets/cluster-backups.ts';
 import { type BackupHead, type OpenedBackup, openBackupFile, saveBackupKeys } from '#install/backup/backup-file.ts';
@@ -118,11 +120,20 @@ export async function openBackup(host: InstallHost, options: RestoreOptions): Pr
   const [keys, recoveryKey] = [parseTargetKeys(storage.type, given), await readKey()];
   host.terminal.err(`reading the backup of the cluster from ${storage.location}\n`);
   const refusals: PhotonError[] = [];
-  for await (const { cluster, file, target: name } of readClusterBackups(storage, keys, host.signal)) {
+  const warn = (text: string): void => host.terminal.err(`warning: ${visible(text)}\n`);
+  const backups = readClusterBackups(storage, keys, { signal: host.signal, mayRepair: !drill, warn });
+  for await (const { file, origin, rivals, target: name } of backups) {
     const opened = await openBackupFile(file, storage.location, recoveryKey).catch(
       (thrown: unknown) => void refusals.push(asPhotonError(thrown)),
     );
-    if (opened) return { ...opened, source: cluster, target: { ...given, name } };
+    if (!opened) continue;
+    const found = { ...opened, source: origin, target: { ...given, name } };
+    // A later run of a restore keeps the store of the first one.
+    if (rivals.length > 0 && !(await readUnfinished(found)))
+      warn(
+        `this is the newest backup, but other copies of the cluster have recent ones too: ${rivals.join(', ')}. To restore one of those, read it into a file with restic dump`,
+      );
+    return found;
   }
   throw (
     refusals[0] ??
@@ -253,6 +264,10 @@ async function markRestored(
   };
   restore.confirmed = !hasJoined && !staysFrozen && restoreRisks(restored, restore, []).length === 0;
   restore.confirmed &&= (await runningAmong(restored.nodes)).length === 0;
-  await changeRecord(admin, 'cluster', [], (meta) => ({ ...meta, restore }));
+  const nonce = admin.random.hex(4);
+  await changeRecord(admin, 'cluster', [], (meta) => ({
+    ...meta,
+    restore: { ...restore, ...foldersAfterRestore(meta, nonce) },
+  }));
   return own;
 }

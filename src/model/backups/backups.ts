@@ -1,5 +1,5 @@
 // Names in backups: the secrets of targets and repositories, and the commands that a grant covers.
-import type { Backup, BackupCommands, BackupRepository, BackupSettings } from '#model/core/generated.ts';
+import type { Backup, BackupCommands, BackupRepository, BackupSettings, VolumeOrder } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { clusterScope, type SecretId } from '#model/secrets/secrets.ts';
 
@@ -18,7 +18,24 @@ export interface Prune extends NonNullable<Backup['prune']> {
 }
 
 /** `staying`: the ids of all backups that the repository has afterwards. */
-export type PruneResult = { staying: readonly string[] } | { problem: string };
+export type PruneResult = ({ staying: readonly string[] } | { problem: string }) & { isDamaged?: boolean };
+
+export type Maintenance = NonNullable<VolumeOrder['maintenance']>;
+
+/** Maintenance that the controller does itself. */
+export interface RemoteMaintenance extends Maintenance {
+  repository: BackupRepository;
+}
+
+/** The ids of the snapshots that lack data, and of the damaged ones that were deleted. */
+export interface Maintained {
+  damaged: string[];
+  deleted?: string[];
+  /** A repair has found no damage. */
+  isIntact?: boolean;
+}
+
+export type MaintenanceResult = Maintained | { problem: string };
 
 /**
  * Checks whether a prune that names the snapshots to keep deletes this one. The list may be from a restored store, and

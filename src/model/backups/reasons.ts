@@ -1,5 +1,6 @@
 // Reasons that are about the backups of volumes, and their restores. `slot` and `volume`: `SERVICE/SLOT`.
 import { bytesText } from '#model/core/bytes.ts';
+import { count } from '#model/core/count.ts';
 import { phaseTexts } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { releaseVolumeCommand, restoreCommand } from '#model/core/commands.ts';
@@ -105,12 +106,25 @@ export const backupReasons = {
   data_verify_failed: failed(
     'verify the backup of',
     (slot) =>
-      `do not rely on this backup. Fix the cause; for a damaged repository, set another backup.target. Then: photoncloud-ctl backup run ${slot}`,
+      `do not rely on this backup. Fix the cause; the controller has a damaged repository repaired. Then: photoncloud-ctl backup run ${slot}`,
   ),
   data_verify_inconclusive: failed(
     'finish the verification of',
     (slot) =>
       `fix that; it is no fault of the backup. The controller retries, or run photoncloud-ctl backup verify ${slot}`,
+  ),
+  backups_not_repaired: row(
+    { slot: 'text', problem: 'text' },
+    ({ problem, slot }) => `the backups of ${slot} may be damaged, and later ones too: ${problem}`,
+    'fix that; the controller retries the repair. Or set another backup.target',
+  ),
+  /** `ids`: the first ones. */
+  backups_damaged: row(
+    { slot: 'text', number: 'number', ids: 'texts' },
+    ({ ids, number, slot }) =>
+      `${slot} has ${count(number, 'damaged backup')}, and its repository frees no space meanwhile: ${ids.join(', ')}${number > ids.length ? ', …' : ''}`,
+    (_, { slot }) =>
+      `the repository is repaired for the next backup, which may make these whole too. To get the undamaged files of a volume: ${restoreCommand(slot)} ID --skip-damaged --as NAME. To delete them: photoncloud-ctl backup delete ${slot} --damaged`,
   ),
   // Archives of WAL.
   archive_stalled: row(

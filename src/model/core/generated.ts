@@ -22,6 +22,55 @@ export type RepositoryPath = string;
  */
 export type SnapshotId = string;
 /**
+ * `repair` reads the whole repository, and repairs it if it is damaged. `recheck` finds the damaged backups that a later one has made whole. `list` finds inherited backups. Only a user requests the others.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "maintenance_work".
+ */
+export type MaintenanceWork = 'repair' | 'recheck' | 'list' | 'delete_damaged' | 'delete_inherited';
+/**
+ * Work on the repositories that has not succeeded yet, in order.
+ *
+ * @maxItems 32
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "maintenance".
+ *
+ * Items: One piece of work.
+ */
+export type Maintenance = {
+  work: MaintenanceWork;
+  target: DnsLabel;
+  repository: RepositoryPath;
+  /**
+   * From then on, no backup of that repository starts until the work has ended.
+   */
+  due_at: string;
+  /**
+   * Why the last attempt has failed. A deletion is not retried.
+   */
+  problem?: string;
+  /**
+   * Failed attempts in a row.
+   */
+  failures?: number;
+}[];
+/**
+ * The snapshots that lack data after a repair.
+ *
+ * @maxItems 1000
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "damaged_snapshots".
+ *
+ * Items: One of them.
+ */
+export type DamagedSnapshots = {
+  id: SnapshotId;
+  target: DnsLabel;
+  repository: RepositoryPath;
+}[];
+/**
  * A node id: DNS labels joined by dots, 63 characters at most.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -843,6 +892,10 @@ export interface Archive {
     id: SnapshotId;
     target: DnsLabel;
     /**
+     * Path of a repository in its target. Its password is derived from it.
+     */
+    repository?: string;
+    /**
      * The image of the server at that time.
      */
     image: string;
@@ -902,6 +955,12 @@ export interface Archive {
   base?: ArchiveAttempt2;
   verify?: ArchiveAttempt3;
   prune?: ArchiveAttempt4;
+  maintenance?: Maintenance;
+  damaged?: DamagedSnapshots;
+  /**
+   * When a repair last found no damage. The next one waits for an hour.
+   */
+  intact_at?: string;
 }
 /**
  * A snapshot with all WAL since a base backup.
@@ -2215,6 +2274,10 @@ export interface Backup {
   sources: string[];
   repository: RepositoryPath;
   /**
+   * Path of a repository in its target. Its password is derived from it.
+   */
+  previous_repository?: string;
+  /**
    * Since when the slot needs backups.
    */
   created_at: string;
@@ -2228,6 +2291,10 @@ export interface Backup {
   snapshots: {
     id: SnapshotId;
     target: DnsLabel;
+    /**
+     * Path of a repository in its target. Its password is derived from it.
+     */
+    repository?: string;
     /**
      * When it was made.
      */
@@ -2249,6 +2316,10 @@ export interface Backup {
      * When a verification last restored all its files.
      */
     readable_at?: string;
+    /**
+     * When its verification or its restore has failed, or a repair has found it damaged.
+     */
+    failed_at?: string;
     /**
      * When a node first listed it, if the controller did not record its creation. Its time is then unconfirmed.
      */
@@ -2383,6 +2454,12 @@ export interface Backup {
      */
     since: string;
   };
+  maintenance?: Maintenance;
+  damaged?: DamagedSnapshots;
+  /**
+   * When a repair last found no damage. The next one waits for an hour.
+   */
+  intact_at?: string;
 }
 /**
  * CA ids, fingerprints and states: key `mtls/ca`. Never PEM.
@@ -2711,6 +2788,22 @@ export interface ClusterMeta {
      * While false, all programs freeze. `cluster confirm-restore` sets it.
      */
     confirmed: boolean;
+    /**
+     * The folder of this cluster in backup targets. Each restore gets a new one, so that no two clusters share a repository.
+     */
+    folder?: string;
+    /**
+     * The folders of the clusters that it was restored from, the last one first.
+     *
+     * @maxItems 32
+     *
+     * Items: One of them.
+     */
+    previous_folders?: string[];
+    /**
+     * The controller deletes the inherited backups of the cluster itself. `backup delete --inherited` sets it.
+     */
+    deletes_inherited?: boolean;
     /**
      * Bind mounts that are in no backup, and that the new machine lacks. Their consumers do not start on its node.
      */
@@ -4383,6 +4476,10 @@ export interface Move {
      */
     as?: string;
     /**
+     * Damaged files are left out.
+     */
+    skips_damaged?: boolean;
+    /**
      * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
      */
     revision?: string;
@@ -5220,6 +5317,22 @@ export interface OrderStatus {
    * After a failed verification or replay: its cause is not the backup, but a lock or a full disk, for example.
    */
   inconclusive?: boolean;
+  /**
+   * restic has met damage in the repository. If the step has failed, that is the cause.
+   */
+  is_damaged?: boolean;
+  /**
+   * After `maintenance`: the snapshots that lack data.
+   *
+   * @maxItems 1000
+   */
+  damaged?: SnapshotId[];
+  /**
+   * After `maintenance`: the damaged snapshots that it has deleted.
+   *
+   * @maxItems 1000
+   */
+  deleted?: SnapshotId[];
   /**
    * With the `problem` of a build: the number of the attempt that has failed.
    */
@@ -8131,6 +8244,26 @@ export interface VolumeOrder {
    */
   at?: string;
   /**
+   * For `restore`: the agent leaves out the files that a repair has found damaged.
+   */
+  skips_damaged?: boolean;
+  /**
+   * For `verify`: work on the repository, in place of a verification.
+   */
+  maintenance?: {
+    work: MaintenanceWork;
+    /**
+     * The snapshots that are known to be damaged.
+     *
+     * @maxItems 1000
+     */
+    damaged?: SnapshotId[];
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    restored_at?: string;
+  };
+  /**
    * Work on the archive of a PostgreSQL server. The task `archive` may add to the repository; `replay` and `restore` only read it. A replay begins with the base backup `snapshot`, and ends at `at`.
    */
   archive?: {
@@ -8248,6 +8381,22 @@ export interface OrderStatus1 {
    * After a failed verification or replay: its cause is not the backup, but a lock or a full disk, for example.
    */
   inconclusive?: boolean;
+  /**
+   * restic has met damage in the repository. If the step has failed, that is the cause.
+   */
+  is_damaged?: boolean;
+  /**
+   * After `maintenance`: the snapshots that lack data.
+   *
+   * @maxItems 1000
+   */
+  damaged?: SnapshotId[];
+  /**
+   * After `maintenance`: the damaged snapshots that it has deleted.
+   *
+   * @maxItems 1000
+   */
+  deleted?: SnapshotId[];
   /**
    * With the `problem` of a build: the number of the attempt that has failed.
    */

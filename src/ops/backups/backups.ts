@@ -22,6 +22,7 @@ import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { agesOf, type BackupAges, backupFindings, mayLackBackups } from '#plan/backups/findings.ts';
+import { listedIn } from '#plan/backups/damage.ts';
 import { repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -85,22 +86,25 @@ export interface BackupAccess {
 
 /**
  * Returns what restic needs to open a repository, besides the keys of its target. `wal`: that of the slot's archive.
- * The read is audited. Throws `not_found`.
+ * `snapshot`: that of this backup; by default, of the newest one. The read is audited. Throws `not_found`.
  * @role operator, secret
  */
 export async function readBackupAccess(
   context: SecretsContext,
-  input: { slots: string; target?: string | undefined; wal?: boolean | undefined },
+  input: { slots: string; target?: string | undefined; wal?: boolean | undefined; snapshot?: string | undefined },
 ): Promise<BackupAccess> {
   const { service, slot = '0' } = await slotsNamed(context, input.slots);
   const { record } = await readValid(context, input.wal ? 'archive' : 'backup', [service, slot]);
-  const [newest] = 'bases' in record ? record.bases : record.snapshots;
+  const backup = listedIn(record).find(({ id }) => id === (input.snapshot ?? id));
+  if (!backup && input.snapshot !== undefined)
+    throw new PhotonError('not_found', `${service}/${slot} has no backup ${input.snapshot}`);
+  const repository = backup?.repository ?? record.repository;
   const { tables } = (await readSnapshot(context)).snapshot;
   const name =
-    input.target ?? newest?.target ?? backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).target?.name;
+    input.target ?? backup?.target ?? backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).target?.name;
   const { record: target } = await readValid(context, 'backup-target', [name ?? 'default']);
-  const { value } = await withSecrets(context, (secrets) => secrets.read(passwordSecret(record.repository)));
-  return { repository: resticLocation(repositoryOf(record, target)), password: value.toString() };
+  const { value } = await withSecrets(context, (secrets) => secrets.read(passwordSecret(repository)));
+  return { repository: resticLocation(repositoryOf({ repository }, target)), password: value.toString() };
 }
 
 export interface BackupRun {

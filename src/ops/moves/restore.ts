@@ -40,6 +40,8 @@ export interface RestoreInput {
   to?: string | undefined;
   /** A new volume gets the data, and nothing stops. */
   as?: string | undefined;
+  /** Leaves out the damaged files of the backup. */
+  skipDamaged?: boolean | undefined;
   /** The caller confirms that the machine of a lost node is off. */
   isMachineOff?: boolean | undefined;
   /** The caller confirms that older data replaces the data in use. */
@@ -131,7 +133,16 @@ async function startRestore(
       },
     );
   const revision = undo && (await checkUndo(context, tables, service, undo));
-  const common = { as, at, revision, snapshot: id?.slice(0, 8), target, to, is_source_off: input.isMachineOff };
+  const common = {
+    as,
+    at,
+    revision,
+    snapshot: id?.slice(0, 8),
+    target,
+    to,
+    is_source_off: input.isMachineOff,
+    skips_damaged: input.skipDamaged,
+  };
   const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
   const [planning, moves] = [createContext(snapshot), [] as Move[]];
   for (const slot of slotsOf(tables, service, named, revision !== undefined)) {
@@ -186,5 +197,6 @@ function isSame({ desired, restore, service, slot, to }: Move, request: RestoreR
   const [{ snapshot, target } = {}] = restore.parts;
   const isSameBackup =
     snapshot === request.snapshot && restore.at === request.at && (request.target ?? target) === target;
-  return isSameBackup && restore.as === request.as && restore.revision === request.revision;
+  const isSameWay = restore.as === request.as && !restore.skips_damaged === !request.skips_damaged;
+  return isSameBackup && isSameWay && restore.revision === request.revision;
 }

@@ -7,6 +7,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
+import { damageFindings, isDamaged, placeOf } from './damage.ts';
 import { repositoryOf } from './repository.ts';
 import type { SettingsTables } from './settings.ts';
 
@@ -45,6 +46,13 @@ export function verifiedSlotOf({
     : undefined;
 }
 
+/** Returns the base backups of an archive with their WAL, without what a repair has found damaged. */
+export function intactBasesOf(archive: Archive): Base[] {
+  if (!archive.damaged?.length) return archive.bases;
+  const isIntact = ({ id }: { id: string }): boolean => !isDamaged(archive, id);
+  return archive.bases.filter(isIntact).map((base) => ({ ...base, wal: base.wal.filter(isIntact) }));
+}
+
 /** Times that can be restored, with both ends. */
 export interface RestoreWindow {
   from: string;
@@ -55,7 +63,7 @@ export interface RestoreWindow {
 export function windowsOf(archives: readonly Archive[], { backupTargets }: Targets): RestoreWindow[] {
   const windows: RestoreWindow[] = [];
   for (const { at, has_failed: hasFailed, target, verified_until: verified, wal } of archives
-    .flatMap(({ bases }) => bases)
+    .flatMap(intactBasesOf)
     .sort((a, b) => msOf(a.at) - msOf(b.at))) {
     const [last, until] = [windows.at(-1), hasFailed ? verified : wal[0]?.until];
     if (until === undefined || !backupTargets.has(target)) continue;
@@ -84,7 +92,7 @@ export const outsideWindow = 'the archive does not have that time';
  */
 export function pointOf(archives: readonly Archive[], { backupTargets }: Targets, at: string): Point | undefined {
   const points = archives.flatMap((archive) =>
-    archive.bases.flatMap((base) => {
+    intactBasesOf(archive).flatMap((base) => {
       const [wal, target] = [
         base.wal.findLast(({ until }) => msOf(until) >= msOf(at)),
         backupTargets.get(base.target)?.record,
@@ -124,7 +132,7 @@ export function hasFailedFor({ base }: Archive, { created_at: requestedAt }: Mov
 
 /** Returns the fields of an order that replays to a point. */
 export function replayOf<W extends object>({ archive, at, base, target, wal }: Point, work: W) {
-  return { repository: repositoryOf(archive, target), snapshot: base.id, at, archive: { ...work, wal } };
+  return { repository: repositoryOf(placeOf(archive, base), target), snapshot: base.id, at, archive: { ...work, wal } };
 }
 
 /** Returns since when an archive should have got WAL, if that is too long ago. The first base backup may take hours. */
@@ -143,7 +151,7 @@ const failedWork = { base: 'save a base backup', verify: 'replay the WAL', prune
  */
 export function archiveFindings(archive: Archive, all: readonly Archive[], nowMs: number): ExplainedReason[] {
   const { active_since: activeSince, bases, gap, obstacle, pruning_since: pruningSince, service, wal } = archive;
-  if (activeSince === undefined) return [];
+  if (activeSince === undefined) return damageFindings(archive);
   const slot = `${service}/${archive.slot}`;
   const found = (['base', 'verify', 'prune'] as const).flatMap((task): ExplainedReason[] => {
     const { at, problem } = archive[task] ?? {};
@@ -151,6 +159,7 @@ export function archiveFindings(archive: Archive, all: readonly Archive[], nowMs
       ? []
       : [{ ...explain('archive_failed', { slot, work: failedWork[task], problem }), since: at }];
   });
+  found.push(...damageFindings(archive));
   if (gap?.problem !== undefined && nowMs - msOf(gap.at) < dayMs)
     found.push({ ...explain('archive_gap', { slot, problem: gap.problem }), since: gap.at });
   const since = stalledSince(archive, nowMs);

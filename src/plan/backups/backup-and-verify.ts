@@ -10,6 +10,8 @@ import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { holdOfBackup, holdOn, runningUsers } from '#plan/volumes/holds.ts';
+import { unchecked, withCheck, withRecheck, withReportedDamage } from './damage.ts';
+import { isOwnAt, withInheritedListed } from './inherited.ts';
 import { joinWarnings, lossWarning } from './findings.ts';
 import { type Snapshot, withLastOf } from './retention.ts';
 import { isRemote } from './repository.ts';
@@ -96,18 +98,24 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   const { context, entry, running } = attempt;
   const now = timestamp(context.snapshot.nowMs);
   if (running.task === 'verify')
-    return end(attempt, withCheck(attempt, { readable_at: now, ...(status.opened && { verified_at: now }) }), {
-      snapshot: order.record.snapshot,
-      warning: status.opened ? undefined : (status.problem ?? 'it has files that no database has checked'),
-    });
+    return end(
+      attempt,
+      withCheck(entry.record, order.record.snapshot, { readable_at: now, ...(status.opened && { verified_at: now }) }),
+      {
+        snapshot: order.record.snapshot,
+        warning: status.opened ? undefined : (status.problem ?? 'it has files that no database has checked'),
+      },
+    );
   const snapshot = running.snapshot ?? status.snapshot?.id;
   if (snapshot === undefined) return fail(attempt, 'the agent reported no backup');
   const { forget = [], repository } = order.record;
-  const isKnown = entry.record.snapshots.some(({ id, target }) => id === snapshot && target === repository?.target);
+  const isKnown = entry.record.snapshots.some((one) => one.id === snapshot && one.target === repository?.target);
   if (isKnown && running.snapshot === undefined)
     return fail(attempt, 'the agent reported an earlier backup as the new one');
   const saved = { saved_at: running.started_at, saved_sources: order.record.volumes.map(({ source }) => source) };
-  const record = { ...entry.record, ...saved, snapshots: snapshotsAfter(attempt, order.record, status) };
+  const [{ nowMs }, target] = [context.snapshot, repository?.target ?? ''];
+  const listed = { ...entry.record, ...saved, snapshots: snapshotsAfter(attempt, order.record, status) };
+  const record = withRecheck(withInheritedListed(listed, target, nowMs), target, nowMs);
   if (repository && isRemote(repository))
     record.prune = { target: repository.target, saved: snapshot, forget, since: now };
   if (record.verify) {
@@ -128,20 +136,13 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   ]);
 }
 
-function withCheck(
-  { entry: { record }, order }: Attempt,
-  check: Pick<Snapshot, 'readable_at' | 'verified_at'>,
-): Backup {
-  const mark = (one: Snapshot): Snapshot => ({ ...unchecked(one), ...check });
-  return { ...record, snapshots: record.snapshots.map((one) => (one.id === order?.record.snapshot ? mark(one) : one)) };
-}
-
-const unchecked = ({ readable_at: _read, verified_at: _verified, ...one }: Snapshot): Snapshot => one;
-
 /** Returns whether the agent has listed the whole repository of a backup, without finding it. */
-function isMissing({ id, target }: Snapshot, { repository }: VolumeOrder, { snapshots: listed }: OrderStatus): boolean {
+function isMissing(snapshot: Snapshot, { repository }: VolumeOrder, { snapshots: listed }: OrderStatus): boolean {
   return (
-    target === repository?.target && !!listed && listed.length < most.reported && !listed.some((one) => one.id === id)
+    isOwnAt(snapshot, repository?.target) &&
+    !!listed &&
+    listed.length < most.reported &&
+    !listed.some(({ id }) => id === snapshot.id)
   );
 }
 
@@ -153,7 +154,7 @@ function hasMoved({ saved_sources: saved }: Backup, { repository }: VolumeOrder)
 /**
  * Returns the snapshots to record after an attempt. The record may be from a restored store, so the agent lists the
  * repository. At a remote target that list removes nothing, and what it adds is only found: a node can forge snapshots
- * and their times. A backup that it lacks loses its check, as after a failed verification.
+ * and their times. A backup that it lacks loses its check.
  */
 function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder, status: OrderStatus): Snapshot[] {
   const [target, { nowMs }] = [order.repository?.target ?? '', context.snapshot];
@@ -193,9 +194,10 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
 }
 
 function fail(attempt: Attempt, problem: string): void {
-  const { entry, running } = attempt;
+  const { context, entry, order, running } = attempt;
   if (running.snapshot !== undefined) return end(attempt, entry.record, { snapshot: running.snapshot }, problem);
-  end(attempt, isRefuted(attempt) ? withCheck(attempt, {}) : entry.record, { problem });
+  const check = { failed_at: timestamp(context.snapshot.nowMs) };
+  end(attempt, isRefuted(attempt) ? withCheck(entry.record, order?.record.snapshot, check) : entry.record, { problem });
 }
 
 /** Checks whether a verification has found a fault of its backup. */
@@ -235,7 +237,7 @@ function end(
     write(
       attempt,
       problem ?? `${running.task === 'backup' ? 'saved' : 'checked'} ${snapshot ?? ''}`,
-      { ...record, [running.task]: outcome },
+      withReportedDamage({ ...record, [running.task]: outcome }, order?.record, context.snapshot.nowMs),
       [...(order ? [remove(order)] : []), ...results],
     );
 }

@@ -7,6 +7,7 @@ import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { EventNote } from '#plan/core/event.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
+import { damageFindings } from './damage.ts';
 import type { Snapshot } from './retention.ts';
 
 /** An attempt may wait for those of its stack, for a rollout, or for a node that reboots. */
@@ -17,6 +18,8 @@ export interface BackupAges {
   backup_at?: string;
   /** What it contains. */
   backup_content?: BackupContent;
+  /** Its verification or its restore has failed. */
+  has_backup_failed?: boolean;
   /** When the newest of the readable backups was made. A verified one is readable too. */
   readable_backup_at?: string;
   /** When the newest of the verified backups was made. */
@@ -32,6 +35,7 @@ export function agesOf(backups: readonly Backup[]): BackupAges {
   ];
   return {
     ...(last && { backup_at: last.at, backup_content: last.content ?? 'files' }),
+    ...(last?.failed_at && { has_backup_failed: true }),
     ...(readable && { readable_backup_at: readable.at }),
     ...(verified && { verified_backup_at: verified.at }),
   };
@@ -76,7 +80,7 @@ export function joinWarnings(...warnings: (string | undefined)[]): string | unde
  */
 export function backupFindings(record: Backup, nowMs: number): ExplainedReason[] {
   const slot = `${record.service}/${record.slot}`;
-  const found = (['backup', 'verify'] as const).flatMap((task): ExplainedReason[] => {
+  const attempts = (['backup', 'verify'] as const).flatMap((task): ExplainedReason[] => {
     const due = task === 'backup' ? record.due_at : record.verify_due_at;
     const { ended_at: since, problem } = record[task] ?? {};
     if (due === undefined) return [];
@@ -84,6 +88,7 @@ export function backupFindings(record: Backup, nowMs: number): ExplainedReason[]
     if (record.running?.task === task || record.prune || nowMs - (parseTimestamp(due) ?? nowMs) <= graceMs) return [];
     return [{ ...explain(`data_${task}_overdue`, { slot, due, problem: record.obstacle }), since: due }];
   });
+  const found = [...damageFindings(record), ...attempts];
   const { ended_at: since, warning: problem } = (record.due_at !== undefined && record.backup) || {};
   return problem === undefined ? found : [...found, { ...explain('data_backup_warning', { slot, problem }), since }];
 }

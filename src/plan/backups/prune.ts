@@ -8,7 +8,9 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { joinWarnings, lossWarning } from './findings.ts';
-import { isRemote, repositoryOf } from './repository.ts';
+import { placeOf, withRepair } from './damage.ts';
+import { isOwnAt } from './inherited.ts';
+import { isInherited, isRemote, repositoryOf } from './repository.ts';
 import { whyReadOnly } from './settings.ts';
 import { isMoving } from './slot-data.ts';
 
@@ -20,16 +22,23 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
   // The oldest first, so that a new one interrupts none.
   for (const entry of entries.filter(({ record }) => record.prune).sort((a, b) => a.modRevision - b.modRevision)) {
     const { prune, ...record } = entry.record;
-    if (!prune || record.running) continue;
+    if (!prune || record.running || isInherited(tables.meta?.record, record.repository)) continue;
     const id = `${entry.key} ${entry.modRevision}`;
     const end = (reason: string, next: Backup): void =>
       planAction(context, 'backup_advance', entry.key, reason, [replace(entry, next)]);
     const target = tables.backupTargets.get(prune.target)?.record;
     const isLate = nowMs - (parseTimestamp(prune.since) ?? 0) > longestPruneMs;
-    const result = memory.pruned?.get(id) ?? (isLate ? { problem: 'timed out after 6 hours' } : undefined);
+    const result: PruneResult | undefined =
+      memory.pruned?.get(id) ?? (isLate ? { problem: 'timed out after 6 hours' } : undefined);
     if (prune.since < (tables.meta?.record.restore?.restored_at ?? ''))
       end('the repository has changed since this record', record);
-    else if (result) end('the deletion of old backups has ended', recordAfter(record, prune, result));
+    else if (result) {
+      const next = recordAfter(record, prune, result);
+      end(
+        'the deletion of old backups has ended',
+        result.isDamaged ? withRepair(next, placeOf(record, prune), nowMs) : next,
+      );
+    }
     // A restore takes no lock, and may read an old backup.
     else if (!target || !isRemote(target) || isMoving(context, record) || whyReadOnly(tables.meta?.record))
       end('old backups stay until the next one', record);
@@ -51,7 +60,7 @@ function recordAfter(
     return warning ? { ...record, backup: { ended_at: since, ...record.backup, warning } } : record;
   };
   if ('problem' in result) return warned(`old backups were not deleted: ${result.problem}`);
-  const missing = record.snapshots.filter((one) => one.target === target && !result.staying.includes(one.id));
+  const missing = record.snapshots.filter((one) => isOwnAt(one, target) && !result.staying.includes(one.id));
   const snapshots = record.snapshots.filter((one) => !missing.includes(one));
   // The node may have concealed the loss.
   if (result.staying.includes(saved)) return { ...warned(lossWarning(missing, forget)), snapshots };

@@ -1,19 +1,47 @@
 // Names the restic repository of a slot. Pure.
-// Guarantees: no person chooses its path, and no two clusters, stacks or slots have the same one.
+// Guarantees: no person chooses its path, and no two clusters, stacks or slots write to the same one (ADR 52).
 import type { Backup, BackupRepository, BackupTarget, ClusterMeta } from '#model/core/generated.ts';
 import { secretScopeOf } from '#model/secrets/secrets.ts';
 
-/** Returns the path of a slot's repository. It is computed once, and then kept in the slot's record. */
-export function repositoryPathOf(
-  meta: ClusterMeta,
-  { service, slot, stack }: Pick<Backup, 'service' | 'slot' | 'stack'>,
-): string {
-  return `${folderOf(meta)}/${secretScopeOf(stack)}/${service}/${slot}`;
+type Slot = Pick<Backup, 'service' | 'slot' | 'stack'>;
+
+/** The limit of the schema. */
+const mostFolders = 32;
+
+const pathIn = (folder: string, { service, slot, stack }: Slot): string =>
+  `${folder}/${secretScopeOf(stack)}/${service}/${slot}`;
+
+/** Returns the path of a slot's repository. The slot's record keeps it, until the cluster is restored. */
+export function repositoryPathOf(meta: ClusterMeta, slot: Slot): string {
+  return pathIn(folderOf(meta), slot);
 }
 
-/** Returns the name that keeps a cluster apart from others in a target. */
-export function folderOf({ cluster_id: cluster, uid = '' }: ClusterMeta): string {
-  return `${cluster}-${uid.slice(0, 8)}`;
+/** Returns the path that a slot's repository had before the last restore of the cluster, if there was one. */
+export function previousPathOf({ restore }: ClusterMeta, slot: Slot): string | undefined {
+  const [folder] = restore?.previous_folders ?? [];
+  return folder && pathIn(folder, slot);
+}
+
+/** Returns the name that keeps a cluster apart from others in a target, even from its restored copies. */
+export function folderOf({ cluster_id: cluster, restore, uid = '' }: ClusterMeta): string {
+  return restore?.folder ?? `${cluster}-${uid.slice(0, 8)}`;
+}
+
+/** Returns the folder of the cluster from which this one was first restored; for that cluster, its own. */
+export function originOf(folder: string): string {
+  return folder.split('_')[0] ?? folder;
+}
+
+/** Returns the folders of a cluster that is restored from one with this record. `nonce`: random digits. */
+export function foldersAfterRestore(meta: ClusterMeta, nonce: string): { folder: string; previous_folders: string[] } {
+  const previous = [folderOf(meta), ...(meta.restore?.previous_folders ?? [])];
+  return { folder: `${originOf(folderOf(meta))}_${nonce}`, previous_folders: previous.slice(0, mostFolders) };
+}
+
+/** Checks whether a repository is from before a restore of the cluster. Another cluster may still use it. */
+export function isInherited(meta: ClusterMeta | undefined, path: string): boolean {
+  const folder = meta?.restore?.folder;
+  return folder !== undefined && !path.startsWith(`${folder}/`);
 }
 
 export function repositoryOf(

@@ -14,9 +14,11 @@ import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
 import { verifiedSlotOf } from './archives.ts';
 import { advanceAttempt } from './backup-and-verify.ts';
+import { awaitsMaintenance, isDamaged, placeOf } from './damage.ts';
+import { isOwnAt, withOwnRepository } from './inherited.ts';
 import { minRetentionDaysOf, type Snapshot, surplusSnapshots, withLastOf } from './retention.ts';
 import { planPrunes } from './prune.ts';
-import { repositoryOf, repositoryPathOf } from './repository.ts';
+import { isInherited, previousPathOf, repositoryOf, repositoryPathOf } from './repository.ts';
 import { endRequests, openRequests, resultWrites } from './requests.ts';
 import { backupSettingsOf, ownSettingsOf, whyReadOnly } from './settings.ts';
 import {
@@ -35,6 +37,9 @@ type Task = BackupRequest['task'];
 /** How long a request waits for an instance to be ready, or for a move to end. */
 const requestPatienceMs = 600_000;
 
+/** From a damaged backup to its replacement. A target that damages each one must not cause one after another. */
+const afterDamageMs = 600_000;
+
 const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
 
 export function planBackups(context: PlanContext): void {
@@ -49,7 +54,9 @@ export function planBackups(context: PlanContext): void {
     if (record.running) {
       busy.add(laneOf(record));
       advanceAttempt(context, entry, record.running);
-    } else if (
+    } else if (tables.meta && isInherited(tables.meta.record, record.repository))
+      planRecord(context, entry.key, entry, withOwnRepository(tables.meta.record, record));
+    else if (
       !record.prune &&
       !subjects.has(entry.key) &&
       !context.invalid.services.has(record.service) &&
@@ -119,6 +126,7 @@ function planSlot(context: PlanContext, key: string, subject: Subject, busy: Set
   const requests = openRequests(tables, subject.volume);
   if (entry?.record.running || entry?.record.prune || (!entry && !subject.settings.schedule && requests.length === 0))
     return;
+  if (entry && isInherited(tables.meta?.record, entry.record.repository)) return;
   const record = plannedRecord(context, subject, entry?.record);
   const times = (['backup', 'verify'] as const).flatMap((task) => {
     const atMs = nextAttemptMs(record, task);
@@ -159,8 +167,10 @@ function plannedRecord(
     slot: volume.slot,
     ...(service.stack !== undefined && { stack: service.stack }),
   };
+  const previous = tables.meta && previousPathOf(tables.meta.record, ids);
   const first = {
     repository: tables.meta ? repositoryPathOf(tables.meta.record, ids) : '',
+    ...(previous && { previous_repository: previous }),
     created_at: timestamp(nowMs),
     snapshots: [],
   };
@@ -187,10 +197,18 @@ function plannedRecord(
     scheduled !== undefined &&
     last === record.saved_at &&
     (hasNewTarget || hasUnsavedVolume(context, { service, volume }, record));
-  const due = isEarly ? [scheduled, before?.due_at ?? scheduled, timestamp(nowMs)].sort()[0] : scheduled;
+  const replacement =
+    newest &&
+    !settings.stops &&
+    isDamaged(record, newest.id) &&
+    timestamp((parseTimestamp(last ?? '') ?? 0) + afterDamageMs);
+  const regular = scheduled !== undefined && replacement && replacement < scheduled ? replacement : scheduled;
+  const due = isEarly ? [scheduled, before?.due_at ?? scheduled, timestamp(nowMs)].sort()[0] : regular;
   const unchecked = newest?.readable_at === undefined ? newest?.at : undefined;
+  // Another cluster may delete an inherited backup.
+  const checkable = newest && newest.repository === undefined && !isDamaged(record, newest.id) ? newest : undefined;
   const verifyDue =
-    newest && (settings.verify ? (nextRun(context, before, settings.verify, checked) ?? newest.at) : unchecked);
+    checkable && (settings.verify ? (nextRun(context, before, settings.verify, checked) ?? checkable.at) : unchecked);
   return {
     ...record,
     ...(due !== undefined && { due_at: due }),
@@ -266,6 +284,8 @@ function startOf(
   const { settings } = subject;
   const refusal = whyReadOnly(context.snapshot.tables.meta?.record);
   if (refusal) return { problem: refusal };
+  if (awaitsMaintenance(record, context.snapshot.nowMs))
+    return { problem: 'its repository is being checked or repaired', isPassing: true };
   const snapshot =
     asked.task === 'verify' ? record.snapshots.find(({ id }) => id === (asked.snapshot ?? id)) : undefined;
   if (asked.task === 'verify' && !snapshot) return { problem: `it has no backup ${asked.snapshot ?? 'yet'}` };
@@ -295,7 +315,7 @@ function planStart(
   const { node_id: node, service, slot } = record;
   const task = snapshot ? 'verify' : 'backup';
   const id = `${task}-${sha256Hex(`${nonce} ${key} ${expect}`).slice(0, 12)}`;
-  const own = record.snapshots.filter((one) => one.target === target.name);
+  const own = record.snapshots.filter((one) => isOwnAt(one, target.name));
   const volumes = sourcesOf(tables, subject, app).map((source) => ({ source, service }));
   const marked = withLastOf(record, volumes);
   const isOnlyCopy = (old: Snapshot): boolean =>
@@ -306,7 +326,7 @@ function planStart(
     owner: `backup/${service}/${slot}`,
     task,
     volumes: task === 'backup' ? expectedOn(tables, node, volumes) : volumes,
-    repository: repositoryOf(record, target),
+    repository: repositoryOf(snapshot ? placeOf(record, snapshot) : record, target),
     app,
     ...(snapshot
       ? { snapshot: snapshot.id }

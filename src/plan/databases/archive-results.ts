@@ -5,6 +5,7 @@ import type { Archive, VolumeOrder } from '#model/core/generated.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { type ArchiveWork, type Base, msOf } from '#plan/backups/archives.ts';
+import { isOwnAt } from '#plan/backups/inherited.ts';
 
 /** The limit of the schema, for base backups and for the WAL of each. */
 const mostListed = 200;
@@ -16,6 +17,12 @@ export const isOpen = ({ segment }: Base): boolean => segment !== undefined;
 export function closed(record: Archive, isSelected: (base: Base) => boolean = () => true): Archive {
   const close = ({ segment: _segment, ...base }: Base): Base[] => (base.wal.length > 0 ? [base] : []);
   return { ...record, bases: record.bases.flatMap((base) => (isSelected(base) ? close(base) : base)) };
+}
+
+/** Returns the record of an archive in a restored cluster, which continues with a base backup in this repository. */
+export function continuedIn(record: Archive, repository: string): Archive {
+  const bases = closed(record).bases.map((base) => ({ repository: record.repository, ...base }));
+  return { ...record, repository, bases };
 }
 
 /** Returns the record after a failure. */
@@ -41,7 +48,7 @@ function withWal(base: Base, { id, until }: Base['wal'][number], nowMs: number):
  * have WAL, so an outage deletes nothing. If there are too many, the first of each day stays.
  */
 export function retained(record: Archive, target: string, days: number): Archive {
-  const own = record.bases.filter((one) => one.target === target);
+  const own = record.bases.filter((one) => isOwnAt(one, target));
   const saved = new Set(own.flatMap(({ wal }) => wal.map(({ until }) => Math.floor(msOf(until) / dayMs))));
   const firstMs = ([...saved].sort((a, b) => b - a)[days] ?? 0) * dayMs;
   const verified = own.find((one) => one.verified_until !== undefined);

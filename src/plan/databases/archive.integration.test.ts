@@ -5,6 +5,7 @@ import { timestamp } from '#model/core/time.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { archivesOf, msOf, pointOf, type RestoreWindow, windowsOf } from '#plan/backups/archives.ts';
+import { foldersAfterRestore } from '#plan/backups/repository.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { lossWrites, passwordJobs, planRestores } from '#plan/install/recovery/total-loss.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -690,4 +691,35 @@ test('after a replay, the job of each database sets the password that its apps h
   assert.deepEqual(passwordJobs(cluster.tables), []);
   restoreAll(cluster, 'new');
   assert.equal(passwordJobs(cluster.tables).length, 1);
+});
+
+test('a restored cluster searches the inherited archive, restores its times, and continues in one of its own', () => {
+  const cluster = new Cluster();
+  const [{ repository: inherited }, [window = assert.fail()]] = [cluster.record, cluster.windows];
+  const [meta, now] = [cluster.tables.meta?.record ?? assert.fail(), timestamp(cluster.nowMs)];
+  const restore = { backup_at: now, restored_at: now, confirmed: true, ...foldersAfterRestore(meta, 'aaaaaaaa') };
+  cluster.put('cluster', { ...meta, epoch: 1, restore });
+  const pruned = cluster.pruned.size;
+  cluster.workIn(30, 3);
+  cluster.wait(dayS, 10);
+
+  const [found, ...others] = cluster.seen.map(({ archive, repository }) => `${archive?.work} ${repository?.path}`);
+  assert.deepEqual([found, others.filter((one) => one.endsWith(inherited))], [`find ${inherited}`, []]);
+  assert.deepEqual([cluster.record.repository, cluster.pruned.size > pruned], [`${restore.folder}/_/main/0-wal`, true]);
+  assert.equal(pointOf([cluster.record], cluster.tables, window.until)?.base.repository, inherited);
+});
+
+test('a damaged archive is repaired while it gets no WAL; a damaged base backup restores no time, and is replaced', () => {
+  const cluster = new Cluster();
+  const [{ id } = assert.fail(), window = assert.fail()] = [cluster.record.bases[0], cluster.windows[0]];
+  cluster.answers['wal'] = { state: 'failed', problem: 'it is damaged', is_damaged: true };
+  cluster.wait(30);
+  cluster.answers = {};
+  assert.deepEqual(cluster.workIn(30, 2), []);
+
+  const [[key, { work }] = assert.fail()] = cluster.plan().maintenance;
+  cluster.maintained.set(key, { damaged: [id] });
+  assert.deepEqual([work, cluster.workIn(30)[0]], ['repair', 'base']);
+  assert.equal(pointOf([cluster.record], cluster.tables, window.until), undefined);
+  assert.ok(cluster.record.bases.some((base) => base.id === id));
 });

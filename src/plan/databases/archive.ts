@@ -4,8 +4,9 @@
 // the store, nothing is deleted before a node has searched the repository. No record of an archive is ever deleted
 // here.
 import { replicasOf } from '#model/apps/defaults.ts';
+import type { PruneResult } from '#model/backups/backups.ts';
 import { sha256Hex } from '#model/core/digest.ts';
-import type { Archive, BackupTarget, Move, Volume, VolumeOrder } from '#model/core/generated.ts';
+import type { Archive, BackupTarget, ClusterMeta, Move, Volume, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -17,6 +18,7 @@ import {
   type ArchiveWork,
   type Base,
   hasFailedFor,
+  intactBasesOf,
   msOf,
   type Point,
   replayOf,
@@ -24,8 +26,17 @@ import {
   unsearchedArchivesOf,
   verifiedSlotOf,
 } from '#plan/backups/archives.ts';
+import {
+  awaitsMaintenance,
+  isDamaged,
+  placeOf,
+  withRecheck,
+  withRepair,
+  withReportedDamage,
+} from '#plan/backups/damage.ts';
+import { isOwnAt } from '#plan/backups/inherited.ts';
 import { longestPruneMs } from '#plan/backups/prune.ts';
-import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
+import { isInherited, isRemote, previousPathOf, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { openRequests, type RequestResult, resultWrites } from '#plan/backups/requests.ts';
 import { minRetentionDaysOf } from '#plan/backups/retention.ts';
 import { pauseAfterMs } from '#plan/backups/schedule.ts';
@@ -44,7 +55,7 @@ import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { closed, failed, isOpen, pruned, recordAfter, retained } from './archive-results.ts';
+import { closed, continuedIn, failed, isOpen, pruned, recordAfter, retained } from './archive-results.ts';
 import { recordsIn } from './change.ts';
 import { parseImage } from './engines.ts';
 import { dataVolumeOf, type Server, serverOf } from './records.ts';
@@ -175,6 +186,12 @@ function isStray(
   return !change || change.outcome !== undefined || !id.endsWith(change.request_id);
 }
 
+/** Returns the repository of a new archive. A server that is older than a restore may have one from before it. */
+function firstPathOf(meta: ClusterMeta, volume: Volume, ids: Pick<Archive, 'service' | 'slot' | 'stack'>): string {
+  const isOlder = msOf(volume.created_at) < msOf(meta.restore?.restored_at);
+  return (isOlder ? previousPathOf(meta, ids) : undefined) ?? repositoryPathOf(meta, ids);
+}
+
 function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<VolumeOrder>[]): void {
   const { nowMs, tables } = context.snapshot;
   const { server, service, settings, volume } = slot;
@@ -189,7 +206,7 @@ function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<
   };
   const first: Archive = {
     ...ids,
-    repository: (tables.meta ? repositoryPathOf(tables.meta.record, ids) : '') + archiveSuffix,
+    repository: (tables.meta ? firstPathOf(tables.meta.record, volume, ids) : '') + archiveSuffix,
     bases: [],
   };
   // Another stack may have had a service of this name.
@@ -208,8 +225,9 @@ function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<
   for (const order of all)
     if (order.record.owner === ownerOf(volume)) advance(turn, order);
     else if (order.record.repository?.path === record.repository) turn.orders.push(order.record);
-  turn.record = closed(turn.record, (one) =>
-    target ? one.target !== target.name : !tables.backupTargets.has(one.target),
+  turn.record = closed(
+    turn.record,
+    (one) => isDamaged(record, one.id) || (target ? one.target !== target.name : !tables.backupTargets.has(one.target)),
   );
   if (target)
     turn.record = retained(
@@ -272,7 +290,8 @@ function advance(turn: Turn, entry: Entry<VolumeOrder>): void {
     : [];
   if (!answers) return void turn.orders.push(order);
   const { pruning_since: _pruning, ...afterPrune } = next;
-  turn.record = work.work === 'prune' ? afterPrune : next;
+  const ended = work.work === 'prune' ? withRecheck(afterPrune, order.repository?.target ?? '', nowMs) : next;
+  turn.record = withReportedDamage(ended, order, nowMs);
   turn.writes.push(remove(entry), ...answers);
 }
 
@@ -335,6 +354,7 @@ function startWork(turn: Turn, target: BackupTarget | undefined): void {
   const beside = 'problem' in found || found.revision !== undefined ? found : { problem: 'it has no instance' };
   if ('problem' in beside && turn.record.active_since !== undefined)
     turn.record.obstacle = beside.problem.slice(0, 1000);
+  if (turn.record.pruning_since === undefined && awaitsMaintenance(turn.record, context.snapshot.nowMs)) return;
   if (!target) {
     // An order needs a repository. A base backup that has failed may have left a spool.
     const last = backupTargets.get(turn.record.bases[0]?.target ?? '')?.record ?? slot.settings.target;
@@ -350,6 +370,8 @@ function startWork(turn: Turn, target: BackupTarget | undefined): void {
     const last = restore && !hasFailedFor(turn.record, restore) ? undefined : turn.record.base;
     if (!('problem' in searching) && isDue(turn, 'find', 0, last))
       give(turn, searching, target, { task: isDrill ? 'replay' : 'archive', archive: { work: 'find' } });
+  } else if (meta && isInherited(meta.record, turn.record.repository)) {
+    if (!isDrill) turn.record = continuedIn(turn.record, repositoryPathOf(meta.record, turn.record) + archiveSuffix);
   } else if (turn.record.active_since !== undefined && !prune(turn, target, reading)) {
     if (!('problem' in beside)) save(turn, target, beside);
     verify(turn, reading);
@@ -403,14 +425,16 @@ function verify(turn: Turn, approach: Approach | Obstacle): void {
     .slice(0, 32)
     .map(({ request_id: request }) => request);
   const isAsked = requests.length > 0;
-  const points = record.bases.flatMap((base): Point[] => {
+  // Another cluster may delete an inherited base backup.
+  const own = intactBasesOf(record).filter(({ repository }) => repository === undefined);
+  const points = own.flatMap((base): Point[] => {
     const [[wal], target] = [base.wal, tables.backupTargets.get(base.target)?.record];
     const isReplayable =
       wal && target && !('problem' in approach) && whyNotReplayed(context, approach, base) === undefined;
     return isReplayable ? [{ archive: record, base, wal: wal.id, target, at: wal.until }] : [];
   });
   const follows = (base: Base): boolean =>
-    record.bases.some((one) => one !== base && !one.has_failed && msOf(one.wal[0]?.until) >= msOf(base.at));
+    own.some((one) => one !== base && !one.has_failed && msOf(one.wal[0]?.until) >= msOf(base.at));
   const isUnchecked = ({ at, base }: Point): boolean =>
     !base.has_failed &&
     (isOpen(base) ? base.verified_until === undefined && !follows(base) : base.verified_until !== at);
@@ -437,7 +461,7 @@ function prune(turn: Turn, target: BackupTarget, approach: Approach | Obstacle):
   const { context, key, orders } = turn;
   const { memory, nowMs } = context.snapshot;
   const { pruning_since: since, ...record } = turn.record;
-  const own = record.bases.filter((one) => one.target === target.name);
+  const own = record.bases.filter((one) => isOwnAt(one, target.name));
   const [saved] = own.flatMap(({ wal }) => wal);
   if (runs(turn, 'prune')) return true;
   turn.record = record;
@@ -449,12 +473,14 @@ function prune(turn: Turn, target: BackupTarget, approach: Approach | Obstacle):
     [...new Set(own.flatMap(({ id, wal }) => [id, ...wal.map((one) => one.id)]))],
   ];
   const id = `${key} ${began}`;
-  const result =
+  const result: PruneResult | undefined =
     memory.pruned?.get(id) ??
     (nowMs - msOf(began) > longestPruneMs ? { problem: 'timed out after 6 hours' } : undefined);
   if (result) {
     const missing = 'staying' in result ? keep.filter((one) => !result.staying.includes(one)) : [];
-    turn.record = 'problem' in result ? failed(record, 'prune', result.problem, nowMs) : pruned(record, missing, nowMs);
+    const next = 'problem' in result ? failed(record, 'prune', result.problem, nowMs) : pruned(record, missing, nowMs);
+    const checked = withRecheck(next, target.name, nowMs);
+    turn.record = result.isDamaged ? withRepair(checked, placeOf(record, { target: target.name }), nowMs) : checked;
     return false;
   }
   turn.record = { ...record, pruning_since: began };

@@ -7,6 +7,7 @@ import type { Entry } from '#model/store/entry.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
 import { archivesOf, msOf, outsideWindow, type Point, pointOf, replayOf } from '#plan/backups/archives.ts';
+import { failedRestoreWrites } from '#plan/backups/damage.ts';
 import { approachOf } from '#plan/backups/slot-data.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
@@ -168,7 +169,11 @@ function followOrder(context: PlanContext, at: Restoring, database: string): Ste
     const { node_id: node, status } = order.record;
     const [problem, writes] = [orderProblemOf(order.record), [remove(order)]];
     if (status?.state === 'done') return { ...ending(change), writes };
-    if (status?.state === 'failed') return { ...failure(at, problem ?? ''), writes };
+    if (status?.state === 'failed')
+      return {
+        ...failure(at, problem ?? ''),
+        writes: [...writes, ...failedRestoreWrites(context.snapshot, order.record)],
+      };
     if (!change.cancelled && !['lost', 'failed'].includes(context.nodes.get(node).health))
       return waiting(change, problem ?? `replaying the WAL and loading ${database} on ${node}`);
     const why = change.cancelled ? 'it was cancelled' : `the node ${node} is lost`;

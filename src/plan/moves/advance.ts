@@ -272,12 +272,11 @@ export function awaitStart(step: Step): Move {
   });
 }
 
-export function end(step: Step, phase: 'cancelled' | 'failed', problem: string): Move {
-  return write(
-    step,
-    { ...step.move, phase, problem, ended_at: timestamp(step.context.snapshot.nowMs) },
-    lastSteps(step, 'abort'),
-  );
+export function end(step: Step, phase: 'cancelled' | 'failed', problem: string, writes: RecordWrite[] = []): Move {
+  return write(step, { ...step.move, phase, problem, ended_at: timestamp(step.context.snapshot.nowMs) }, [
+    ...lastSteps(step, 'abort'),
+    ...writes,
+  ]);
 }
 
 export function lastSteps({ context, move }: Step, step: 'abort' | 'commit'): RecordWrite[] {

@@ -35,6 +35,7 @@ export interface RestoreRequest extends SlotId {
   archive?: Restore['archive'];
   revision?: string | undefined;
   is_source_off?: boolean | undefined;
+  skips_damaged?: boolean | undefined;
   /** It leaves out the paths of `isUnsavedPath`: the caller checks those. */
   needs_all?: true;
 }
@@ -158,6 +159,7 @@ export function requestRestore(
     ...(at !== undefined && { at }),
     ...(request.archive && { archive: request.archive }),
     ...(as !== undefined && { as }),
+    ...(request.skips_damaged && { skips_damaged: true }),
     ...(revision !== undefined && { revision }),
     ...(revision !== undefined && running !== undefined && running !== revision && { held_revision: running }),
     ...(leaves && !isAlive && { is_source_off: true }),

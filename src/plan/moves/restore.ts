@@ -13,10 +13,11 @@ import { restoreCommand } from '#model/core/commands.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { outsideWindow, pointOf, replayOf } from '#plan/backups/archives.ts';
+import { failedRestoreWrites, isAt, isDue, placeOf } from '#plan/backups/damage.ts';
 import { orderAppOf } from '#plan/backups/dumps.ts';
 import { mayLackBackups } from '#plan/backups/findings.ts';
 import type { Snapshot } from '#plan/backups/retention.ts';
-import { isRemote, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
+import { isRemote, previousPathOf, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { whyNotLoaded } from '#plan/backups/slot-data.ts';
 import { agentAbsentGuard, replace } from '#plan/core/cluster/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
@@ -65,7 +66,11 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   const cancelled = whyCancelled(step, restore);
   if (cancelled !== undefined) return end(step, 'cancelled', cancelled);
   const problem = whyFailed(step, restore, group, orders);
-  if (problem !== undefined) return end({ ...step, move: withFailedReplay(move, restore, orders) }, 'failed', problem);
+  if (problem !== undefined) {
+    const failed = orders.find(({ record }) => statusOfStep(record)?.state === 'failed');
+    const findings = failed && failedRestoreWrites(context.snapshot, failed.record);
+    return end({ ...step, move: withFailedReplay(move, restore, orders) }, 'failed', problem, findings);
+  }
   if (move.from !== move.to && restore.as === undefined) reserve(context, group, move.to);
   if ((move.phase ?? 'pending') === 'pending') return restore.awaits_search ? move : begin(step, restore);
   const isSafe = move.trigger !== 'recover' || machineStateOf(context, move.from ?? '') === 'silent';
@@ -192,7 +197,13 @@ function orderOf(
     slot: String(slot),
     ...(service.stack !== undefined && { stack: service.stack }),
   };
-  const repository = backupOf(tables, part)?.repository ?? repositoryPathOf(tables.meta.record, ids);
+  const repository =
+    recordedRepositoryOf(tables, part, at) ??
+    previousPathOf(tables.meta.record, ids) ??
+    repositoryPathOf(tables.meta.record, ids);
+  const repairs = backupOf(tables, part)?.maintenance?.filter((one) => isAt(one, { repository, target: target.name }));
+  // Only a repair shows which files are damaged.
+  if (restore.skips_damaged && repairs?.some((one) => isDue(one, context.snapshot.nowMs))) return undefined;
   const { disks } = recordAfter({ context, move }, part);
   const isOfMachine = (source: string): boolean =>
     source.startsWith('/') || (service.run?.volumes ?? []).some((one) => one.external && one.source === source);
@@ -236,6 +247,7 @@ function orderOf(
       ...backupCommandsOf(service),
     }),
     ...(chosen === undefined ? at !== undefined && { at } : { snapshot: chosen }),
+    ...(restore.skips_damaged && { skips_damaged: true }),
     // No node has the built images after a total loss, and no instance runs that a missing image would keep stopped.
     ...(restore.needs_all && { images: [] }),
     // An old backup of the cluster may name a snapshot that is deleted.
@@ -249,6 +261,15 @@ function orderOf(
   return point
     ? { ...order, ...replayOf(point, { work: 'restore', source: sources[0] ?? '', since: move.created_at }) }
     : outsideWindow;
+}
+
+/** Returns the path of the repository that has the backup to restore, which may be inherited. */
+function recordedRepositoryOf(tables: ClusterTables, part: RestorePart, at: string | undefined): string | undefined {
+  const record = backupOf(tables, part);
+  if (!record) return undefined;
+  const named = record.snapshots.find(({ id }) => id === part.snapshot);
+  const backup = part.snapshot === undefined ? newestRecorded(tables, part, at) : named;
+  return backup ? placeOf(record, backup).repository : (record.previous_repository ?? record.repository);
 }
 
 /** Returns whether a volume may start empty for all services that write to it, as a cache may. */

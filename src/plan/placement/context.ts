@@ -1,6 +1,6 @@
 // What the parts of one plan share for placing instances.
 // Guarantees: the usage of the nodes is evaluated at most once, and only if something is placed or allocated.
-import type { Prune } from '#model/backups/backups.ts';
+import type { Prune, RemoteMaintenance } from '#model/backups/backups.ts';
 import type { Move, Node, Service } from '#model/core/generated.ts';
 import type { Explained } from '#model/explain/reasons.ts';
 import type { ImageQuestion } from '#plan/core/cluster/snapshot.ts';
@@ -54,6 +54,8 @@ export interface PlanContext extends VolumeContext {
   probes: Map<string, AgentAddress>;
   /** The prunes that the controller must run, by the id of their results. */
   prunes: Map<string, Prune>;
+  /** Likewise, the repairs and the deletions that users have requested. */
+  maintenance: Map<string, RemoteMaintenance>;
   /** The node that reboots once the store has a quorum without it. */
   quorumWithout?: Node;
 }
@@ -95,6 +97,7 @@ export function createContext(snapshot: ClusterSnapshot, usage?: UsageCache): Pl
     builds: new Map(),
     probes: new Map(),
     prunes: new Map(),
+    maintenance: new Map(),
     key: (kind, ...ids) => keyOf(snapshot.tables.clusterId, kind, ...ids),
   };
 }

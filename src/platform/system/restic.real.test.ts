@@ -152,7 +152,6 @@ for (const [version, program] of Object.entries(versions)) {
       await restic.restore(id, ['/one'], directory());
       holder.kill('SIGKILL');
       await once(holder, 'close');
-      await restic.open('write');
       await restic.forget([id]);
     });
   });

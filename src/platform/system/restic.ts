@@ -1,16 +1,17 @@
 // Runs restic, from version 0.14, on one repository.
 // Guarantees: no key is in an argument, a file or an error. restic has a low priority, and ends with this process.
-// `open` answers within a minute, and creates no bucket and no target's directory.
+// `open` answers within a minute, and creates no bucket and no target's directory. Only `forget` deletes a snapshot.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { stat } from 'node:fs/promises';
+import { mkdtemp, rm, stat } from 'node:fs/promises';
+import { hostname } from 'node:os';
 import { killedFirst } from '#model/apps/oom-score.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository } from '#model/core/generated.ts';
 import { parseJson } from '#model/core/json.ts';
 import { resticLocation } from '#plan/backups/repository.ts';
 import { LineSplitter } from '#plan/logs/lines.ts';
-import { type RestServer, withRestLocation } from '#platform/net/rest-relay.ts';
+import { contentOf, type RestServer, withRestLocation } from '#platform/net/rest-relay.ts';
 import type { Clock } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { TargetKeys } from '#model/backups/backups.ts';
@@ -30,6 +31,8 @@ export interface ResticOptions {
   clock?: Clock;
   /** Serves the repository, so that restic needs no keys of the target. */
   server?: RestServer | undefined;
+  /** Called for damage in the repository that does not fail the method. */
+  onDamage?: (error: ResticDamaged) => void;
 }
 
 export interface Snapshot {
@@ -38,6 +41,16 @@ export interface Snapshot {
   atMs: number;
   paths: string[];
   tags: string[];
+  /** Its file is damaged, so only its id is known. */
+  isUnreadable?: true;
+}
+
+/** A file or directory of a snapshot whose content is lost. */
+export interface LostItem {
+  /** With escapes for characters that cannot be printed. */
+  path: string;
+  /** For restic. */
+  pattern: string;
 }
 
 /** For a command that reads or writes files. */
@@ -56,6 +69,11 @@ interface BackupOptions extends FileOptions {
   excluded?: string[];
 }
 
+interface RestoreOptions extends FileOptions {
+  /** Patterns of restic. If set, all else is restored, whatever `paths` says. */
+  excluded?: string[] | undefined;
+}
+
 interface RunOptions extends FileOptions {
   input?: Buffer;
   /** Keeps the standard output, instead of reading it as messages. */
@@ -72,6 +90,10 @@ interface Ended {
   summary: Message | undefined;
   /** Whether restic could not read a file that still exists. */
   hasUnread: boolean;
+  /** Whether any line has reported damage. */
+  isDamaged: boolean;
+  /** The packs that errors have named. */
+  packs: Set<string>;
 }
 
 interface Message {
@@ -91,11 +113,19 @@ const answerMs = 40_000;
 const cleanUpMs = 10_000;
 const mostOutputBytes = 268_435_456;
 const incompleteCode = 3;
+/** The first version with a stable `repair packs`. */
+const repairVersion = { major: 0, minor: 17 };
 
 const noBucket = /bucket does not exist|NoSuchBucket/i;
 const refusedKeys = /access denied|access key id|signature .{0,100} does not match|permission denied \(/i;
 const noRepository = /repository does not exist|key does not exist|no such file|file does not exist/i;
 const serverFailed = /unexpected HTTP response \(5\d\d\)|server response unexpected: 5\d\d|connection refused/i;
+const locked = /already locked/;
+const damageSigns = [
+  /ciphertext verification failed|invalid data returned|contains errors|LoadIndex returned errors/,
+  /not found in (the )?(repository|index)|Unknown blob|index is not complete|packs from index missing/,
+  /<(data|index)\/\w{10}>.{0,500}(not exist|no such file|too short|unexpected EOF|out of bounds|\(416\)|not satisfiable)/i,
+];
 
 /** The first that matches explains a failure. */
 const causes: [pattern: RegExp, why: string, next: string][] = [
@@ -111,11 +141,6 @@ const causes: [pattern: RegExp, why: string, next: string][] = [
     'the password does not open the repository',
     'Check that it belongs to this cluster, and that its keys are undamaged',
   ],
-  [
-    /repository contains errors|verification failed/,
-    'it is damaged',
-    'Examine it with restic check; photoncloud-ctl backup access prints its password',
-  ],
 ];
 
 /**
@@ -125,6 +150,9 @@ export class ResticUnfinished extends PhotonError {}
 
 /** Another restic holds the lock that a command needs. */
 export class RepositoryLocked extends ResticUnfinished {}
+
+/** A file of the repository is damaged or missing. */
+export class ResticDamaged extends PhotonError {}
 
 /** All methods throw `process_failed`, and `aborted` after the signal. */
 export class Restic {
@@ -157,11 +185,20 @@ export class Restic {
     const found = await this.#run(['cat', 'config', '--no-lock'], { limitMs: answerMs, hasOutput: true });
     const said = found.lines.join('\n');
     if (found.code === 0) return purpose === 'write' ? this.unlock() : undefined;
-    if (!noRepository.test(said) || causes.some(([pattern]) => pattern.test(said))) throw this.#explain('open', found);
+    if (!noRepository.test(said) || found.isDamaged || causes.some(([pattern]) => pattern.test(said)))
+      throw this.#explain('open', found);
     const where = type === 'directory' ? ' on this node; backups in a directory stay on the node that made them' : '';
     if (purpose === 'read')
       throw new PhotonError('not_found', this.#failure('open', `it does not exist${where}`).message);
     await this.#must('create', ['init'], { limitMs: answerMs });
+  }
+
+  /** Opens the repository for reading, and returns whether it exists. */
+  async exists(): Promise<boolean> {
+    return this.open('read').then(
+      () => true,
+      (thrown: unknown) => (asPhotonError(thrown).code === 'not_found' ? false : Promise.reject(thrown)),
+    );
   }
 
   /** Removes locks that are older than 30 minutes, or whose process on this machine has ended. */
@@ -169,8 +206,8 @@ export class Restic {
     await this.#must('unlock', ['unlock'], { limitMs: answerMs });
   }
 
-  /** Lists the snapshots, the newest first. If `needed` is among them, others may be unreadable. */
-  async snapshots(needed?: string): Promise<Snapshot[]> {
+  /** Lists the snapshots, the newest first, and then the unreadable ones. */
+  async snapshots(): Promise<Snapshot[]> {
     const ended = await this.#must('list', ['snapshots', '--json', '--no-lock'], { hasOutput: true });
     const listed = (JSON.parse(String(ended.output)) ?? []) as {
       id: string;
@@ -179,16 +216,21 @@ export class Restic {
       tags?: string[];
     }[];
     // restic skips a snapshot that it cannot read, and the caller would take an older one for the newest.
-    const hasSkipped = ended.lines.some(isSkipped);
-    if (hasSkipped && !listed.some(({ id }) => id.slice(0, 8) === needed)) throw this.#explain('list', ended);
-    return listed
+    const unreadable = unreadableIn(ended);
+    if (ended.lines.filter(isSkipped).length > unreadable.length) throw this.#explain('list', ended);
+    if (unreadable.length > 0) this.#options.onDamage?.(this.#explain('list', ended));
+    const readable = listed
       .map(({ id, paths, tags = [], time }) => ({ id: id.slice(0, 8), atMs: Date.parse(time), paths, tags }))
       .sort((a, b) => b.atMs - a.atMs);
+    return [
+      ...readable,
+      ...unreadable.map((id): Snapshot => ({ id, atMs: 0, paths: [], tags: [], isUnreadable: true })),
+    ];
   }
 
   /**
-   * Saves paths, or one file from memory. Without `parent`, restic reads all files. A file that vanishes meanwhile is
-   * left out; after any other failure, no snapshot stays.
+   * Saves paths, or one file from memory. Without `parent`, or if that is damaged, restic reads all files. A file that
+   * vanishes meanwhile is left out; after any other failure, no snapshot stays.
    */
   async backup(
     what: string[] | { name: string; content: Buffer },
@@ -214,7 +256,13 @@ export class Restic {
     if (id && (code === 0 || (code === incompleteCode && !hasUnread)))
       return { id, bytes: summary?.total_bytes_processed ?? 0 };
     if (id && !this.#options.server) await this.#run(['forget', id]);
-    throw this.#explain('write to', ended);
+    // Version 0.14 does not say what is wrong with a parent.
+    const mayBeParent = ended.isDamaged || ended.lines.some((line) => line.endsWith(': {}'));
+    if (!parent || !mayBeParent) throw this.#explain('write to', ended);
+
+    const saved = await this.backup(what, { ...options, excluded, tags });
+    this.#options.onDamage?.(this.#explain('write to', { ...ended, isDamaged: true }));
+    return saved;
   }
 
   /** The bytes that a restore of the snapshot writes. */
@@ -232,16 +280,23 @@ export class Restic {
   }
 
   /** Restores these paths of the snapshot below `target`, and reads each file again. No lock can prevent it. */
-  async restore(id: string, paths: string[], target: string, options: FileOptions = {}): Promise<void> {
-    const version = (await this.#must('read', ['version'], { hasOutput: true })).output.toString();
+  async restore(
+    id: string,
+    paths: string[],
+    target: string,
+    { excluded, ...options }: RestoreOptions = {},
+  ): Promise<void> {
+    const version = await this.#version();
     const flags = [
       '--json',
       '--no-lock',
       '--verify',
       `--target=${target}`,
-      ...(version.startsWith('restic 0.14.') ? [] : ['--sparse']),
+      ...(version.startsWith('0.14.') ? [] : ['--sparse']),
     ];
-    await this.#must('restore from', ['restore', id, ...flags, ...paths.map((path) => `--include=${path}`)], options);
+    // restic takes only one kind of filter.
+    const filters = excluded?.map((pattern) => `--exclude=${pattern}`) ?? paths.map((path) => `--include=${path}`);
+    await this.#must('restore from', ['restore', id, ...flags, ...filters], options);
   }
 
   /** Checks that the repository has all parts of all snapshots. Only `content` reads all data. */
@@ -260,9 +315,114 @@ export class Restic {
     );
   }
 
-  /** Deletes these snapshots, and the data that no other one needs. */
-  async forget(ids: readonly string[]): Promise<void> {
-    if (ids.length > 0) await this.#must('delete old backups in', ['forget', '--prune', ...ids]);
+  /**
+   * Reads the whole repository, and returns whether it is damaged. If so, restic saves what is intact in damaged packs,
+   * and takes the rest out of the index, so that the next backup stores it again. No snapshot changes.
+   */
+  async repair(): Promise<boolean> {
+    let isDamaged = false;
+    // restic reads no pack while an index file is damaged, and none that the index lacks.
+    for (const flags of [[], ['--read-data']]) {
+      const found = await this.#run(['check', ...flags]);
+      if (found.code === 0) continue;
+      const error = this.#explain('check', found);
+      if (!(error instanceof ResticDamaged)) throw error;
+
+      isDamaged = true;
+      await this.#requireRepairs('repair');
+      await this.#salvage(found.packs);
+      await this.#must('repair', ['repair', 'index']);
+    }
+    return isDamaged;
+  }
+
+  /** Replaces those of these packs that have changed. A forged index can make restic blame any other one. */
+  async #salvage(suspects: Iterable<string>): Promise<void> {
+    const changed: string[] = [];
+    for (const id of suspects) if (await this.#hasChanged(id)) changed.push(id);
+    if (changed.length === 0) return;
+
+    // restic leaves a copy of each pack in its working directory, and /tmp may be in memory.
+    const directory = await mkdtemp('/var/tmp/photoncloud-repair-');
+    const confine = (command: string[]): string[] => ['env', `--chdir=${directory}`, ...command];
+    try {
+      await this.#must('repair', ['repair', 'packs', ...changed], { confine });
+    } finally {
+      await rm(directory, { recursive: true, force: true });
+    }
+  }
+
+  /** Returns whether a pack can be read, and its SHA-256 is not its name. */
+  async #hasChanged(pack: string): Promise<boolean> {
+    const script = '{ { "$@"; echo $? >&3; } | sha256sum; } 3>&1';
+    const confine = (command: string[]): string[] => ['sh', '-c', script, 'sh', ...command];
+    const { output } = await this.#must('repair', ['cat', 'pack', '--no-lock', pack], { confine, hasOutput: true });
+    const [code, sum] = String(output).split(/\s/);
+    return code === '0' && sum !== pack;
+  }
+
+  /** Returns what a snapshot lacks after a repair. The path `/` is all of it. */
+  async lostIn(id: string): Promise<LostItem[]> {
+    await this.#requireRepairs('examine');
+    const ended = await this.#must('examine', ['repair', 'snapshots', '--dry-run', '--no-lock', id], {
+      hasOutput: true,
+    });
+    if (unreadableIn(ended).length > 0) return [{ path: '/', pattern: '/' }];
+    // restic takes a directory for lost even if only the target has failed.
+    if (ended.lines.some((line) => isSkipped(line) || serverFailed.test(line))) throw this.#explain('examine', ended);
+
+    return String(ended.output)
+      .split('\n')
+      .flatMap((line) => {
+        const [, path] =
+          /^ {2}(?:file|dir) "(.*)": (?:removed missing|replaced with empty|not readable)/.exec(line) ?? [];
+        return path === undefined ? [] : { path, pattern: patternOfQuoted(path) };
+      });
+  }
+
+  async #version(): Promise<string> {
+    const { output } = await this.#must('read', ['version'], { hasOutput: true });
+    return String(output).split(' ')[1] ?? '';
+  }
+
+  async #requireRepairs(verb: string): Promise<void> {
+    const version = await this.#version();
+    const [major = 0, minor = 0] = version.split('.').map(Number);
+    if (major > repairVersion.major || minor >= repairVersion.minor) return;
+    const needed = `${repairVersion.major}.${repairVersion.minor}`;
+    const why = `that needs restic ${needed} or newer, and ${hostname()} has ${version}`;
+    throw this.#failure(verb, why, 'Install a newer restic there; Debian 13 has one');
+  }
+
+  /**
+   * Deletes these snapshots, and unless `keepsData`, the data that no other one needs. restic deletes no data while a
+   * snapshot is damaged.
+   */
+  async forget(ids: readonly string[], { keepsData = false } = {}): Promise<void> {
+    if (ids.length === 0) return;
+    const ended = await this.#run(['forget', ...(keepsData ? [] : ['--prune']), ...ids]);
+    for (const id of unreadableIn(ended)) if (ids.includes(id)) await this.#deleteUnreadable(id);
+    if (ended.code === 0) return;
+
+    const error = this.#explain('delete old backups in', ended);
+    if (!(error instanceof ResticDamaged)) throw error;
+    this.#options.onDamage?.(error);
+  }
+
+  /** Deletes the file of a snapshot. No command of restic deletes one that it cannot read. */
+  async #deleteUnreadable(id: string): Promise<void> {
+    const { output } = await this.#must('list', ['list', 'snapshots', '--no-lock'], { hasOutput: true });
+    const name = String(output)
+      .split('\n')
+      .find((line) => line.startsWith(id));
+    if (name === undefined) return;
+
+    const [{ server }, path] = [this.#options, `/snapshots/${name}`];
+    if (!server) return rm(resticLocation(this.#repository) + path);
+    const response = await server({ method: 'DELETE', path });
+    await contentOf(response);
+    if (response.status !== 200)
+      throw this.#failure('delete old backups in', `the target responded with ${response.status}`);
   }
 
   async #must(verb: string, args: string[], options?: RunOptions): Promise<Ended> {
@@ -271,7 +431,7 @@ export class Restic {
     return ended;
   }
 
-  #explain(verb: string, { code, lines }: Ended): PhotonError {
+  #explain(verb: string, { code, isDamaged, lines }: Ended): PhotonError {
     const said = lines.join('\n');
     const [, holder, since] =
       /already locked[ a-z]{0,20} by (PID \d+ on \S{1,255})(?: .{0,500})?\nlock was created at (\S+ \S+)/.exec(said) ??
@@ -279,6 +439,7 @@ export class Restic {
     const wait = 'If that program has exited, its lock expires after 30 minutes; try again then';
     if (holder) return this.#failure(verb, `${holder} has locked it since ${since}`, wait, RepositoryLocked);
     const [, why, next] = causes.find(([pattern]) => pattern.test(said)) ?? [];
+    if (isDamaged && !why) return this.#failure(verb, 'it is damaged', undefined, ResticDamaged);
     const words = [...new Set(lines)].filter(
       (line) => !/^(Is there a repo|s3:|sftp:|rest:|\t|[\w./-]+\.[\w.()*]{1,200}$)/.test(line),
     );
@@ -318,7 +479,15 @@ export class Restic {
     return [...withSshKey, 'sh', '-c', 'exec "$@" 9>&2', 'sh', ...restic, `--option=sftp.command=${ssh}`, ...args];
   }
 
-  #run(args: string[], options: RunOptions = {}): Promise<Ended> {
+  /** Runs a command. If it meets a lock, removes the stale ones, and runs it once more. */
+  async #run(args: string[], options: RunOptions = {}): Promise<Ended> {
+    const ended = await this.#runOnce(args, options);
+    if (ended.code === 0 || !ended.lines.some((line) => locked.test(line))) return ended;
+    await this.#runOnce(['unlock'], { limitMs: answerMs });
+    return this.#runOnce(args, options);
+  }
+
+  #runOnce(args: string[], options: RunOptions): Promise<Ended> {
     const { server } = this.#options;
     const run = (location: string): Promise<Ended> => this.#runAt(location, args, options);
     return server ? withRestLocation(server, run) : run(resticLocation(this.#repository));
@@ -334,7 +503,15 @@ export class Restic {
     const [program = '', ...rest] = [...killedFirst, ...dependent, ...confine(await this.#command(args))];
     if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
     const child = spawn(program, rest, { env: this.#environment(location), detached: true, cwd: '/' });
-    const ended: Ended = { code: null, output: Buffer.alloc(0), lines: [], summary: undefined, hasUnread: false };
+    const ended: Ended = {
+      code: null,
+      output: Buffer.alloc(0),
+      lines: [],
+      summary: undefined,
+      hasUnread: false,
+      isDamaged: false,
+      packs: new Set(),
+    };
     const timers: { cancel(): void }[] = [];
     const send = (name: NodeJS.Signals): void => {
       if (child.pid !== undefined) tryKill(-child.pid, name);
@@ -378,6 +555,22 @@ export class Restic {
 }
 
 const isSkipped = (line: string): boolean => /^(Ignoring|could not load snapshot)/.test(line);
+const showsDamage = (line: string): boolean => damageSigns.some((sign) => sign.test(line));
+
+/** Returns the ids of the snapshots that restic has skipped because their files are damaged. */
+function unreadableIn({ lines }: Ended): string[] {
+  return lines
+    .filter((line) => isSkipped(line) && showsDamage(line))
+    .flatMap((line) => /[ "]([0-9a-f]{8})/.exec(line)?.[1] ?? []);
+}
+
+/** Returns the pattern for a path with the escapes of Go. A character that cannot be printed matches any one. */
+function patternOfQuoted(path: string): string {
+  return path.replaceAll(/\\(?:x.{2}|u.{4}|U.{8}|.)|[*?[]/g, (found) => {
+    if (found.length === 1) return `\\${found}`;
+    return ['\\\\', '\\"'].includes(found) ? found : '?';
+  });
+}
 
 function readLine(line: string, ended: Ended, onProgress: FileOptions['onProgress']): void {
   const message = messageIn(line);
@@ -397,6 +590,9 @@ function readLine(line: string, ended: Ended, onProgress: FileOptions['onProgres
   const text = (
     type === 'error' ? `${item}: ${error?.message ?? JSON.stringify(error)}` : (message?.message ?? line)
   ).trimEnd();
+  if (showsDamage(text)) ended.isDamaged = true;
+  const [, pack] = /^pack ([0-9a-f]{64})(?!: does not exist|: not referenced)/.exec(text) ?? [];
+  if (pack !== undefined) ended.packs.add(pack);
   if (text !== '') ended.lines = [...ended.lines, ...text.split('\n')].slice(-40);
 }
 

@@ -1,18 +1,19 @@
 // Saves the file of `cluster backup` in a target for backups, and reads it there.
 // Guarantees: only the recovery key protects the file, so that a person needs nothing else of the lost cluster to read
 // it. For the same reason, all clusters of a target share one repository at a fixed path; a tag names the cluster of
-// each snapshot.
+// each snapshot, and a restored cluster has a tag of its own.
 import { readFile } from 'node:fs/promises';
 import type { TargetKeys } from '#model/backups/backups.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { BackupStorage, BackupTarget, ClusterMeta } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { folderOf, repositoryOf, resticLocation } from '#plan/backups/repository.ts';
+import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
+import { folderOf, originOf, repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
 import { surplusBackups } from '#plan/install/recovery/cluster-backups.ts';
 import type { ClusterStore } from '#platform/ports.ts';
-import { RepositoryLocked, Restic } from '#platform/system/restic.ts';
+import { RepositoryLocked, Restic, ResticDamaged, type Snapshot } from '#platform/system/restic.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { targetKeysOf } from './backups.ts';
 import type { Vault } from './vault.ts';
@@ -55,11 +56,12 @@ export async function sendClusterBackup(
     { repository: path },
     (await read(keyOf(clusterId, 'backup-target', target))) as BackupTarget,
   );
-  const restic = new Restic(repository, { ...(await targetKeysOf(vault, target)), password }, { signal });
+  const onDamage = (error: unknown): void => daily?.onKept(error);
+  const restic = new Restic(repository, { ...(await targetKeysOf(vault, target)), password }, { signal, onDamage });
   await restic.open('write');
   const [content, tags] = [await readFile(file), [cluster, targetTag + target, ...(daily ? [dailyTag] : [])]];
-  await whenUnlocked(() => restic.backup({ name, content }, { tags }), signal);
-  if (daily) await forgetOld(restic, cluster, daily.keep).catch((error: unknown) => daily.onKept(error));
+  await whenUnlocked(() => withRepair(restic, () => restic.backup({ name, content }, { tags })), signal);
+  if (daily) await forgetOld(restic, meta, daily.keep).catch((error: unknown) => daily.onKept(error));
   return `RESTIC_PASSWORD=${password} restic --repo '${resticLocation(repository)}' dump --tag ${cluster} latest ${name}`;
 }
 
@@ -72,30 +74,100 @@ async function whenUnlocked(write: () => Promise<unknown>, signal: AbortSignal, 
   });
 }
 
-async function forgetOld(restic: Restic, cluster: string, keep: number): Promise<void> {
-  const own = (await restic.snapshots())
-    .filter(({ tags }) => tags.includes(dailyTag) && tags.includes(cluster))
-    .map(({ atMs, id }) => ({ atMs, name: id }));
-  await restic.forget(surplusBackups(own, keep).map((one) => one.name));
+/** If `use` meets damage, has the repository repaired, and calls it once more. */
+async function withRepair<T>(restic: Restic, use: () => Promise<T>): Promise<T> {
+  try {
+    return await use();
+  } catch (thrown) {
+    if (!(thrown instanceof ResticDamaged)) throw thrown;
+    await restic.repair();
+    return use();
+  }
 }
 
-/**
- * Yields the newest backup of each cluster at a location, and the name of that target in the cluster. Throws as
- * `Restic`.
- */
+const tagOf = ({ tags }: Snapshot, key: string): string =>
+  tags.find((tag) => tag.startsWith(key))?.slice(key.length) ?? '';
+
+async function forgetOld(restic: Restic, meta: ClusterMeta, keep: number): Promise<void> {
+  const byCluster = Map.groupBy(await restic.snapshots(), (one) => tagOf(one, clusterTag));
+  const own = (byCluster.get(folderOf(meta)) ?? [])
+    .filter(({ tags }) => tags.includes(dailyTag))
+    .map(({ atMs, id }) => ({ atMs, name: id }));
+
+  const {
+    deletes_inherited: deletesInherited,
+    previous_folders: previous = [],
+    restored_at: restoredAt = '',
+  } = meta.restore ?? {};
+  const restoredMs = parseTimestamp(restoredAt) ?? 0;
+  // A cluster with a later backup still runs.
+  const inherited = (deletesInherited ? previous : [])
+    .map((folder) => byCluster.get(folder) ?? [])
+    .filter((all) => all.every(({ atMs }) => atMs <= restoredMs))
+    .flat();
+  await restic.forget([...surplusBackups(own, keep).map((one) => one.name), ...inherited.map(({ id }) => id)]);
+}
+
+interface Reading {
+  signal: AbortSignal;
+  /** A drill changes nothing in the repository. */
+  mayRepair: boolean;
+  warn: (text: string) => void;
+}
+
+interface ClusterBackup {
+  /** The same for a cluster and its restored copies. */
+  origin: string;
+  file: Buffer;
+  /** The name of the target in that cluster. */
+  target: string;
+  /** Names the copies of the cluster that have written a backup at about the same time. */
+  rivals: string[];
+}
+
+/** Yields the newest undamaged backup of each cluster at a location. Throws as `Restic`. */
 export async function* readClusterBackups(
   storage: BackupStorage,
   keys: TargetKeys,
-  signal: AbortSignal,
-): AsyncGenerator<{ cluster: string; file: Buffer; target: string }> {
+  { mayRepair, signal, warn }: Reading,
+): AsyncGenerator<ClusterBackup> {
   const restic = new Restic({ target: storage.location, storage, path }, { ...keys, password }, { signal });
   await restic.open('read');
+  const all = await restic.snapshots();
+  for (const { id } of all.filter(({ isUnreadable }) => isUnreadable))
+    warn(`the backup ${id} is damaged, and may be the newest one`);
+
+  let isRepaired = !mayRepair;
+  const read = async (snapshot: Snapshot): Promise<Buffer | undefined> => {
+    try {
+      return await restic.read(snapshot.id, name);
+    } catch (thrown) {
+      if (!(thrown instanceof ResticDamaged)) throw thrown;
+      if (isRepaired)
+        return void warn(`the backup ${snapshot.id} of ${timestamp(snapshot.atMs)} is damaged, and is skipped`);
+      isRepaired = true;
+      await restic.repair().catch((error: unknown) => warn(asPhotonError(error).explain()));
+      return read(snapshot);
+    }
+  };
+
   const seen = new Set<string>();
-  for (const { id, tags } of await restic.snapshots()) {
-    const [cluster = '', target = ''] = [clusterTag, targetTag].map((key) =>
-      tags.find((tag) => tag.startsWith(key))?.slice(key.length),
-    );
-    if (!seen.has(cluster)) yield { cluster, file: await restic.read(id, name), target };
+  for (const snapshot of all.filter(({ isUnreadable }) => !isUnreadable)) {
+    const cluster = tagOf(snapshot, clusterTag);
+    const file = seen.has(cluster) ? undefined : await read(snapshot);
+    if (!file) continue;
     seen.add(cluster);
+    yield { origin: originOf(cluster), file, target: tagOf(snapshot, targetTag), rivals: rivalsOf(snapshot, all) };
   }
+}
+
+/** Describes the newest backups of the other copies of a cluster, if they may still run: each writes one daily. */
+function rivalsOf(chosen: Snapshot, all: readonly Snapshot[]): string[] {
+  const own = tagOf(chosen, clusterTag);
+  return [...Map.groupBy(all, (one) => tagOf(one, clusterTag))].flatMap(([cluster, [newest]]) => {
+    const isCopy = cluster !== own && originOf(cluster) === originOf(own);
+    return isCopy && newest && chosen.atMs - newest.atMs < 2 * dayMs
+      ? `${newest.id} of ${timestamp(newest.atMs)} (${cluster})`
+      : [];
+  });
 }

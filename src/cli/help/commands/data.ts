@@ -143,6 +143,16 @@ export const dataTexts: CommandTexts = {
     args: backup,
     examples: { 'Test the newest backup': 'backup verify shop-db' },
   },
+  'backup delete': {
+    summary: 'delete damaged or inherited backups',
+    text: 'Delete the backups that a repair has found damaged, or those that a restored cluster has inherited. The command asks first. Other backups are deleted by their retention.',
+    args: { service: 'only those of this service; by default, of all services' },
+    examples: {
+      'Delete the damaged backups of a service': 'backup delete shop-db --damaged',
+      'Free the space of the backups from before a disaster recovery': 'backup delete --inherited',
+    },
+    guides: ['volume-backups', 'disaster-recovery'],
+  },
   'backup include': {
     summary: 'back up a bind mount or an excluded volume',
     args: data,
@@ -157,7 +167,7 @@ export const dataTexts: CommandTexts = {
   'backup access': {
     summary: 'print the repository and password for restic',
     text: 'Print the repository with the backups of a service, and its password, as environment variables for restic.',
-    args: { service: replica },
+    args: backup,
     examples: { 'Print them': 'backup access shop-db/0' },
   },
   db: {

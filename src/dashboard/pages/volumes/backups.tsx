@@ -56,6 +56,7 @@ const slotOf = ({ service, slot }: Backups): string => `${service}/${slot}`;
 
 function State({
   backup_at: last,
+  has_backup_failed: hasFailed,
   problems: [problem],
   readable_backup_at: readable,
   running,
@@ -65,9 +66,10 @@ function State({
   if (problem !== undefined)
     return (
       <>
-        <Status tone="bad">Problem</Status> <Sentence text={problem} />
+        <Status tone="bad">{hasFailed ? 'Failed' : 'Problem'}</Status> <Sentence text={problem} />
       </>
     );
+  if (hasFailed) return <Status tone="bad">Failed</Status>;
   if (last === undefined) return <Status tone="idle">None yet</Status>;
   if (last === verified) return <Status tone="good">Verified</Status>;
   return last === readable ? <Status tone="idle">Readable</Status> : <Status tone="warn">Not checked</Status>;
@@ -93,8 +95,9 @@ const started = (title: string, progress: string) => () => (
 
 function Actions({ backups, warning }: { backups: Backups; warning: string | undefined }) {
   const [chosen, setChosen] = useState<string>();
-  const { incomplete, snapshots, stack } = backups;
+  const { damaged = [], incomplete, snapshots, stack } = backups;
   const [slots, snapshot] = [slotOf(backups), chosen ?? snapshots[0]?.id];
+  const skipDamaged = damaged.some(({ id }) => id === snapshot);
   const common = (note: string) => ({
     stack,
     changes: [{ subject: `backups of ${slots}`, action: 'update', notes: [note] }] as const,
@@ -102,16 +105,28 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
     onOpen: () => setChosen(snapshot),
     onClose: () => setChosen(undefined),
   });
-  const options = snapshots.map(({ at, found_at: foundAt, id, readable_at: readableAt, verified_at: verifiedAt }) => ({
-    value: id,
-    label: [
-      `${new Date(at).toLocaleString()}${foundAt ? ' (unconfirmed)' : ''}`,
+  const options = snapshots.map(
+    ({
+      at,
+      failed_at: failedAt,
+      found_at: foundAt,
       id,
-      readableAt && (verifiedAt ? 'verified' : 'readable'),
-    ]
-      .filter(Boolean)
-      .join(' · '),
-  }));
+      readable_at: readableAt,
+      repository,
+      verified_at: verifiedAt,
+    }) => ({
+      value: id,
+      label: [
+        `${new Date(at).toLocaleString()}${foundAt ? ' (unconfirmed)' : ''}`,
+        id,
+        repository && 'inherited',
+        failedAt && 'failed',
+        readableAt && (verifiedAt ? 'verified' : 'readable'),
+      ]
+        .filter(Boolean)
+        .join(' · '),
+    }),
+  );
   const choice = (
     <SelectField label="Backup" options={options} value={snapshot} onChange={({ target }) => setChosen(target.value)} />
   );
@@ -144,12 +159,15 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             look="danger"
             title={`Restore ${slots}`}
             operation="restoreBackup"
-            input={{ slots, snapshot, confirm: true }}
-            command={ctl('backup', 'restore', slots, snapshot)}
+            input={{ slots, snapshot, ...(skipDamaged && { skipDamaged }), confirm: true }}
+            command={ctl('backup', 'restore', slots, snapshot, ...(skipDamaged ? ['--skip-damaged'] : []))}
             showResult={started(`The restore of ${slots} from backup ${snapshot} has started`, inMoves)}
             {...common('the service stops, and starts on the backup; its present data is kept as another volume')}
           >
             {warning !== undefined && <Notice tone="warn" title={warning} />}
+            {skipDamaged && (
+              <Notice tone="warn" title="This backup is damaged: only its undamaged files are restored" />
+            )}
             {incomplete !== undefined && (
               <Notice tone="warn" title="This list may be incomplete">
                 <p>

@@ -100,6 +100,20 @@ export const tour: Tour = async (ops, context) => {
     assert.equal((await settle(context, waiting)).result.outcome, outcome);
   }
 
+  await assert.rejects(ops.deleteBackups(context, { which: 'damaged', confirm: true }), { code: 'not_found' });
+  const restore = { backup_at: at, restored_at: at, confirmed: true, folder: 'demo_1' };
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: at, restore });
+  const inherited = { slots: 'deleted', which: 'inherited' } as const;
+  await assert.rejects(ops.deleteBackups(context, inherited), { code: 'unconfirmed' });
+  const { repositories } = await ops.deleteBackups(context, { ...inherited, confirm: true });
+  const deleting = collect(ops.waitBackupDeletion(context, { repositories }));
+  await ops.deleteBackups(context, { ...inherited, keepFiles: true, confirm: true });
+  assert.equal((await settle(context, deleting)).result.outcome, 'done');
+  assert.deepEqual((await ops.listBackups(context, { slots: 'deleted' }))[0]?.snapshots, []);
+  const volume = { service: 'db', slot: '0', node_id: 'lost', sources: ['data'], created_at: at };
+  await putAs(context, keyOf('demo', 'volume', 'db', '0'), volume);
+  await assert.rejects(ops.deleteBackups(context, { which: 'inherited', confirm: true }), /no checked backup/);
+
   const volumes = ['/srv/media', 'cache'].map((source, index) => ({ source, target: `/${index}` }));
   const films = {
     name: 'films',

@@ -3,7 +3,7 @@
 // Guarantees: putParsed and removeKey change one record, at a cost that does not depend on the size of the cluster. An
 // unchanged entry stays the same object, so that results may be cached by it.
 // The caller must: parse each record once per change (parseEntry), and never change an entry or a table during a plan.
-import type { PruneResult } from '#model/backups/backups.ts';
+import type { MaintenanceResult, PruneResult } from '#model/backups/backups.ts';
 import { expressionProblems } from '#model/placement/expressions.ts';
 import type { Entry, InvalidRecord, ParsedEntry } from '#model/store/entry.ts';
 import type * as t from '#model/core/generated.ts';
@@ -185,6 +185,8 @@ export interface ClusterMemory {
   readonly silentForMs?: ReadonlyMap<string, number | 'answers'>;
   /** The results of `ClusterPlan.prunes`. */
   readonly pruned?: ReadonlyMap<string, PruneResult>;
+  /** The results of `ClusterPlan.maintenance`. */
+  readonly maintained?: ReadonlyMap<string, MaintenanceResult>;
   /** The node of `ClusterPlan.quorumWithout`, once the other members of the store have a quorum. */
   readonly quorumWithout?: string | undefined;
   /** When mass loss last existed. The grace period of nodes that stay lost counts from then. */

@@ -40,6 +40,7 @@ export function explainBackups(why: Why, name: string): void {
     const {
       backup_at: last,
       backup_content: content,
+      has_backup_failed: hasFailed,
       readable_backup_at: readable,
       verified_backup_at: verified,
     } = agesOf([record]);
@@ -48,7 +49,7 @@ export function explainBackups(why: Why, name: string): void {
       ? `; a ${running.task === 'backup' ? 'backup' : 'verification'} runs since ${running.started_at}`
       : '';
     answer.actual.push(
-      `last backup of ${slot}: ${ageOf(last)}; ${checked}${now}${content === 'files' ? `; ${changingFilesAdvice}` : ''}`,
+      `last backup of ${slot}: ${ageOf(last)}${hasFailed ? ', failed' : ''}; ${checked}${now}${content === 'files' ? `; ${changingFilesAdvice}` : ''}`,
     );
     for (const task of running ? [] : (['backup', 'verify'] as const)) {
       const atMs = nextAttemptMs(record, task) ?? 0;

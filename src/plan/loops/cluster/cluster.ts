@@ -40,6 +40,7 @@ import { planBroken, planUngranted, planUnmanaged, withdrawUngranted } from '#pl
 import { planRemoved } from './deleted-services.ts';
 import { hasHeldInstance } from '#plan/volumes/holds.ts';
 import { planMoves } from '#plan/moves/moves.ts';
+import { planMaintenance } from '#plan/backups/maintenance.ts';
 import { planBackups } from '#plan/backups/schedule.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
 import { planArchives } from '#plan/databases/archive.ts';
@@ -58,6 +59,7 @@ export interface ClusterPlan extends Plan<ClusterAction> {
   images: Readonly<PlanContext['images']>;
   probes: Readonly<PlanContext['probes']>;
   prunes: Readonly<PlanContext['prunes']>;
+  maintenance: Readonly<PlanContext['maintenance']>;
   quorumWithout?: PlanContext['quorumWithout'];
 }
 
@@ -79,6 +81,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
       images: context.images,
       probes: context.probes,
       prunes: context.prunes,
+      maintenance: context.maintenance,
     };
   }
   if (meta && meta.record.uid === undefined) {
@@ -108,6 +111,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   planArchives(context);
   endSearches(context);
   planBackups(context);
+  planMaintenance(context);
   endBuilds(context);
   forgetVolumes(context);
   planRunSpecs(context);
@@ -121,6 +125,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
     images,
     probes,
     prunes,
+    maintenance: context.maintenance,
     quorumWithout,
   };
 }

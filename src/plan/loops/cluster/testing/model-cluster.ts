@@ -1,6 +1,6 @@
 // A cluster in memory for the planner's tests: a store that checks guards, a clock, and agents that do their work.
 // Guarantees: a write is refused if its guards do not hold, as in the store; every written record is checked.
-import type { PruneResult } from '#model/backups/backups.ts';
+import type { MaintenanceResult, PruneResult } from '#model/backups/backups.ts';
 import assert from 'node:assert/strict';
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
@@ -63,6 +63,7 @@ export class ModelCluster {
   readonly clockOffMs = new Map<string, number>();
   readonly silentForMs = new Map<string, number | 'answers'>();
   readonly pruned = new Map<string, PruneResult>();
+  readonly maintained = new Map<string, MaintenanceResult>();
   quorumWithout: string | undefined;
   recall = new LastKnownRecords();
   /** Nodes whose agents are alive but do nothing. */
@@ -172,6 +173,7 @@ export class ModelCluster {
       clockOffMs: this.clockOffMs,
       silentForMs: this.silentForMs,
       pruned: this.pruned,
+      maintained: this.maintained,
       quorumWithout: this.quorumWithout,
       recall: this.recall,
       ...(this.registry && { images: this.#images }),

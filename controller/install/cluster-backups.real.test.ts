@@ -1,0 +1,82 @@
+// The backups of a cluster and of its restored copy in one repository, with real restic.
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { startTestApi } from '#controller/api/people/testing/api.ts';
+import { condaProgram } from '#e2e/harness/real-parts.ts';
+import { createScratch } from '#e2e/harness/scratch.ts';
+import { targetSecret } from '#model/backups/backups.ts';
+import type { ClusterMeta } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { timestamp } from '#model/core/time.ts';
+import { foldersAfterRestore } from '#plan/backups/repository.ts';
+import { damages } from '#platform/system/testing/damage.ts';
+import { readClusterBackups, sendClusterBackup } from '#store/secrets/cluster-backups.ts';
+
+async function targetOn(t: TestContext) {
+  const [api, scratch, path] = [await startTestApi(), await createScratch('cluster-backups'), process.env['PATH']];
+  t.after(() => Promise.all([api.close(), scratch.close(), (process.env['PATH'] = path)]));
+  process.env['PATH'] = `${dirname(condaProgram('restic'))}:${path}`;
+  const [{ clusterId, store }, { vault } = assert.fail()] = [api, api.apis[0]];
+  const storage = { type: 'directory', location: `${scratch.dir}/far` } as const;
+  mkdirSync(storage.location);
+  await vault.put({ ...targetSecret('far'), value: Buffer.from('{}') }, 'operator', false);
+  await api.put(keyOf(clusterId, 'backup-target', 'far'), { name: 'far', storage, created_at: timestamp(0) });
+
+  const original: ClusterMeta = {
+    cluster_id: clusterId,
+    environment: 'dev',
+    created_at: timestamp(0),
+    uid: '5f0c1a2e',
+  };
+  const send = async (meta: ClusterMeta, text: string): Promise<void> => {
+    await api.put(keyOf(clusterId, 'cluster'), meta);
+    writeFileSync(`${scratch.dir}/file`, Buffer.concat([Buffer.from(`${text} `), randomBytes(200_000)]));
+    const daily = { keep: 7, onKept: () => undefined };
+    await sendClusterBackup({ clusterId, store, vault, target: 'far', signal: t.signal, daily }, `${scratch.dir}/file`);
+  };
+  const read = async () => {
+    const [texts, warnings]: [string[], string[]] = [[], []];
+    const options = { signal: t.signal, mayRepair: true, warn: (text: string) => void warnings.push(text) };
+    for await (const { file, origin, rivals } of readClusterBackups(storage, {}, options))
+      texts.push(`${String(file).split(' ')[0]} ${origin.slice(-8)} ${rivals.length}`);
+    return { texts, warnings };
+  };
+  return { original, send, read, dir: `${storage.location}/_cluster` };
+}
+
+function copyOf(meta: ClusterMeta, more: Partial<ClusterMeta['restore']> = {}): ClusterMeta {
+  const now = timestamp(Date.now());
+  const folders = foldersAfterRestore(meta, 'aaaaaaaa');
+  return { ...meta, restore: { backup_at: now, restored_at: now, confirmed: true, ...folders, ...more } };
+}
+
+test('a restored copy deletes the backups of the original only on request, and never while that one runs', async (t) => {
+  const { original, read, send } = await targetOn(t);
+  await send(original, 'original');
+  await send(copyOf(original), 'copy');
+  assert.deepEqual((await read()).texts, ['copy 5f0c1a2e 1', 'original 5f0c1a2e 1']);
+
+  const deleting = copyOf(original, { deletes_inherited: true });
+  await send(original, 'later');
+  await send(deleting, 'copy');
+  assert.deepEqual((await read()).texts, ['copy 5f0c1a2e 1', 'later 5f0c1a2e 1']);
+
+  await send(copyOf(original, { deletes_inherited: true }), 'alone');
+  assert.deepEqual((await read()).texts, ['alone 5f0c1a2e 0']);
+});
+
+test('a damaged index stops neither a restore nor the next backup, and a damaged snapshot only itself', async (t) => {
+  const { dir, original, read, send } = await targetOn(t);
+  await send(original, 'first');
+  damages['a flipped byte in an index'](dir);
+  assert.deepEqual(await read(), { texts: ['first 5f0c1a2e 0'], warnings: [] });
+
+  damages['a flipped byte in an index'](dir);
+  damages['a flipped byte in a snapshot'](dir);
+  await send(original, 'second');
+  const { texts, warnings } = await read();
+  assert.deepEqual([texts, warnings.length, readdirSync(`${dir}/snapshots`).length], [['second 5f0c1a2e 0'], 1, 2]);
+});

@@ -1,0 +1,139 @@
+// Deletes the backups that no retention deletes for a user: inherited ones, and damaged ones before their time.
+// Guarantees: nothing is deleted without a confirmation. A service that exists keeps its inherited backups until one of
+// its own has passed its check.
+import { count } from '#model/core/count.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type { ClusterMeta } from '#model/core/generated.ts';
+import { prefixOf } from '#model/core/keys.ts';
+import { parseRecords } from '#model/validation/parse-entry.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { forEverMs } from '#ops/jobs/runs.ts';
+import { changeRecord } from '#ops/store/change.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
+import type { Progress } from '#plan/apps/rollouts/progress.ts';
+import { type Catalog, isAt, isDeletion, type Place, placeOf, withWork } from '#plan/backups/damage.ts';
+import { inheritedPlacesOf, withoutPlace } from '#plan/backups/inherited.ts';
+import { isInherited } from '#plan/backups/repository.ts';
+import { whyReadOnly } from '#plan/backups/settings.ts';
+import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
+import type { Mirror } from '#store/mirror.ts';
+import { slotsNamed } from './backups.ts';
+
+export interface BackupDeletion {
+  /** `SERVICE` or `SERVICE/SLOT`, also of a deleted service. Absent: all, and the inherited backups of the cluster. */
+  slots?: string | undefined;
+  which: 'damaged' | 'inherited';
+  /** Only removes inherited backups from the lists, because another cluster still uses them. */
+  keepFiles?: boolean | undefined;
+  confirm?: boolean | undefined;
+}
+
+export interface DeletionStarted {
+  /** The repositories that have such backups, for `waitBackupDeletion`. */
+  repositories: string[];
+  /** The leading controller deletes the inherited backups of the cluster itself too, after its next one. */
+  includes_cluster: boolean;
+}
+
+/**
+ * Starts the deletion of damaged or inherited backups, with those of WAL. Throws `not_found` if there are none,
+ * `conflict` in a drill or for the only good backups of a service, and without `confirm` `unconfirmed`.
+ * @role operator, changes
+ */
+export async function deleteBackups(context: OpContext, input: BackupDeletion): Promise<DeletionStarted> {
+  const { keepFiles, slots, which } = input;
+  if (keepFiles && which !== 'inherited') throw new PhotonError('invalid_argument', '--keep-files needs --inherited');
+  const only = slots === undefined ? undefined : await slotsNamed(context, slots);
+  const { tables } = (await readSnapshot(context)).snapshot;
+  const meta = tables.meta?.record;
+  const refusal = whyReadOnly(meta);
+  if (refusal) throw new PhotonError('conflict', refusal);
+
+  const records = [...entriesOf(tables.backups), ...entriesOf(tables.archives)]
+    .map(({ record }): Catalog => record)
+    .filter(({ service, slot }) => !only || (only.service === service && (only.slot ?? slot) === slot))
+    .filter((record) => placesOf(meta, record, which).length > 0);
+  const includesCluster = which === 'inherited' && !only && !keepFiles && meta?.restore?.folder !== undefined;
+  if (records.length === 0 && !includesCluster)
+    throw new PhotonError('not_found', `there are no ${which} backups${slots === undefined ? '' : ` of ${slots}`}`);
+  if (which === 'inherited') for (const record of records) refuseLastBackups(tables, record);
+  if (!input.confirm) throw unconfirmed(records, input, includesCluster);
+
+  const nowMs = context.clock.now();
+  const change = <R extends Catalog>(record: R): R =>
+    placesOf(meta, record, which).reduce(
+      (next, place) => (keepFiles ? withoutPlace(next, place) : withWork(next, `delete_${which}`, place, nowMs)),
+      record,
+    );
+  for (const record of records)
+    await changeRecord(context, 'bases' in record ? 'archive' : 'backup', [record.service, record.slot], change);
+  if (includesCluster)
+    await changeRecord(context, 'cluster', [], (record) => ({
+      ...record,
+      ...(record.restore && { restore: { ...record.restore, deletes_inherited: true } }),
+    }));
+  const repositories = records.flatMap((record) => placesOf(meta, record, which).map(({ repository }) => repository));
+  return { repositories: [...new Set(repositories)], includes_cluster: includesCluster };
+}
+
+function placesOf(meta: ClusterMeta | undefined, record: Catalog, which: BackupDeletion['which']): Place[] {
+  if (which === 'inherited') return inheritedPlacesOf(meta, record);
+  const { damaged = [] } = record;
+  return damaged.filter((place, at) => damaged.findIndex((other) => isAt(place, other)) === at);
+}
+
+/** Throws `conflict` if a slot that has data would keep no backup that has passed its check. */
+function refuseLastBackups({ backups, meta, volumes }: ClusterTables, { service, slot }: Catalog): void {
+  const record = backups.get(service)?.get(slot)?.record;
+  if (!record || !volumes.get(service)?.has(slot)) return;
+  const own = record.snapshots.filter((one) => !isInherited(meta?.record, placeOf(record, one).repository));
+  if (own.some(({ readable_at: at }) => at !== undefined)) return;
+  throw new PhotonError(
+    'conflict',
+    `nothing was deleted: ${service}/${slot} has no checked backup of this cluster yet`,
+    {
+      next: `Run photoncloud-ctl backup run ${service}, and then photoncloud-ctl backup verify ${service}`,
+    },
+  );
+}
+
+function unconfirmed(
+  records: readonly Catalog[],
+  { keepFiles, which }: BackupDeletion,
+  includesCluster: boolean,
+): PhotonError {
+  const names = [...new Set(records.map(({ service }) => service))].sort();
+  const owners = [...names, ...(includesCluster ? ['the cluster itself'] : [])].join(', ');
+  const damaged = records.flatMap((record) => record.damaged ?? []);
+  const effects = {
+    damaged: `this deletes ${count(damaged.length, 'damaged backup')} of ${owners}, with the undamaged files in them`,
+    inherited: keepFiles
+      ? `this cluster can then no longer restore the inherited backups of ${owners}. Their files stay`
+      : `this deletes the inherited backups of ${owners} in their targets. The original cluster and its other copies lose them too; if one of those still runs, add --keep-files`,
+  };
+  return new PhotonError('unconfirmed', effects[which], { next: 'To confirm, add --yes' });
+}
+
+/** Waits until the deletions in these repositories have ended; without `timeoutMs`, for any time. @role viewer */
+export function waitBackupDeletion(
+  context: OpContext,
+  { repositories, timeoutMs = forEverMs }: { repositories: string[]; timeoutMs?: number | undefined },
+): Wait {
+  const { clusterId } = context;
+  const kinds = ['backup', 'archive'] as const;
+  const evaluate = (mirror: Mirror): Progress => {
+    const deletions = kinds
+      .flatMap((kind): Catalog[] => parseRecords(clusterId, kind, mirror.entries(prefixOf(clusterId, kind))))
+      .flatMap(({ maintenance = [] }) => maintenance)
+      .filter((work) => isDeletion(work) && repositories.includes(work.repository));
+    const problems = deletions.flatMap(({ problem, repository }) =>
+      problem === undefined ? [] : `${repository}: ${problem}`,
+    );
+    const open = deletions.length - problems.length;
+    if (open > 0) return { state: 'waiting', text: `deleting in ${open} of ${repositories.length} repositories` };
+    return problems.length > 0 ? { state: 'failed', text: problems.join('; ') } : { state: 'done', text: 'deleted' };
+  };
+  const watched = kinds.map((kind) => prefixOf(clusterId, kind));
+  return waitRows(context, { rows: [{ name: 'backups', evaluate }], watched }, timeoutMs);
+}

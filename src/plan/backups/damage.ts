@@ -1,0 +1,137 @@
+// Records that a repository may be damaged, and other work that it needs (ADR 52). Pure.
+// Guarantees: a node's report of damage leads only to a check. After one that finds nothing, the next waits an hour.
+import type { Archive, Backup, VolumeOrder } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { statusOfStep } from '#model/volumes/orders.ts';
+import type { RecordWrite } from '#plan/core/cluster/actions.ts';
+import { replace } from '#plan/core/cluster/context.ts';
+import { type ClusterSnapshot, entriesOf } from '#plan/core/cluster/snapshot.ts';
+import type { ExplainedReason } from '#plan/core/explained-reason.ts';
+
+/** A record that lists the snapshots of a slot. */
+export type Catalog = Archive | Backup;
+export type Work = NonNullable<Backup['maintenance']>[number];
+/** A repository at a target. */
+export type Place = Pick<Work, 'node_id' | 'repository' | 'target'>;
+
+const afterIntactMs = 3_600_000;
+/** The limit of the schemas. */
+const mostWork = 32;
+const mostNamed = 5;
+
+export const isAt = (one: Place, other: Place): boolean =>
+  one.target === other.target && one.repository === other.repository;
+
+/** Returns the backups or the base backups of a record. */
+export const listedIn = (record: Catalog): (Archive['bases'] | Backup['snapshots'])[number][] =>
+  'bases' in record ? record.bases : record.snapshots;
+
+/** Returns where a backup of this record is. */
+export function placeOf(record: Catalog, { repository, target }: Partial<Place> & Pick<Place, 'target'>): Place {
+  return { target, repository: repository ?? record.repository };
+}
+
+export const isDamaged = ({ damaged = [] }: Catalog, id: string | undefined): boolean =>
+  damaged.some((one) => one.id === id);
+
+/** Returns the ids of the snapshots in a repository that a repair has found damaged. */
+export const damagedAt = ({ damaged = [] }: Catalog, place: Place): string[] =>
+  damaged.flatMap((one) => (isAt(one, place) ? one.id : []));
+
+export const isDeletion = ({ work }: Work): boolean => work === 'delete_damaged' || work === 'delete_inherited';
+
+/** Checks whether work is under way, or waits for nothing but other work. */
+export function isDue(work: Work, nowMs: number): boolean {
+  return (parseTimestamp(work.due_at) ?? 0) <= nowMs && !(isDeletion(work) && work.problem !== undefined);
+}
+
+/** Checks whether backups must leave the record's own repository alone. */
+export function awaitsMaintenance({ maintenance = [], repository }: Catalog, nowMs: number): boolean {
+  return maintenance.some((one) => one.repository === repository && isDue(one, nowMs));
+}
+
+/** Returns the record with this work. The same work stays as it is, unless it is a deletion. */
+export function withWork<R extends Catalog>(
+  record: R,
+  kind: Work['work'],
+  { node_id: node, repository, target }: Place,
+  dueMs: number,
+): R {
+  const work: Work = { work: kind, target, repository, ...(node && { node_id: node }), due_at: timestamp(dueMs) };
+  const { maintenance = [] } = record;
+  const others = maintenance.filter((one) => one.work !== kind || !isAt(one, work));
+  if (others.length < maintenance.length && !isDeletion(work)) return record;
+  return { ...record, maintenance: [...others, work].slice(-mostWork) };
+}
+
+/** Returns the record with a repair. Without a failure, damage is no news where a repair has left damaged backups. */
+export function withRepair<R extends Catalog>(record: R, place: Place, nowMs: number, { hasFailed = false } = {}): R {
+  if (!hasFailed && damagedAt(record, place).length > 0) return record;
+  const dueMs = Math.max(nowMs, (parseTimestamp(record.intact_at ?? '') ?? 0) + afterIntactMs);
+  return withWork(record, 'repair', place, dueMs);
+}
+
+/** Returns the record after a backup, which may have made damaged ones whole. */
+export function withRecheck<R extends Catalog>(record: R, target: string, nowMs: number): R {
+  const place = placeOf(record, { target });
+  return damagedAt(record, place).length > 0 ? withWork(record, 'recheck', place, nowMs) : record;
+}
+
+/** Returns the record with a repair if the agent has met damage during this order. */
+export function withReportedDamage<R extends Catalog>(record: R, order: VolumeOrder | undefined, nowMs: number): R {
+  const status = order && statusOfStep(order);
+  if (!status?.is_damaged || !order?.repository) return record;
+  const place = { target: order.repository.target, repository: order.repository.path, node_id: order.node_id };
+  const isExpected = !order.skips_damaged && isDamaged(record, status.snapshot?.id ?? order.snapshot);
+  return withRepair(record, place, nowMs, { hasFailed: status.state === 'failed' && !isExpected });
+}
+
+type Snapshot = Backup['snapshots'][number];
+
+export const unchecked = ({
+  failed_at: _failed,
+  readable_at: _read,
+  verified_at: _verified,
+  ...one
+}: Snapshot): Snapshot => one;
+
+/** Returns the record in which this is the result of the last check of a backup. */
+export function withCheck(
+  record: Backup,
+  id: string | undefined,
+  check: Pick<Snapshot, 'failed_at' | 'readable_at' | 'verified_at'>,
+): Backup {
+  return {
+    ...record,
+    snapshots: record.snapshots.map((one) => (one.id === id ? { ...unchecked(one), ...check } : one)),
+  };
+}
+
+/** Returns the write that records what a failed restore has shown about its backup and its repository, if anything. */
+export function failedRestoreWrites({ nowMs, tables }: ClusterSnapshot, order: VolumeOrder): RecordWrite[] {
+  const { inconclusive, is_damaged: hasMetDamage, snapshot } = statusOfStep(order) ?? {};
+  const hasRepository = ({ record }: { record: Catalog }): boolean =>
+    [record, ...listedIn(record)].some(({ repository }) => repository === order.repository?.path) ||
+    ('snapshots' in record && record.previous_repository === order.repository?.path);
+  if (order.archive) {
+    const entry = entriesOf(tables.archives).find(hasRepository);
+    return entry && hasMetDamage ? [replace(entry, withReportedDamage(entry.record, order, nowMs))] : [];
+  }
+
+  const entry = entriesOf(tables.backups).find(hasRepository);
+  if (!entry || !(hasMetDamage || inconclusive === false)) return [];
+  const checked = withCheck(entry.record, snapshot?.id ?? order.snapshot, { failed_at: timestamp(nowMs) });
+  return [replace(entry, withReportedDamage(checked, order, nowMs))];
+}
+
+/** Returns the reasons for the failed repairs and the damaged backups of a record. */
+export function damageFindings({ damaged = [], maintenance = [], service, slot: number }: Catalog): ExplainedReason[] {
+  const slot = `${service}/${number}`;
+  const problem = maintenance.find((one) => one.work === 'repair' && one.problem !== undefined)?.problem;
+  const ids = damaged.slice(0, mostNamed).map(({ id }) => id);
+  return [
+    ...(problem === undefined ? [] : [explain('backups_not_repaired', { slot, problem })]),
+    ...(damaged.length === 0 ? [] : [explain('backups_damaged', { slot, number: damaged.length, ids })]),
+  ];
+}

@@ -1,0 +1,48 @@
+// Keeps the backups from before a restore of the cluster apart from its own (ADR 52). Pure.
+// Guarantees: each inherited backup names its repository, so no retention counts or deletes it.
+import type { Backup, ClusterMeta } from '#model/core/generated.ts';
+import { type Catalog, isAt, listedIn, type Place, placeOf, withWork } from './damage.ts';
+import { isInherited, repositoryPathOf } from './repository.ts';
+
+/** Checks whether a backup is in the repository that its record writes to, at this target. */
+export const isOwnAt = (one: Partial<Place>, target: string | undefined): boolean =>
+  one.target === target && one.repository === undefined;
+
+/** Returns the record of a slot in a restored cluster, with a repository of that cluster. */
+export function withOwnRepository(meta: ClusterMeta, { prune: _prune, ...record }: Backup): Backup {
+  return {
+    ...record,
+    repository: repositoryPathOf(meta, record),
+    previous_repository: record.previous_repository ?? record.repository,
+    snapshots: record.snapshots.map((one) => ({ repository: record.repository, ...one })),
+  };
+}
+
+/** Returns the record after a backup to this target. The first one of a restored cluster completes its list. */
+export function withInheritedListed(
+  { previous_repository: repository, ...record }: Backup,
+  target: string,
+  nowMs: number,
+): Backup {
+  return repository === undefined ? record : withWork(record, 'list', { target, repository }, nowMs);
+}
+
+/** Returns the repositories with the inherited backups of a record. */
+export function inheritedPlacesOf(meta: ClusterMeta | undefined, record: Catalog): Place[] {
+  const places = listedIn(record)
+    .map((one) => placeOf(record, one))
+    .filter(({ repository }) => isInherited(meta, repository));
+  return places.filter((place, at) => places.findIndex((other) => isAt(place, other)) === at);
+}
+
+/** Returns the record without anything that it has of a repository. */
+export function withoutPlace<R extends Catalog>(record: R, place: Place): R {
+  const isElsewhere = (one: Partial<Place> & Pick<Place, 'target'>): boolean => !isAt(placeOf(record, one), place);
+  const { damaged, maintenance } = record;
+  return {
+    ...record,
+    ['bases' in record ? 'bases' : 'snapshots']: listedIn(record).filter(isElsewhere),
+    ...(damaged && { damaged: damaged.filter(isElsewhere) }),
+    ...(maintenance && { maintenance: maintenance.filter(isElsewhere) }),
+  };
+}

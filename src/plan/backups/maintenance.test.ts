@@ -1,0 +1,232 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { MaintenanceResult } from '#model/backups/backups.ts';
+import type { Backup, BackupStorage, VolumeOrder } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
+import type { OrderStatus } from '#model/volumes/orders.ts';
+import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
+import { withWork } from './damage.ts';
+import { agesOf, backupFindings } from './findings.ts';
+import { foldersAfterRestore } from './repository.ts';
+
+const remote: BackupStorage = { type: 's3', location: 'https://s3.example/b' };
+const directory: BackupStorage = { type: 'directory', location: '/far' };
+const [first, original, dayS] = ['4bba301e', 'test/_/db/0', 86_400];
+const damage = { state: 'failed', problem: 'it is damaged', is_damaged: true, inconclusive: false } as const;
+
+/** It has the readable backup `first`, and keeps only its last backups. */
+class Cluster extends RestoringCluster {
+  /** The paths and ids that the controller or the node was to delete. */
+  forgotten: string[] = [];
+
+  constructor(storage = remote) {
+    super([withData('db', { backup: { keep: { last: 1 } } })], 1);
+    this.ends = () => undefined;
+    this.put('backup-target', { name: 'far', storage, created_at: timestamp(0), min_retention_days: 0 }, 'far');
+    this.settle();
+  }
+
+  get record(): Backup {
+    return this.tables.backups.get('db')?.get('0')?.record ?? assert.fail('no record');
+  }
+
+  get order(): VolumeOrder {
+    return this.orders().find(({ step }) => step !== 'abort') ?? assert.fail('no order');
+  }
+
+  get findings(): string[] {
+    return backupFindings(this.record, this.nowMs).map(({ reason }) => reason);
+  }
+
+  /** What the controller is asked to do itself. */
+  get asked(): string[] {
+    return [...this.plan().maintenance.values()].map(({ repository, work }) => `${work} ${repository.path}`);
+  }
+
+  report(status: Partial<OrderStatus> = {}): void {
+    const { order } = this;
+    const ended = { ...(order.step && { step: order.step }), state: 'done', ...status } as const;
+    this.put('volume-order', { ...order, status: ended }, order.node_id, order.order_id);
+    this.settle();
+  }
+
+  endMaintenance(result: MaintenanceResult): void {
+    const [id = assert.fail('no maintenance')] = this.plan().maintenance.keys();
+    this.maintained.set(id, result);
+    this.settle();
+  }
+
+  /** Ends a backup that has started, and its prune. */
+  save(id: string): void {
+    const { forget = [], repository } = this.order;
+    this.forgotten.push(...forget.map((old) => `${repository?.path} ${old}`));
+    const snapshot = { id, at: timestamp(this.nowMs), content: 'files' } as const;
+    const snapshots = [
+      snapshot,
+      ...this.record.snapshots.filter((one) => one.repository === undefined && !forget.includes(one.id)),
+    ];
+    this.report({ snapshot, snapshots: snapshots.map(({ at, id: listed }) => ({ id: listed, at, content: 'files' })) });
+    const own = this.record.snapshots.filter((one) => one.repository === undefined && !forget.includes(one.id));
+    for (const prune of this.plan().prunes.keys()) this.pruned.set(prune, { staying: own.map((one) => one.id) });
+    this.settle();
+  }
+
+  /** As `install --restore`. Returns the path of the slot's new repository. */
+  restoreCluster(nonce: string): string {
+    this.pass(60);
+    const [meta, now] = [this.tables.meta?.record ?? assert.fail(), timestamp(this.nowMs)];
+    const restore = { backup_at: now, restored_at: now, confirmed: true, ...foldersAfterRestore(meta, nonce) };
+    this.put('cluster', { ...meta, restore });
+    this.settle();
+    return `${restore.folder}/_/db/0`;
+  }
+}
+
+function withFailedCheck(storage = remote): Cluster {
+  const cluster = new Cluster(storage);
+  cluster.wait(dayS);
+  cluster.save('00000001');
+  cluster.report(damage);
+  return cluster;
+}
+
+test('a failed check shows as failed, the controller repairs, and a new backup replaces the damaged one', () => {
+  const cluster = withFailedCheck();
+  assert.equal(agesOf([cluster.record]).has_backup_failed, true);
+  cluster.wait(600);
+  assert.deepEqual([cluster.asked, cluster.orders()], [[`repair ${original}`], []]);
+
+  cluster.endMaintenance({ damaged: ['00000001', first] });
+  assert.deepEqual(
+    [cluster.record.snapshots.map((one) => [!!one.failed_at, !!one.readable_at]), cluster.findings, cluster.order.task],
+    [
+      [
+        [true, false],
+        [true, false],
+      ],
+      ['backups_damaged'],
+      'backup',
+    ],
+  );
+
+  cluster.save('00000002');
+  assert.deepEqual(cluster.asked, [`recheck ${original}`]);
+  cluster.endMaintenance({ damaged: [] });
+  cluster.report();
+  assert.deepEqual([cluster.findings, agesOf([cluster.record]).has_backup_failed], [[], undefined]);
+});
+
+test("a node's false report of damage changes no other backup, and the next check waits for an hour", () => {
+  const cluster = withFailedCheck();
+  cluster.endMaintenance({ damaged: [], isIntact: true });
+  cluster.wait(60);
+  cluster.report({ ...damage, damaged: [first], deleted: [first] });
+  assert.deepEqual([cluster.asked, !!cluster.record.snapshots.at(-1)?.readable_at], [[], true]);
+  cluster.wait(3600);
+  assert.deepEqual(cluster.asked, [`repair ${original}`]);
+});
+
+test('a node repairs its own directory; if that fails, it is a problem, and backups continue', () => {
+  const cluster = withFailedCheck(directory);
+  assert.deepEqual([cluster.asked, cluster.order.maintenance?.work], [[], 'repair']);
+  cluster.report({ state: 'failed', problem: 'that needs restic 0.17 or newer' });
+  assert.ok(cluster.findings.includes('backups_not_repaired'));
+  assert.deepEqual(cluster.orders(), []);
+  cluster.wait(60);
+  cluster.report({ damaged: [] });
+  assert.deepEqual([cluster.findings, cluster.order.snapshot], [['data_verify_failed'], '00000001']);
+});
+
+test('a backup whose restore fails is no longer readable, unless the node was the cause', () => {
+  const snapshot = { id: first, at: timestamp(0), content: 'files' } as const;
+  for (const inconclusive of [true, false]) {
+    const cluster = new Cluster();
+    cluster.restore();
+    cluster.settle();
+    cluster.report({ state: 'failed', problem: 'no', snapshot, inconclusive });
+    const [{ failed_at: failedAt, readable_at: readableAt } = assert.fail()] = cluster.record.snapshots;
+    assert.deepEqual([!!readableAt, !!failedAt, cluster.asked], [inconclusive, !inconclusive, []]);
+  }
+});
+
+test('a restore of the undamaged files waits for the repair that a failed restore has started', () => {
+  const cluster = new Cluster();
+  cluster.restore({ as: 'whole' });
+  cluster.settle();
+  cluster.report(damage);
+  cluster.restore({ as: 'rest', skips_damaged: true });
+  cluster.settle();
+  assert.throws(() => cluster.order, /no order/);
+  cluster.endMaintenance({ damaged: [first] });
+  assert.deepEqual([cluster.order.skips_damaged, cluster.order.snapshot], [true, first]);
+});
+
+test('two clusters that are restored from one backup write and delete only in repositories of their own', () => {
+  for (const [nonce, storage] of Object.entries({ aaaaaaaa: remote, bbbbbbbb: directory })) {
+    const cluster = new Cluster(storage);
+    const own = cluster.restoreCluster(nonce);
+    cluster.wait(dayS);
+    cluster.save('00000001');
+    const list = cluster.orders().find(({ maintenance }) => maintenance) ?? assert.fail('no list');
+    assert.deepEqual([list.maintenance?.work, list.repository?.path], ['list', original]);
+    const found = { id: 'f0f0f0f0', at: timestamp(cluster.nowMs + 1e9), content: 'files' } as const;
+    cluster.put(
+      'volume-order',
+      { ...list, status: { state: 'done', damaged: [], snapshots: [found] } },
+      'n0',
+      list.order_id,
+    );
+    cluster.settle();
+    for (const id of ['00000002', '00000003']) {
+      cluster.report();
+      cluster.wait(dayS);
+      cluster.save(id);
+    }
+    assert.deepEqual(cluster.forgotten, [`${own} 00000001`]);
+    assert.deepEqual(
+      cluster.record.snapshots.map(({ id, repository = own }) => `${repository} ${id}`),
+      [`${own} 00000003`, `${own} 00000002`, `${original} f0f0f0f0`, `${original} ${first}`],
+    );
+    assert.equal(cluster.record.backup?.warning, undefined);
+  }
+});
+
+test('a cluster that is restored twice reads each backup from the repository that has it', () => {
+  const cluster = new Cluster();
+  const second = cluster.restoreCluster('aaaaaaaa');
+  cluster.wait(dayS);
+  cluster.save('00000001');
+  while (cluster.orders().length > 0) cluster.report({ damaged: [] });
+  cluster.restoreCluster('bbbbbbbb');
+  const paths = [undefined, first, 'f0f0f0f0'].map((snapshot, at) => {
+    cluster.restore({ snapshot, as: `copy-${at}` });
+    cluster.settle();
+    const path = cluster.order.repository?.path;
+    cluster.cancel();
+    cluster.settle();
+    return path;
+  });
+  assert.deepEqual(paths, [second, original, second]);
+});
+
+test('a deletion of inherited backups is not retried, and no restored copy carries it out', () => {
+  const cluster = new Cluster();
+  cluster.restoreCluster('aaaaaaaa');
+  const request = (): void => {
+    const place = { target: 'far', repository: original };
+    cluster.put('backup', withWork(cluster.record, 'delete_inherited', place, cluster.nowMs), 'db', '0');
+    cluster.settle();
+  };
+  request();
+  cluster.endMaintenance({ problem: 'another cluster still uses the repository' });
+  cluster.wait(3600);
+  assert.deepEqual(cluster.asked, []);
+
+  request();
+  cluster.restoreCluster('bbbbbbbb');
+  assert.deepEqual([cluster.asked, cluster.record.snapshots.length], [[], 1]);
+
+  request();
+  cluster.endMaintenance({ damaged: [] });
+  assert.deepEqual(cluster.record.snapshots, []);
+});

@@ -1,0 +1,49 @@
+// Repairs a repository, and deletes backups for a user. A controller does that at an S3 or SFTP target, and a node in
+// its directory.
+// Guarantees: only this restic's own findings count as damage. A repair deletes no snapshot.
+import type { Maintenance, Maintained } from '#model/backups/backups.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import type { Restic } from './restic.ts';
+
+/** The limit of the schemas. */
+const mostDamaged = 1000;
+
+/** Does any work except `list`, in a repository that exists. Throws as `Restic`, and `conflict`. */
+export async function maintain(
+  restic: Restic,
+  { damaged = [], restored_at: restoredAt, work }: Maintenance,
+): Promise<Maintained> {
+  if (work === 'repair')
+    return (await restic.repair()) ? { damaged: await findDamaged(restic) } : { damaged: [], isIntact: true };
+  if (work === 'delete_inherited') return deleteInherited(restic, parseTimestamp(restoredAt ?? '') ?? 0);
+
+  // A later backup may have stored the lost data again.
+  const found = await findDamaged(restic, damaged);
+  if (work !== 'delete_damaged') return { damaged: found };
+  // The next prune deletes their data, after its checks.
+  await restic.forget(found, { keepsData: true });
+  return { damaged: [], deleted: found };
+}
+
+async function findDamaged(restic: Restic, among?: readonly string[]): Promise<string[]> {
+  const damaged: string[] = [];
+  // One at a time: the paths of a forged snapshot could imitate restic's lines about another one.
+  for (const { id } of await restic.snapshots())
+    if (damaged.length < mostDamaged && (among?.includes(id) ?? true) && (await restic.lostIn(id)).length > 0)
+      damaged.push(id);
+  return damaged;
+}
+
+async function deleteInherited(restic: Restic, restoredMs: number): Promise<Maintained> {
+  const all = await restic.snapshots();
+  const later = all.find(({ atMs }) => atMs > restoredMs);
+  if (later)
+    throw new PhotonError(
+      'conflict',
+      `another cluster still uses the repository: it has saved ${later.id} there at ${timestamp(later.atMs)}`,
+      { next: 'To remove these backups only from the lists of this cluster, add --keep-files' },
+    );
+  await restic.forget(all.map(({ id }) => id));
+  return { damaged: [] };
+}

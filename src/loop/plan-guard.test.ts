@@ -101,7 +101,10 @@ test('further slow records and versions of a stack cost little time', async () =
 test('of the records of a stack that are only slow together, enough are frozen, and none of another stack', async () => {
   const chain = many(400, 0, 'chain').map((input) => ({ ...input, pairMs: 0.1 }));
   const frozen = await new Daemon().settle([...others, ...chain]);
-  assert.deepEqual(frozen, chain.slice(100).map(({ key }) => key));
+  assert.deepEqual(
+    frozen,
+    chain.slice(100).map(({ key }) => key),
+  );
 });
 
 test('a frozen record gets another try, so a freeze ends with its cause', async () => {

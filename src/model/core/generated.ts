@@ -43,6 +43,10 @@ export type Maintenance = {
   target: DnsLabel;
   repository: RepositoryPath;
   /**
+   * The node that has met the damage. Each node may have a directory of its own.
+   */
+  node_id?: string;
+  /**
    * From then on, no backup of that repository starts until the work has ended.
    */
   due_at: string;

@@ -12,8 +12,11 @@ const relay = `{
   done
 } 2>/dev/null | while ! cat 2>/dev/null; do sleep 1; done`;
 
-/** In a session of its own and without the daemon's token, the relay is not killed with the daemon. */
-const start = 'exec > >(exec env -i PATH="$PATH" setsid --fork bash -c "$0") 2>&1; wait $!; exec "$@"';
+/**
+ * In a session of its own and without the daemon's token, the relay is not killed with the daemon. `setsid --fork`
+ * returns before its child has left the group, so the first `setsid` leaves it beforehand.
+ */
+const start = 'exec > >(exec env -i PATH="$PATH" setsid setsid --fork bash -c "$0") 2>&1; wait $!; exec "$@"';
 
 /** The arguments of bash that run the command after them with such a relay. */
 export const withLogRelay = ['-c', start, relay];

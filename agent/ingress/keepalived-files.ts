@@ -22,7 +22,7 @@ export function keepalivedConf(config: KeepalivedConfig, script: string): string
   const checks = [
     { name: 'answers', weight: weights.answers, fall: 2, rise: 2 },
     // The proxies serve without a disk, but get no new routes or certificates. A snapshot freezes it only briefly.
-    { name: 'disk', weight: weights.disk, fall: 3, rise: 1, interval: 5 },
+    { name: 'disk', weight: weights.disk, fall: 3, rise: 3, interval: 5 },
     // VRRP alone leaves the address with a node that sends, but receives nothing.
     ...(peers.length > 0 ? [{ name: 'receives', weight: weights.receives, fall: 2, rise: 1 }] : []),
     ...(sidecarPort === undefined ? [] : [{ name: 'sidecar', weight: weights.sidecar, fall: 3, rise: 2 }]),

@@ -118,15 +118,15 @@ async function responds(pid: number, request: HttpRequest, timeoutMs = hangsAfte
 
 /**
  * Returns a check for keepalived, which serves no requests: its child for VRRP must have finished a script since the
- * previous check. It runs several each second.
+ * previous check, or wait for its memory. It runs several scripts each second.
  */
 function scriptWatcher(): Daemon['responds'] {
   let previousFaults: number | undefined;
   return (pid) => {
-    const vrrp = oldestChildOf(pid);
-    const faults = vrrp === undefined ? undefined : kernelProcess(vrrp)?.childFaults;
-    const hasRunScripts = faults !== previousFaults;
-    previousFaults = faults;
-    return Promise.resolve(hasRunScripts && !isStopped(pid));
+    const child = oldestChildOf(pid);
+    const vrrp = child === undefined ? undefined : kernelProcess(child);
+    const works = vrrp?.childFaults !== previousFaults || vrrp?.state === 'D';
+    previousFaults = vrrp?.childFaults;
+    return Promise.resolve(works && !isStopped(pid));
   };
 }

@@ -4,7 +4,7 @@
 set -eu
 PATH=$PATH:/usr/sbin:/sbin
 cd "$1"
-truncate --size=2G disk
+truncate --size=4G disk
 mkfs.ext4 -q disk
 mkdir root
 mount -o loop disk root

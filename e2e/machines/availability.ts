@@ -142,6 +142,8 @@ export const smallServer = ['--cpu=600', '--memory=512'];
 
 export interface Shop {
   cluster: InstalledCluster;
+  /** The floating address. */
+  address: string;
   /** Writes through the floating address. */
   writer: Writer;
   /**
@@ -197,8 +199,8 @@ export const faults = {
 
 const plannedFaults: (keyof typeof faults)[] = ['is drained', 'is rebooted'];
 
-/** Installs three machines, and runs the commands of docs/guides/high-availability.md. */
-export async function openShop(name: string): Promise<Shop> {
+/** Installs three machines, and runs the commands of docs/guides/high-availability.md. `prepare`: runs before them. */
+export async function openShop(name: string, prepare?: (cluster: InstalledCluster) => Promise<void>): Promise<Shop> {
   const cluster = await installCluster({ name, machines: [{ roles: 'ingress' }, {}, {}], hasDefaultTimings: true });
   const { first, machines, net } = cluster;
   const [apt, address] = [await serveApt(net.gateway), net.address(100)];
@@ -218,6 +220,7 @@ export async function openShop(name: string): Promise<Shop> {
   };
   try {
     const { ctl, sql } = operatorOn(first);
+    await prepare?.(cluster);
     await Promise.all([addAptPostgres(machines, apt), trustSsh(first, machines.slice(1))]);
     await ctl('control-plane', 'add', 'node-2', 'node-3', '--etcd', etcdProgram, '--yes');
     assert.equal((await setFloatingAddress(cluster.admin, address)).code, 0);
@@ -257,7 +260,7 @@ export async function openShop(name: string): Promise<Shop> {
       for (const machine of machines.toSorted((a, b) => Number(b.name === primary) - Number(a.name === primary)))
         await survive(fault, machine);
     };
-    return { cluster, writer, survive, surviveOnEach, healed, stop };
+    return { cluster, address, writer, survive, surviveOnEach, healed, stop };
   } catch (error) {
     await stop();
     throw error;

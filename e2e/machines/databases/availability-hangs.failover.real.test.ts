@@ -1,20 +1,26 @@
-// Processes of the database and of the store hang on three machines, while clients write. Each case prints the longest
-// gap for writes.
+// A disk, and processes of the database and of the store, hang on three machines, while clients write. Each case prints
+// the longest gap for writes.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { after, afterEach, before, test, type TestContext } from 'node:test';
+import type { Disk } from '#e2e/harness/disk.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { longestGapS, openShop, operatorOn, type Shop } from '#e2e/machines/availability.ts';
 import { containerOf } from '#e2e/machines/databases.ts';
+import { machinesWith } from '#e2e/machines/floating-address.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
+import { bootFromOwnDisk } from '#e2e/machines/own-disk.ts';
 import { quote } from '#install/ssh/shell.ts';
+import { installPorts } from '#model/install/installation.ts';
 import type { Alert } from '#plan/explain/problems/alerts.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 
 let shop: Shop;
+const disks = new Map<Machine, Disk>();
+const agentReadiness = `127.0.0.1:${installPorts.agentHealth}/readyz`;
 const alerts: Alert['firing'] = [];
 const receiver = createServer((request, response) => {
   void text(request).then((body) => {
@@ -24,7 +30,10 @@ const receiver = createServer((request, response) => {
 });
 
 before(async () => {
-  shop = await openShop('availability-hangs');
+  shop = await openShop('availability-hangs', async ({ machines }) => {
+    await onAll(machines, async (machine) => disks.set(machine, await bootFromOwnDisk(machine)));
+    await onAll(machines, (machine) => waitFor('its agent', () => machine.must(`curl -fsS ${agentReadiness}`)));
+  });
   const { admin, net } = shop.cluster;
   await once(receiver.listen(0, net.gateway), 'listening');
   const url = `http://${net.gateway}:${(receiver.address() as AddressInfo).port}/`;
@@ -33,6 +42,7 @@ before(async () => {
 afterEach((t) => shop?.cluster.explainFailure(t));
 after(async () => {
   receiver.close();
+  for (const disk of disks.values()) await disk.remove();
   await shop?.stop();
 });
 
@@ -50,9 +60,14 @@ async function primaryMachine(): Promise<Machine> {
 }
 
 /** Waits until `problems` lists this one, and an alert has a problem of its subject. Returns the exit code. */
-async function reported(subject: string, reason: string, pattern: RegExp): Promise<number | null> {
+async function reported(
+  subject: string,
+  reason: string,
+  pattern: RegExp,
+  askedOn = shop.cluster.first,
+): Promise<number | null> {
   const { code, severity } = await waitFor(`the problem ${reason}`, async () => {
-    const { code, stdout } = await shop.cluster.admin.ctl(['problems', '-o', 'json']);
+    const { code, stdout } = await askedOn.run('photoncloud-ctl problems -o json');
     const found = (JSON.parse(stdout) as ClusterProblem[]).find(
       (problem) => problem.subject === subject && problem.reason === reason && pattern.test(problem.message),
     );
@@ -85,6 +100,40 @@ async function survive(t: TestContext, hang: (primary: Machine) => Promise<unkno
   process.stderr.write(`${t.name}: the longest gap for writes was ${gapS.toFixed(1)} s\n`);
   await operatorOn(cluster.first).assertNoWriteIsLost(writer);
 }
+
+/** Moves the floating address to a machine, by stopping the Caddys of the others meanwhile. */
+async function moveAddressTo(holder: Machine): Promise<void> {
+  const { address, cluster, writer } = shop;
+  const others = cluster.machines.filter((machine) => machine !== holder);
+  const signal = (name: string): Promise<unknown> =>
+    onAll(others, (machine) => machine.run(`kill -${name} $(pgrep -x caddy)`));
+  await waitFor('the move of the address', async () => {
+    const holders = await machinesWith(address, cluster.machines);
+    if (holders.length === 1 && holders[0] === holder) return true;
+    await signal('STOP');
+    return false;
+  });
+  await signal('CONT');
+  await Promise.all([shop.healed(), writer.writesAgain()]);
+}
+
+test('the disk of the machine with the floating address and the primary hangs: others take over both', async (t) => {
+  await moveAddressTo(await primaryMachine());
+  await survive(t, async (primary) => {
+    const others = shop.cluster.machines.filter((machine) => machine !== primary);
+    const disk = disks.get(primary) ?? assert.fail();
+    assert.deepEqual(await machinesWith(shop.address, others), []);
+    await disk.freeze();
+    try {
+      await failedOverFrom(primary);
+      await waitFor('the move of the address', async () => (await machinesWith(shop.address, others)).length === 1);
+      await reported('store', 'store_member_down', new RegExp(`at ${primary.ip} `), others[0]);
+      await shop.writer.writesAgain();
+    } finally {
+      await disk.thaw();
+    }
+  });
+});
 
 test("the primary's postmaster hangs: that is critical, and a standby takes over", (t) =>
   survive(t, async (primary) => {

@@ -159,10 +159,14 @@ test('a container cannot send VRRP', async () => {
 });
 
 test('a node whose Caddy does not respond releases the address', async () => {
-  await one.must('kill -STOP $(pgrep -x caddy)');
+  // The agent replaces a Caddy that hangs.
+  const hang = one.start(
+    'until [ -e /tmp/resume ]; do kill -STOP $(pgrep -x caddy); sleep 0.5; done; kill -CONT $(pgrep -x caddy)',
+  );
   await heldByOneOf([two, three], [one]);
   await says('why node/node-1', /cannot take the floating address/);
-  await one.must('kill -CONT $(pgrep -x caddy)');
+  await one.must('touch /tmp/resume');
+  await hang.ended;
   await heldByOneOf([one], [two, three]);
 });
 

@@ -1,6 +1,7 @@
 // Daemons and a disk that hang, on two ingress nodes. The first one has the store and the controller.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
+import type { Disk } from '#e2e/harness/disk.ts';
 import { type HostNet, inNet } from '#e2e/harness/net.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { serviceOf } from '#e2e/scenarios/support.ts';
@@ -8,12 +9,12 @@ import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts'
 import { machinesWith, setFloatingAddress, settledHolder } from '#e2e/machines/floating-address.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
-import { bootFromOwnDisk, type OwnDisk } from '#e2e/machines/own-disk.ts';
+import { bootFromOwnDisk } from '#e2e/machines/own-disk.ts';
 
 let cluster: InstalledCluster;
 let one: Machine;
 let two: Machine;
-let disk: OwnDisk;
+let disk: Disk;
 let client: HostNet;
 let address: string;
 let containers: string[];
@@ -70,7 +71,7 @@ before(async () => {
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(async () => {
-  disk?.release();
+  await disk?.remove();
   await cluster?.stop();
 });
 
@@ -139,9 +140,19 @@ test('systemd restarts a hung agent and a hung controller, which first loses its
   assert.deepEqual(await Promise.all([mainPidOf(one, 'agent'), mainPidOf(one, 'chainfire')]), idle);
 });
 
+test('systemd restarts a hung store, and neither the controller nor an agent', async () => {
+  const others = (): Promise<string[]> =>
+    Promise.all([mainPidOf(one, 'controller'), mainPidOf(one, 'agent'), mainPidOf(two, 'agent')]);
+  const pids = await others();
+  await hangUntilReplaced(one, () => mainPidOf(one, 'chainfire'));
+  await settledHolder(cluster.admin, 1);
+  assert.deepEqual(await others(), pids);
+});
+
 test("if the holder's disk hangs, its proxies still serve, and the address moves", async () => {
   await heldOnlyBy(one);
-  await disk.frozen(async () => {
+  await disk.freeze();
+  try {
     // The sidecar logs the first failure, and Caddy the request to its admin API.
     await waitFor('a logged failure', async () => (await statusAt(one.ip, 'broken.example')) === '503');
     await one.must(
@@ -151,7 +162,9 @@ test("if the holder's disk hangs, its proxies still serve, and the address moves
     await heldOnlyBy(two);
     await serves(address);
     await serves(one.ip);
-  });
+  } finally {
+    await disk.thaw();
+  }
   await heldOnlyBy(one);
   await settledHolder(cluster.admin, 1);
 });

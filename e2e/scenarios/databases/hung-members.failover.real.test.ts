@@ -154,6 +154,18 @@ test('a primary that is busy, and then out of connections, is not killed', async
   assert.ok(await write(primary));
 });
 
+test("a primary is not killed because its watcher's psql is too slow to connect", async () => {
+  const primary = await primaryAmong();
+  const started = await startedAt(primary);
+  const psql = '/usr/lib/postgresql/$PG_MAJOR/bin/psql';
+  const slow = String.raw`#!/bin/sh\necho >>/tmp/attempts\nexec sleep 60\n`;
+  await inMember(primary, `mv ${psql} ${psql}.real; printf '${slow}' >${psql}; chmod +x ${psql}`);
+  // Four attempts in a row are a hang.
+  await waitFor('six attempts', async () => Number(await inMember(primary, 'wc -l </tmp/attempts')) >= 6);
+  await inMember(primary, `mv ${psql}.real ${psql}`);
+  assert.equal(await startedAt(primary), started);
+});
+
 test('a hung primary without a synchronous standby is not killed, and its check says why', async () => {
   const primary = await primaryAmong();
   const started = await startedAt(primary);

@@ -58,7 +58,7 @@ pg_basebackup --no-password --checkpoint=fast --dbname="$from" --pgdata="$to.new
 mv -T "$to.new" "$to"
 sync "$to/.."`;
 
-const common = String.raw`import glob, http.client, json, os, pwd, re, shutil, signal, subprocess, sys, threading, time
+const common = String.raw`import glob, http.client, json, os, pwd, re, shutil, signal, socket, subprocess, sys, threading, time
 
 HOSTS = os.environ['MEMBER_HOSTS'].split()
 SLOT = int(os.environ['PHOTONCLOUD_SLOT'])
@@ -323,11 +323,14 @@ def serves_reads(host):
     return status_of(host, ${memberPorts.etcd}, '/health') == 200
 
 def guard_etcd():
+    patience_s = HUNG_AFTER_S
     for symptom, seconds in symptoms(lambda: not serves_reads(LOCAL) and programs['etcd'].pid):
-        if not symptom: remove('${memberFiles.etcdDown}')
+        if not symptom:
+            patience_s = HUNG_AFTER_S
+            remove('${memberFiles.etcdDown}')
         # An election takes less.
         if seconds >= 5: write('${memberFiles.etcdDown}', '')
-        if seconds < HUNG_AFTER_S: continue
+        if seconds < patience_s: continue
         # A restart brings back no majority.
         responds = status_of(LOCAL, ${memberPorts.etcd}, '/version') == 200
         if responds and not any(serves_reads(f'{host}.') for host in HOSTS if host != HOST): continue
@@ -336,6 +339,8 @@ def guard_etcd():
         print('restarting etcd: it serves no reads', flush=True)
         hung.wait()
         start_etcd()
+        # On a slow machine, or without a majority, its start takes longer than a hang.
+        patience_s *= 2
 
 def observe_patroni():
     # It is absent while a hung PostgreSQL is replaced.
@@ -358,12 +363,19 @@ def guard_patroni():
         hung.wait()
         if not stopping.is_set(): start_patroni()
 
+def silence_of_postmaster():
+    # On a machine that swaps, psql may not even have connected. A postmaster has no work without a connection.
+    with socket.socket() as connection:
+        connection.settimeout(1)
+        connection.connect_ex((LOCAL, 5432))
+    return silence_of(read(f'{DATA}/postmaster.pid').partition('\n')[0])
+
 def observe_postgres():
     global is_standby
     command = ['psql', '-XAtw', '-U', 'postgres', '-c', ${JSON.stringify(progressQuery)}]
     # A server that starts, recovers or has too many clients refuses at once.
     try: answer = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S).stdout.strip()
-    except subprocess.TimeoutExpired: return silence_of(read(f'{DATA}/postmaster.pid').partition('\n')[0])
+    except subprocess.TimeoutExpired: return silence_of_postmaster()
     in_recovery, _, symptom = answer.partition('|')
     is_standby = in_recovery == 't'
     return symptom

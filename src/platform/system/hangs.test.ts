@@ -2,8 +2,10 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { test, type TestContext } from 'node:test';
+import { waitFor } from '#e2e/harness/scratch.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { busyWriteCalls, hangsAfterMs, watchForHang } from './hangs.ts';
+import { type Activity, activityOf } from './procfs.ts';
 
 const never = (): Promise<boolean> => new Promise(() => undefined);
 
@@ -12,12 +14,14 @@ async function watch(t: TestContext, responds: (clock: SimulatedClock) => Promis
   const [clock, child, seen] = [new SimulatedClock(), spawn('cat'), { hangs: 0 }];
   t.after(() => child.kill());
   await once(child, 'spawn');
+  const sleeps = (): Promise<unknown> => waitFor('its sleep', () => activityOf(child.pid ?? 0).states.join() === 'S');
+  await sleeps();
   watchForHang(clock, { pid: child.pid ?? 0, responds: () => responds(clock), onHang: () => seen.hangs++ });
   const work = async (): Promise<void> => {
     child.stdin.write('request');
     await once(child.stdout, 'data');
   };
-  return { clock, seen, work };
+  return { clock, seen, sleeps, work };
 }
 
 test('a process that neither responds nor works hangs, and is reported once', async (t) => {
@@ -35,12 +39,42 @@ test('a process that responds late does not hang', async (t) => {
 });
 
 test('an overloaded process that misses each check does not hang while it completes requests', async (t) => {
-  const { clock, seen, work } = await watch(t, never);
+  const { clock, seen, sleeps, work } = await watch(t, never);
   for (let round = 0; round < 5; round++) {
     for (let request = 0; request <= busyWriteCalls; request++) await work();
     await clock.advance(hangsAfterMs);
   }
   assert.equal(seen.hangs, 0);
+  await sleeps();
   await clock.advance(2 * hangsAfterMs);
   assert.equal(seen.hangs, 1);
+});
+
+test('a process that gets no processor time does not hang, unless it is stopped', async (t) => {
+  // In simulated time, it hardly runs.
+  const [clock, child, seen] = [new SimulatedClock(), spawn('sh', ['-c', 'echo; while :; do :; done']), { hangs: 0 }];
+  t.after(() => child.kill('SIGKILL'));
+  await once(child.stdout, 'data');
+  const pid = child.pid ?? 0;
+  watchForHang(clock, { pid, responds: never, onHang: () => seen.hangs++ });
+  await clock.advance(3 * hangsAfterMs);
+  assert.equal(seen.hangs, 0);
+
+  child.kill('SIGSTOP');
+  await waitFor('the stop', () => activityOf(pid).states.join() === 'T');
+  await clock.advance(hangsAfterMs);
+  assert.equal(seen.hangs, 1);
+});
+
+test('a process that swaps does not hang, and one in an endless loop does', async () => {
+  const hangsWith = async (states: string[]): Promise<boolean> => {
+    const clock = new SimulatedClock();
+    const observe = (): Activity => ({ writeCalls: 0, cpuS: clock.monotonic() / 2000, states });
+    let hangs = false;
+    watchForHang(clock, { pid: 0, responds: never, onHang: () => (hangs = true) }, observe);
+    await clock.advance(10 * hangsAfterMs);
+    return hangs;
+  };
+  assert.equal(await hangsWith(['S', 'D']), false);
+  assert.equal(await hangsWith(['R', 'S']), true);
 });

@@ -1,9 +1,10 @@
 // Finds out whether another process of this machine hangs.
 // Guarantees: a process hangs only if it has responded to no check for 20 seconds, and has done no other work in that
-// time. So an overloaded proxy that still completes requests does not hang. A pause of this process does not count.
+// time. So an overloaded proxy that still completes requests does not hang, nor does one that waits for a processor or
+// for its memory. A pause of this process counts as one check.
 import type { Clock, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
-import { writeCallsOf } from './procfs.ts';
+import { type Activity, activityOf } from './procfs.ts';
 
 const checkEveryMs = 5000;
 const maxMissedChecks = 4;
@@ -11,6 +12,8 @@ const maxMissedChecks = 4;
 export const hangsAfterMs = maxMissedChecks * checkEveryMs;
 /** A proxy writes for each request. The threads of a stuck one may still wake each other a few times. */
 export const busyWriteCalls = 10;
+/** A process that has had this much processor time without a response is in an endless loop. */
+const spinsAfterCpuS = 5;
 
 export interface Watched {
   pid: number;
@@ -20,18 +23,25 @@ export interface Watched {
   onHang: () => void;
 }
 
+/** Checks whether a silent process waits for a processor, or for a disk, as it does while the machine swaps. */
+function waitsForMachine(before: Activity, now: Activity): boolean {
+  if (now.states.includes('D')) return true;
+  return now.states.includes('R') && now.cpuS - before.cpuS < spinsAfterCpuS;
+}
+
 /** Checks a process until the result is cancelled. */
-export function watchForHang(clock: Clock, { onHang, pid, responds }: Watched): Timer {
+export function watchForHang(clock: Clock, { onHang, pid, responds }: Watched, observe = activityOf): Timer {
   let missedChecks = 0;
-  let writeCalls = writeCallsOf(pid);
+  let atLastResponse = observe(pid);
   const noteLife = (): void => {
     missedChecks = 0;
-    writeCalls = writeCallsOf(pid);
+    atLastResponse = observe(pid);
   };
 
   const timer = repeat(clock, checkEveryMs, 'probe', async () => {
-    if (writeCallsOf(pid) - writeCalls >= busyWriteCalls) noteLife();
-    if (missedChecks === maxMissedChecks) {
+    const activity = observe(pid);
+    if (activity.writeCalls - atLastResponse.writeCalls >= busyWriteCalls) noteLife();
+    if (missedChecks >= maxMissedChecks && !waitsForMachine(atLastResponse, activity)) {
       timer.cancel();
       return onHang();
     }

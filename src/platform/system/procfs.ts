@@ -56,10 +56,23 @@ export function kernelProcess(pid: number): KernelProcess | undefined {
   return { pid, title, startTime: fields[19] ?? '', state: fields[0] ?? '', parent, session, cpuS, childFaults };
 }
 
-/** Returns how often a process has written to a file, a pipe or a socket; 0 if the kernel does not say. */
-export function writeCallsOf(pid: number): number {
+export interface Activity {
+  /** How often the process has written to a file, a pipe or a socket; 0 if the kernel does not say. */
+  writeCalls: number;
+  cpuS: number;
+  /** The state of each thread. */
+  states: string[];
+}
+
+/** Returns what a process has done so far, and what its threads do now. */
+export function activityOf(pid: number): Activity {
   const counters = unlessThrown(() => readFileSync(`/proc/${pid}/io`, 'utf8')) ?? '';
-  return Number(/^syscw: (\d+)$/m.exec(counters)?.[1] ?? 0);
+  const threads = unlessThrown(() => readdirSync(`/proc/${pid}/task`)) ?? [];
+  return {
+    writeCalls: Number(/^syscw: (\d+)$/m.exec(counters)?.[1] ?? 0),
+    cpuS: kernelProcess(pid)?.cpuS ?? 0,
+    states: threads.flatMap((thread) => kernelProcess(Number(thread))?.state ?? []),
+  };
 }
 
 /** False for a zombie, and for another process that has reused the pid. */

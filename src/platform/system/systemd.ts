@@ -23,26 +23,41 @@ export async function readUnitState(unit: string): Promise<UnitState> {
 
 /** A unit survives the loss of two reports. Each starts a process. */
 const reportsPerTimeout = 4;
-/** For a unit without a watchdog, whose first report may have failed. */
-const defaultTimeoutMs = 180_000;
+/** The timeout while the machine is slow. A unit without a watchdog reports at its pace, as a report may fail. */
+const longTimeoutMs = 180_000;
+/** How long a machine counts as slow after a lost report. */
+const slowForMs = 600_000;
+
+const notifySystemd = (socket: string, fields: readonly string[]): Promise<unknown> =>
+  runProgram('env', [`NOTIFY_SOCKET=${socket}`, 'systemd-notify', '--ready', ...fields]);
 
 /**
  * Returns the function that a program's loop calls after each successful pass. From the first call on, a timer reports
  * to systemd that the program is ready and alive. So systemd restarts a program that is stopped, whose event loop is
  * stuck, or whose last pass was more than `stalledAfterMs` ago. Outside a unit of `Type=notify` it does nothing.
+ *
+ * After a slow start or a late report, it asks for a longer timeout: a restart makes a slow machine only slower.
  */
-export function createWatchdog(clock: Clock, log: Log, stalledAfterMs = 140_000): () => void {
+export function createWatchdog(clock: Clock, log: Log, stalledAfterMs = 140_000, notify = notifySystemd): () => void {
   const socket = process.env['NOTIFY_SOCKET'];
-  const timeoutMs = Number(process.env['WATCHDOG_USEC']) / 1000 || defaultTimeoutMs;
+  const unitTimeoutMs = Number(process.env['WATCHDOG_USEC'] ?? 0) / 1000;
   // Children must not report for this program.
   delete process.env['NOTIFY_SOCKET'];
   if (socket === undefined) return () => undefined;
 
+  const everyMs = (unitTimeoutMs || longTimeoutMs) / reportsPerTimeout;
   let lastPassAtMs: number | undefined;
+  let reportedAtMs = clock.monotonic();
+  let slowUntilMs = -Infinity;
+
   const report = async (): Promise<void> => {
-    if (clock.monotonic() - (lastPassAtMs ?? 0) > stalledAfterMs) return;
+    const nowMs = clock.monotonic();
+    if (nowMs - (lastPassAtMs ?? 0) > stalledAfterMs) return;
+    if (nowMs - reportedAtMs > 2 * everyMs) slowUntilMs = nowMs + slowForMs;
+    const timeoutMs = nowMs < slowUntilMs ? Math.max(unitTimeoutMs, longTimeoutMs) : unitTimeoutMs;
     try {
-      await runProgram('env', [`NOTIFY_SOCKET=${socket}`, 'systemd-notify', '--ready', 'WATCHDOG=1']);
+      await notify(socket, unitTimeoutMs > 0 ? ['WATCHDOG=1', `WATCHDOG_USEC=${Math.round(timeoutMs * 1000)}`] : []);
+      reportedAtMs = clock.monotonic();
     } catch (err) {
       log.warn({ err }, 'could not report to systemd');
     }
@@ -52,6 +67,6 @@ export function createWatchdog(clock: Clock, log: Log, stalledAfterMs = 140_000)
     lastPassAtMs = clock.monotonic();
     if (!isFirst) return;
     void report();
-    repeat(clock, timeoutMs / reportsPerTimeout, 'watchdog', report);
+    repeat(clock, everyMs, 'watchdog', report);
   };
 }

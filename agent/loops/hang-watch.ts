@@ -1,4 +1,5 @@
-// Kills a sidecar, a managed Caddy or a keepalived that hangs. The planner then starts it again, as after a crash.
+// Kills a sidecar, a managed Caddy or a keepalived that hangs. The planner then starts it again, as after a crash
+// (ADR 45).
 // Guarantees: no check depends on an app, a controller, the store or the disk. Apps are never killed.
 import { explain } from '#model/explain/reasons.ts';
 import { caddyAddressesOf } from '#model/ingress/routes.ts';

@@ -6,9 +6,10 @@ import type { Assignment } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { DatabaseView, FoundDatabase } from '#plan/core/node/snapshot.ts';
 
-const old = { id: 'postgres.1', path: '/pg/18', isStandby: false };
-const fresh = { id: 'postgres.2', path: '/pg/data', isStandby: false };
-const mysql = { id: 'mysql.1', path: '/pg/mysql', isStandby: false };
+const found = (id: string, path: string): FoundDatabase => ({ id, path, isStandby: false, isInMemory: false });
+const old = found('postgres.1', '/pg/18');
+const fresh = found('postgres.2', '/pg/data');
+const mysql = found('mysql.1', '/pg/mysql');
 const recorded = { id: old.id, volume: 'data', path: old.path };
 const run = { driver: 'docker' as const, image: 'example/app:1', volumes: [{ source: 'data', target: '/pg' }] };
 
@@ -70,19 +71,55 @@ test('a database that an app creates after a crash is held too', () =>
     assert.deepEqual([await stateOf(bed), disk.wasClosed.includes(false)], [held, false]);
   }));
 
-test('a decision holds for each database that the run opens, and all are reported', () =>
+for (const [cause, decision] of Object.entries({ decision: { id: 'any' }, restore: { id: 'any', volume: 'data' } }))
+  test(`a ${cause} holds for each database that the run opens, and all are reported`, () =>
+    withBed(async (bed) => {
+      const both = [recorded, { id: 'mysql.0' }];
+      const disk = await started(bed, serving(fresh), { databases: [...both, decision] });
+      const key = keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0');
+      await bed.put(key, { ...(await bed.read<Assignment>(key)), databases: [...both, { id: fresh.id }] });
+      disk.view = serving(fresh, mysql);
+      await bed.clock.advance(60_000);
+      assert.deepEqual(await stateOf(bed), ready);
+      assert.deepEqual(
+        (await bed.instance('web-0'))?.databases?.map(({ id }) => id),
+        [fresh.id, mysql.id],
+      );
+    }));
+
+test('an app that adds another kind of database may start that one first', () =>
   withBed(async (bed) => {
-    const both = [recorded, { id: 'mysql.0' }];
-    const disk = await started(bed, serving(fresh), { databases: [...both, { id: 'any' }] });
-    const key = keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0');
-    await bed.put(key, { ...(await bed.read<Assignment>(key)), databases: [...both, { id: fresh.id }] });
-    disk.view = serving(fresh, mysql);
+    const disk = await started(bed, serving(mysql));
+    assert.deepEqual(await stateOf(bed), ['starting', undefined, 'web-0 running', true]);
+    disk.view = serving(mysql, old);
     await bed.clock.advance(60_000);
     assert.deepEqual(await stateOf(bed), ready);
-    assert.deepEqual(
-      (await bed.instance('web-0'))?.databases?.map(({ id }) => id),
-      [fresh.id, mysql.id],
-    );
+  }));
+
+test('a database that an app starts long after its own start is not held', () =>
+  withBed(async (bed) => {
+    const disk = await started(bed, { ...starting, listens: true });
+    await bed.clock.advance(700_000);
+    disk.view = serving(fresh);
+    await bed.clock.advance(120_000);
+    assert.deepEqual(await stateOf(bed), ready);
+  }));
+
+test('a database in memory is not recorded, as each start creates another', () =>
+  withBed(async (bed) => {
+    await started(bed, serving({ ...fresh, isInMemory: true }), {});
+    assert.deepEqual([await stateOf(bed), (await bed.instance('web-0'))?.databases], [ready, undefined]);
+  }));
+
+test('without the store, a database restarts after a crash, and gets calls again', () =>
+  withBed(async (bed) => {
+    const disk = await started(bed, serving(old));
+    bed.runs[0]?.client.setPartition('refused');
+    await bed.clock.advance(120_000);
+    disk.wasClosed = [];
+    bed.host.crashUnit('web-0', 1);
+    await bed.clock.advance(60_000);
+    assert.deepEqual([bed.units()[0], disk.wasClosed[0], isClosed(bed)], ['web-0 running', true, false]);
   }));
 
 const known = { databases: [recorded] };
@@ -91,6 +128,11 @@ const cases: Record<string, [DatabaseView, Partial<Assignment>, unknown[]]> = {
   'a database outside of all volumes': [serving({ ...fresh, path: '/elsewhere' }), known, held],
   'another kind of database': [serving(mysql), known, held],
   'a new one of two databases': [serving(fresh, mysql), { databases: [recorded, { id: mysql.id }] }, held],
+  'a new one of two databases of a kind': [
+    serving(old, fresh),
+    { databases: [recorded, { id: 'postgres.3', volume: 'data', path: fresh.path }] },
+    held,
+  ],
   'a new database beside an older one without a record': [{ ...serving(fresh), older: [old] }, {}, held],
   'a database outside of the restored volume': [serving({ ...fresh, path: '/elsewhere' }), restored, held],
   'the database of a restore': [serving(fresh), restored, ready],
@@ -105,10 +147,11 @@ for (const [name, [view, change, expected]] of Object.entries(cases))
   test(`${name} is ${expected === held ? 'held' : 'ready'}`, () =>
     withBed(async (bed) => {
       await started(bed, view, change);
+      await bed.clock.advance(60_000);
       assert.deepEqual(await stateOf(bed), expected);
     }));
 
-test('a database that ran before it had an identity is recorded, without a restart or a closed port', () =>
+test('a database that ran before it had an identity is recorded and stays open, even beside an older one', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
     const volume = keyOf(cluster, 'volume', 'web', '0');
@@ -117,10 +160,11 @@ test('a database that ran before it had an identity is recorded, without a resta
     const { agent } = bed.run();
     await bed.assign('web-0', { run });
     const { container_id: container } = await bed.untilState('web-0', 'ready');
+    await bed.clock.advance(700_000);
     await agent.stop(0);
 
     const wasClosed: boolean[] = [];
-    bed.findDatabases = async () => serving(old);
+    bed.findDatabases = async ({ searched }) => ({ ...serving(old), older: searched.length > 0 ? [fresh] : [] });
     bed.findCopy = async () => ({ id: 'copy.db' });
     bed.run();
     const databases = async () => (await bed.read<Assignment>(volume))?.databases;

@@ -1,5 +1,5 @@
 // Observes which databases the apps of this node use (ADR 51).
-// Guarantees: each run of an app is read for its first minutes, and until a database serves in it. A pass waits only
+// Guarantees: each run of an app is read for its first minutes, and until it serves. A pass waits only
 // for the first read of an app that already runs, and only briefly: the disk may hang.
 import type { FindDatabases } from '#agent/core/interfaces.ts';
 import type { Part } from '#agent/core/part.ts';
@@ -9,7 +9,7 @@ import { dataVolumes } from '#model/volumes/mounts.ts';
 import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { DatabaseView } from '#plan/core/node/snapshot.ts';
-import { acceptsNextDatabase } from '#plan/volumes/database-ids.ts';
+import { anyDatabase } from '#plan/volumes/database-ids.ts';
 import { isClosed, mayUseDatabase, whyStoppedForDatabase } from '#plan/volumes/new-database.ts';
 import type { Clock, Log, Timer, Unit } from '#platform/ports.ts';
 
@@ -17,7 +17,7 @@ import type { Clock, Log, Timer, Unit } from '#platform/ports.ts';
 const pause = { share: 0.1, minMs: 50, maxMs: 60_000, maxClosedMs: 500 };
 /** An app that has opened neither a database nor a port by then may be ready without them. */
 const lateAfterMs = 30_000;
-/** An app may start several databases. */
+/** An app may start several databases. Later ones are its work, such as the tests that a CI server runs. */
 const watchMs = 600_000;
 const firstReadMs = 1000;
 
@@ -101,7 +101,10 @@ export class DatabaseWatch implements Part {
     const { assignment, name } = watched.work;
     const { address, pid, startedAt = 0 } = unit;
     const before = watched.view;
-    const searched = assignment.databases ? [] : dataVolumes(assignment.run).map(({ target }) => normalizePath(target));
+    const ageMs = Math.abs(clock.now() - startedAt);
+    // A database that has had calls for long is the one of its slot, even if an older one is beside it.
+    const needsOlder = !assignment.databases && ageMs < watchMs;
+    const searched = needsOlder ? dataVolumes(assignment.run).map(({ target }) => normalizePath(target)) : [];
     const found =
       pid === undefined
         ? undefined
@@ -111,14 +114,14 @@ export class DatabaseWatch implements Part {
           });
     if (this.#watched.get(name) !== watched) return;
 
-    const ageMs = Math.abs(clock.now() - startedAt);
     // An entrypoint starts several servers, one after another.
     const older = before?.older.length ? before.older : found?.older;
-    const isAccepted = before?.isAccepted || acceptsNextDatabase(assignment);
-    watched.view = found && { ...found, older: older ?? [], isAccepted, isLate: ageMs >= lateAfterMs };
+    const decisions = before?.decisions ?? (assignment.databases ?? []).filter(({ id }) => id === anyDatabase);
+    watched.view = found && { ...found, older: older ?? [], decisions, isLate: ageMs >= lateAfterMs };
     if (!sameJson(before, watched.view)) onChange(name);
     const work = withView(watched.work, watched.view);
-    if (whyStoppedForDatabase(work) || (found?.isServing && ageMs >= watchMs)) return;
+    const hasStarted = found?.isServing || found?.listens;
+    if (whyStoppedForDatabase(work) || (hasStarted && ageMs >= watchMs)) return;
 
     const maxMs = isClosed(work) ? pause.maxClosedMs : pause.maxMs;
     const pauseMs = Math.min(maxMs, Math.max(pause.minMs, ageMs * pause.share));

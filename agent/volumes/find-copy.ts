@@ -25,7 +25,7 @@ const withBirthTimes = Object.values({
   f2fs: 0xf2f52010,
   overlay: 0x794c7630,
 });
-const tmpfs = 0x01021994;
+export const tmpfs = 0x01021994;
 
 const serverFiles = ['PG_VERSION', 'ibdata1', 'aria_log_control', 'WiredTiger'];
 const sqliteFiles = ['*.db', '*.sqlite', '*.sqlite3'];

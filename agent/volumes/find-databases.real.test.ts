@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
@@ -65,6 +66,17 @@ for (const [name, start] of Object.entries(servers))
     );
     assert.notEqual((await viewOf(start(other))).inUse[0]?.id, inUse[0]?.id);
   });
+
+test('a database on a tmpfs is in memory, and one with the file of a Galera member is a standby', async (t) => {
+  const [disk, memory] = [await scratchFor(t), await mkdtemp('/dev/shm/find-databases-')];
+  t.after(() => rm(memory, { recursive: true }));
+  const kindIn = async (root: string) =>
+    (await viewOf(postgres(`${root}/data`))).inUse.map(({ isInMemory, isStandby }) => ({ isInMemory, isStandby }));
+  assert.deepEqual(await kindIn(disk), [{ isInMemory: false, isStandby: false }]);
+
+  await shell(`chmod 777 ${memory}; cp -a ${disk}/data ${memory}; touch ${memory}/data/grastate.dat`);
+  assert.deepEqual(await kindIn(memory), [{ isInMemory: true, isStandby: true }]);
+});
 
 test('an older database counts only beside one that the app has just created, and not behind a symlink', async (t) => {
   const [root, outside] = [await scratchFor(t), await scratchFor(t)];

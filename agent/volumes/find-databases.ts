@@ -1,7 +1,7 @@
 // Finds the databases that the processes of an app use, and reads their identities from the disk (ADR 51).
 // Guarantees: sees only what the app sees, follows none of its symlinks, and returns no content of a file.
 import { constants } from 'node:fs';
-import { lstat, open, readdir } from 'node:fs/promises';
+import { lstat, open, readdir, statfs } from 'node:fs/promises';
 import type { FindDatabases } from '#agent/core/interfaces.ts';
 import { withRegularFile } from '#agent/grants/host-paths.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -9,6 +9,7 @@ import { reachablePorts } from '#plan/apps/health/probing.ts';
 import { isInUse } from '#plan/backups/dumps.ts';
 import type { FoundDatabase } from '#plan/core/node/snapshot.ts';
 import {
+  type KernelProcess,
   kernelProcess,
   listenersBeside,
   listenersOf,
@@ -17,10 +18,13 @@ import {
   withDescendants,
   workingDirectoryOf,
 } from '#platform/system/procfs.ts';
+import { tmpfs } from './find-copy.ts';
 
 const serverTitle = /postgres|postmaster|mysqld|mariadbd|mongod/;
+/** Of a standby of PostgreSQL, also before version 12, and of a member of a Galera cluster. */
+const standbyFiles = ['standby.signal', 'recovery.conf', 'grastate.dat'];
 /** PostgreSQL 18 keeps its data two directories below the volume. */
-const limits = { processes: 128, levels: 3, directories: 1000, bytes: 256 };
+const limits = { processes: 128, servers: 16, levels: 3, directories: 1000, bytes: 256 };
 
 interface IdentityFile {
   kind: string;
@@ -67,14 +71,29 @@ async function databaseIn(held: string, path: string): Promise<Identified | unde
       }),
     );
     if (found?.identity === undefined) continue;
-    const isStandby = (await lstat(`${held}/standby.signal`).catch(() => undefined)) !== undefined;
-    return { id: `${kind}.${sha256Hex(found.identity).slice(0, 16)}`, path, isStandby, createdMs: found.createdMs };
+
+    const signs = await Promise.all(standbyFiles.map((file) => lstat(`${held}/${file}`).catch(() => undefined)));
+    return {
+      id: `${kind}.${sha256Hex(found.identity).slice(0, 16)}`,
+      path,
+      isStandby: signs.some((stats) => stats !== undefined),
+      isInMemory: (await statfs(held)).type === tmpfs,
+      createdMs: found.createdMs,
+    };
   }
   return undefined;
 }
 
+/** Returns the processes of an app that may be database servers, without the workers of PostgreSQL. */
+function serversOf(pid: number): KernelProcess[] {
+  const family = withDescendants(pid, limits.processes).flatMap((member) => kernelProcess(member) ?? []);
+  const titles = new Map(family.map((member) => [member.pid, member.title]));
+  const isWorker = ({ parent, title }: KernelProcess): boolean => title === 'postgres' && titles.get(parent) === title;
+  return family.filter((member) => serverTitle.test(member.title) && !isWorker(member)).slice(0, limits.servers);
+}
+
 /** Returns the data directory of a server. Only MongoDB does not make it its working directory. */
-function dataDirectoryOf(pid: number, title: string): string | undefined {
+function dataDirectoryOf({ pid, title }: KernelProcess): string | undefined {
   const lock = '/WiredTiger.lock';
   if (!title.includes('mongod')) return workingDirectoryOf(pid);
   return openFilesOf(pid)
@@ -106,13 +125,12 @@ export const findDatabases: FindDatabases = async ({ address, pid, searched }) =
 
   const byPath = new Map<string, Identified>();
   let isMainProcess = false;
-  for (const member of withDescendants(pid, limits.processes)) {
-    const { title = '' } = kernelProcess(member) ?? {};
-    const path = serverTitle.test(title) ? dataDirectoryOf(member, title) : undefined;
+  for (const server of serversOf(pid)) {
+    const path = dataDirectoryOf(server);
     if (path === undefined || byPath.has(path)) continue;
-    const database = await below(`/proc/${member}/root`, path, (held) => databaseIn(held, path));
+    const database = await below(`/proc/${server.pid}/root`, path, (held) => databaseIn(held, path));
     if (database) byPath.set(path, database);
-    isMainProcess ||= database !== undefined && member === pid;
+    isMainProcess ||= database !== undefined && server.pid === pid;
   }
 
   const inUse = [...byPath.values()];

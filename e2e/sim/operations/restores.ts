@@ -8,7 +8,7 @@ import { requestRestore } from '#plan/moves/restore-request.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import { clusterId, type SimulatedNode } from '#e2e/sim/world/world.ts';
 import { copiesOf } from '#plan/volumes/copy-ids.ts';
-import { missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
+import { missingCopies, startingWithout } from '#plan/volumes/copies.ts';
 import { ownUnits } from '#e2e/sim/world/machines.ts';
 import { disturb } from './moves.ts';
 import type { Operation, Scene } from './scene.ts';
@@ -89,7 +89,7 @@ export async function answerMissing(scene: Scene): Promise<string | undefined> {
         (volume) => record.node_id === instance.node_id && copiesOf(record).has(volume),
       );
       for (const volume of lost) world.data.giveUp(volume, record);
-      if (lost.length > 0) await operator.write(key, withoutCopies(record, lost));
+      if (lost.length > 0) await operator.write(key, startingWithout(record, lost));
     }
   }
   return waiting.map(({ instance_id: id }) => id).join(', ') || undefined;

@@ -15,7 +15,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { withMissingPaths } from '#plan/install/recovery/total-loss.ts';
 import { copiesOf, uncheckedCopy } from '#plan/volumes/copy-ids.ts';
-import { isOnlyRead, missingCopies, withoutCopies } from '#plan/volumes/copies.ts';
+import { isOnlyRead, missingCopies, startingWithout } from '#plan/volumes/copies.ts';
 import { acceptingNextDatabase, hasNewDatabase } from '#plan/volumes/database-ids.ts';
 import { backupOf } from '#plan/moves/restore-request.ts';
 
@@ -69,7 +69,7 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
     .flatMap((row) => [...row.values()])
     .filter(({ record }) => record.node_id === node && volumes.some((source) => copiesOf(record).has(source)))
     .map((entry) =>
-      change(entry, { ...withoutCopies(entry.record, volumes), created_at: timestamp(context.clock.now()) }),
+      change(entry, { ...startingWithout(entry.record, volumes), created_at: timestamp(context.clock.now()) }),
     );
   const read = volumes.filter((source) => assignment && isOnlyRead(tables, assignment.record, source));
   if (assignment && read.length > 0) {

@@ -1,5 +1,5 @@
 // Lets a restore of lost data take the newest state of a server, once a node has searched its archives of WAL. Pure.
-// Guarantees: if an archive can't be searched, the restore fails. It never takes an older dump for that reason.
+// Guarantees: if an archive can't be searched or replayed, the restore fails. Only a user chooses an older dump.
 import type { Move } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { hasFailedFor, pointAfterDump, searchingMoves, unsearchedArchivesOf } from '#plan/backups/archives.ts';
@@ -9,6 +9,8 @@ import { fromArchive } from '#plan/moves/restore-request.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { type ArchivedSlot, archivedSlotOf, hasInvalidTarget, hasVersionOf, whyNoArchive } from './archive.ts';
 import { serverOf } from './records.ts';
+
+const notSearched = 'could not search its archive of WAL';
 
 /** Continues or fails each restore whose search has ended. */
 export function endSearches(context: PlanContext): void {
@@ -25,10 +27,12 @@ function afterSearch(context: PlanContext, searching: Move): Move | undefined {
   const { nowMs, tables } = context.snapshot;
   const { awaits_search: _awaited, ...restore } = searching.restore ?? { parts: [] };
   const move = { ...searching, restore };
-  const failing = (why: string): Move => {
-    const problem = `could not search its archive of WAL: ${why}`.slice(0, 1000);
-    return { ...move, phase: 'failed', problem, ended_at: timestamp(nowMs) };
-  };
+  const failing = (problem: string): Move => ({
+    ...move,
+    phase: 'failed',
+    problem: problem.slice(0, 1000),
+    ended_at: timestamp(nowMs),
+  });
   const server = serverOf(tables.services.get(move.service)?.record);
   const slot =
     server && archivedSlotOf(tables, server, tables.volumes.get(move.service)?.get(String(move.slot))?.record);
@@ -37,14 +41,18 @@ function afterSearch(context: PlanContext, searching: Move): Move | undefined {
   const unsearched = unsearchedArchivesOf(tables, move.service);
   if (!unsearched.every((archive) => hasFailedFor(archive, move))) {
     const obstacle = whyNotSearched(context, slot);
-    return obstacle === undefined ? undefined : failing(obstacle);
+    return obstacle === undefined ? undefined : failing(`${notSearched}: ${obstacle}`);
   }
   // A drill can't create a repository, so it fails to search that of a slot which has never archived.
   const unknown = unsearched.find(({ bases }) => bases.length > 0 || !tables.meta?.record.restore?.is_drill);
-  if (unknown) return failing(unknown.base?.problem ?? '');
+  if (unknown) return failing(`${notSearched}: ${unknown.base?.problem}`);
 
   const point = pointAfterDump(tables, move.service);
-  return point && hasVersionOf(point.base, slot.server.image) ? fromArchive(tables, move) : move;
+  if (!point) return move;
+  const later = `its archived WAL is newer than its last dump, and ends at ${point.at}`;
+  if (!hasVersionOf(point.base, slot.server.image)) return failing(`${later}, but is from ${point.base.image}`);
+  const replaying = fromArchive(tables, move);
+  return replaying.restore?.archive ? replaying : failing(`${later}, but lacks its other volumes`);
 }
 
 /** Returns why no node will search until an operator acts. */

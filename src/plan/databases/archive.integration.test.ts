@@ -7,6 +7,7 @@ import type { OrderStatus } from '#model/volumes/orders.ts';
 import { archivesOf, msOf, pointOf, type RestoreWindow, windowsOf } from '#plan/backups/archives.ts';
 import { foldersAfterRestore } from '#plan/backups/repository.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
+import { restoredContent } from '#plan/install/recovery/cluster-backups.ts';
 import { lossWrites, passwordJobs, planRestores } from '#plan/install/recovery/total-loss.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { requestRestore, type RestoreRequest } from '#plan/moves/restore-request.ts';
@@ -622,8 +623,9 @@ function loseAll(cluster: Cluster, successor: string): string {
   if (!lost.has(successor)) cluster.addNode(successor, { api_port: 9102 });
   cluster.pass(600);
   const at = timestamp(cluster.nowMs);
-  const restore = { backup_at: at, restored_at: at, confirmed: true };
-  cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), epoch: 1, restore });
+  const meta = cluster.tables.meta?.record ?? assert.fail();
+  const restore = { backup_at: at, restored_at: at, confirmed: true, ...foldersAfterRestore(meta, 'aaaaaaaa') };
+  cluster.put('cluster', { ...meta, epoch: 1, restore });
   for (const { key, record } of lossWrites(cluster.tables, lost, { nodeId: successor, isIngress: false }))
     if (record) cluster.putText(key, JSON.stringify(record));
     else cluster.delete(key);
@@ -654,7 +656,46 @@ for (const [name, create] of Object.entries({
       restoreAll(cluster, successor);
       const replay = cluster.seen.find(({ task }) => task === 'restore');
       assert.deepEqual([replay?.at, replay?.archive?.wal, lastMove(cluster).phase], [until, 'eeeeeeee', 'done']);
+      assert.match(replay?.repository?.path ?? '', /^test-uid00000\//);
+      assert.match(cluster.record.repository, /^test-uid00000_aaaaaaaa\//);
     });
+
+test('the search for a restore does not create a missing repository, which would have no later WAL', () => {
+  const cluster = new Cluster();
+  loseAll(cluster, 'new');
+  restoreAll(cluster, 'new');
+  assert.equal(cluster.seen.findLast(({ archive }) => archive?.work === 'find')?.task, 'replay');
+});
+
+test('if the later WAL is of another version, nothing starts on the older dump', () => {
+  const cluster = new Cluster();
+  loseAll(cluster, 'new');
+  const { record } = cluster;
+  cluster.put(
+    'archive',
+    { ...record, bases: record.bases.map((base) => ({ ...base, image: 'postgres:16' })) },
+    'main',
+    '0',
+  );
+  const found = record.bases.map(({ at, id }) => ({
+    id,
+    at,
+    wal: { id: 'eeeeeeee', until: timestamp(cluster.nowMs) },
+  }));
+  cluster.answers = { find: { archive: { found } } };
+  restoreAll(cluster, 'new');
+  assert.match(lastMove(cluster).problem ?? '', /WAL is newer than its last dump, .* but is from postgres:16/);
+  assert.deepEqual(cluster.instances('main'), []);
+});
+
+test('an archive that continues in another repository makes a backup of the cluster due, and its WAL does not', () => {
+  const cluster = new Cluster();
+  const before = restoredContent(cluster.tables);
+  assert.ok(cluster.workIn(30, 2).includes('wal'));
+  assert.deepEqual(restoredContent(cluster.tables), before);
+  cluster.put('archive', { ...cluster.record, repository: 'test-uid00000_aaaaaaaa/_/main/0-wal' }, 'main', '0');
+  assert.notDeepEqual(restoredContent(cluster.tables), before);
+});
 
 test('if the archive cannot be searched, nothing starts, and the next run searches again at once', () => {
   const cluster = new Cluster();

@@ -368,8 +368,10 @@ function startWork(turn: Turn, target: BackupTarget | undefined): void {
     const restore = searchingMoveOf(context.snapshot.tables, slot.service.name);
     const searching = restore ? withoutInstance(context, slot, 'verify') : reading;
     const last = restore && !hasFailedFor(turn.record, restore) ? undefined : turn.record.base;
+    // The task `archive` creates a missing repository. A restore would take that for one without later WAL.
+    const mustExist = restore && turn.record.bases.some((base) => isOwnAt(base, target.name));
     if (!('problem' in searching) && isDue(turn, 'find', 0, last))
-      give(turn, searching, target, { task: isDrill ? 'replay' : 'archive', archive: { work: 'find' } });
+      give(turn, searching, target, { task: isDrill || mustExist ? 'replay' : 'archive', archive: { work: 'find' } });
   } else if (meta && isInherited(meta.record, turn.record.repository)) {
     if (!isDrill) turn.record = continuedIn(turn.record, repositoryPathOf(meta.record, turn.record) + archiveSuffix);
   } else if (turn.record.active_since !== undefined && !prune(turn, target, reading)) {

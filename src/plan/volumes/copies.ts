@@ -8,7 +8,7 @@ import { normalizePath } from '#model/core/path.ts';
 import { readReason } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { anyCopy, copiesOf, isIdentified, refines, uncheckedCopy } from './copy-ids.ts';
-import { expectingDatabases, withDatabases } from './database-ids.ts';
+import { acceptingNextDatabase, expectingDatabases, withDatabases } from './database-ids.ts';
 import { usesCopy } from './mounts.ts';
 import { isSystemPath } from './outside-writers.ts';
 
@@ -71,6 +71,12 @@ export function withoutCopies(record: Volume, sources: readonly string[]): Volum
     withDatabases(record, databases),
     [...copiesOf(record)].filter(([source]) => !sources.includes(source)),
   );
+}
+
+/** Returns the record after a user has abandoned these copies. If one had a database, the app may create another. */
+export function startingWithout(record: Volume, sources: readonly string[]): Volume {
+  const next = withoutCopies(record, sources);
+  return next.databases?.length === record.databases?.length ? next : acceptingNextDatabase(next);
 }
 
 /**

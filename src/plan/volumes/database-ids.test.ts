@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { KnownDatabase, ServiceInstance, Volume } from '#model/core/generated.ts';
 import { MovingCluster, serviceWith } from '#plan/moves/testing/moving-cluster.ts';
-import { withoutCopies } from './copies.ts';
+import { startingWithout, withoutCopies } from './copies.ts';
 import { acceptingNextDatabase, acceptingRestoredDatabases, awaitsMadeDecision } from './database-ids.ts';
 import { reportedDataWrites } from './placement.ts';
 
@@ -69,6 +69,12 @@ test('no report accepts a database in advance', () => {
   const cluster = started();
   report(cluster, [{ id: 'any' }]);
   assert.deepEqual(recordOf(cluster).databases, [first]);
+});
+
+test('a user who abandons the missing volume of a database need not accept the new one too', () => {
+  const record = { ...recordOf(started()), databases: [second, first] };
+  assert.deepEqual(startingWithout(record, ['data']).databases, [second, { id: 'any' }]);
+  assert.deepEqual(startingWithout(record, ['cache']).databases, [second, first]);
 });
 
 test('a restore accepts a database only in its volumes, and a deleted volume takes its database along', () => {

@@ -21,11 +21,10 @@ export function mayUseDatabase({ databases, job, run }: Assignment): boolean {
   return databases !== undefined || dataVolumes(run).length > 0 || run.image_volumes !== undefined;
 }
 
-/** Returns the volume with a path of the app; undefined if the path ends with its container. */
+/** Returns the volume with a path of the app; undefined if the path is in the container's own files. */
 function volumeWith({ assignment: { run, slot }, unit }: Work, path: string): string | undefined {
   const imageVolumes = (unit.known && unit.value?.imageVolumes) || [];
   for (let parent = path; parent !== ''; parent = parent.slice(0, Math.max(0, parent.lastIndexOf('/')))) {
-    if (run?.tmpfs?.some((mount) => normalizePath(mount.path) === parent)) return undefined;
     const mount = dataVolumes(runOfSlot(run, slot)).find(({ target }) => normalizePath(target) === parent);
     if (mount) return mount.source;
     const ofImage = volumeOfSlot(volumeAt(run?.image_volumes ?? '', parent), slot);
@@ -37,24 +36,29 @@ function volumeWith({ assignment: { run, slot }, unit }: Work, path: string): st
 /** An app chooses the path, and users read it beside commands. */
 const shownPath = (path: string): string => path.replaceAll(/[^\w./-]/g, '?').slice(-200);
 
-/** Returns those of the databases that are in volumes. */
+/** Returns those of the databases that last: on a disk, and in a volume. */
 function inVolumes(work: Work, databases: readonly FoundDatabase[]): KnownDatabase[] {
-  return databases.slice(0, mostDatabases).flatMap(({ id, path }) => {
+  return databases.slice(0, mostDatabases).flatMap(({ id, isInMemory, path }) => {
     const volume = volumeWith(work, path);
-    return volume === undefined ? [] : { id, volume, path: shownPath(path) };
+    return volume === undefined || isInMemory ? [] : { id, volume, path: shownPath(path) };
   });
 }
 
+/** Returns the recorded databases of the slot, with the decisions that hold for this run. */
+function recordedFor({ assignment, memory }: Work): KnownDatabase[] {
+  return [...(assignment.databases ?? []), ...(memory.databases?.decisions ?? [])];
+}
+
 /** Checks whether any database will do: after a decision, and for members, which clone each other. */
-function acceptsAny({ assignment, memory }: Work): boolean {
-  const isAccepted = memory.databases?.isAccepted === true || acceptsNextDatabase(assignment);
-  return isAccepted || replicatedVolumeOf(assignment.run) !== undefined;
+function acceptsAny(work: Work): boolean {
+  return acceptsNextDatabase({ databases: recordedFor(work) }) || replicatedVolumeOf(work.assignment.run) !== undefined;
 }
 
 /** Returns the databases of the slot. Without a record of them, these are the older ones in its volumes. */
 function expectedBy(work: Work): readonly KnownDatabase[] {
   if (acceptsAny(work)) return [];
-  return work.assignment.databases ?? inVolumes(work, work.memory.databases?.older ?? []);
+  const recorded = recordedFor(work);
+  return recorded.length > 0 ? recorded : inVolumes(work, work.memory.databases?.older ?? []);
 }
 
 const kindOf = ({ id }: Pick<KnownDatabase, 'id'>): string => id.replace(/\..*/, '');
@@ -70,15 +74,23 @@ function newDatabaseOf(work: Work): FoundDatabase | undefined {
   const known = inUse.filter((database) => database.isStandby || isExpected(database));
   const isMissing = (kind: string): boolean =>
     expected.some((database) => kindOf(database) === kind) && !known.some((database) => kindOf(database) === kind);
-  return inUse.find((database) => known.length === 0 || isMissing(kindOf(database)));
+  const isReplacement = (database: FoundDatabase): boolean =>
+    known.length === 0 || isMissing(kindOf(database)) || expected.some(({ path }) => path === shownPath(database.path));
+  return inUse.find((database) => !known.includes(database) && isReplacement(database));
 }
 
-/** Returns why an instance gets no calls until a user decides; undefined while its entrypoint may still be at work. */
+/** Returns why an instance gets no calls until a user decides; undefined while its start may still change that. */
 export function whyHeld(work: Work): Reason | undefined {
-  const { isLate, isServing } = work.memory.databases ?? {};
-  const found = isServing || isLate ? newDatabaseOf(work) : undefined;
-  const previous = found && expectedBy(work).findLast(({ id }) => id !== anyDatabase);
+  const found = newDatabaseOf(work);
   if (!found) return undefined;
+
+  const { isLate, isServing } = work.memory.databases ?? {};
+  const earlier = expectedBy(work).filter(({ id }) => id !== anyDatabase);
+  const ofSameKind = earlier.findLast((database) => kindOf(database) === kindOf(found));
+  // An app that adds another kind of database may start that one first.
+  if (!isLate && !(isServing && ofSameKind)) return undefined;
+
+  const previous = ofSameKind ?? earlier.at(-1);
   const { service, slot = 0 } = work.assignment;
   return reasonOf('database_new', {
     slot: `${service}/${slot}`,

@@ -7,7 +7,7 @@ import { unlessThrown } from '#model/core/unless-thrown.ts';
 const ticksPerSecond = 100;
 
 /** An app may have a million files, connections and children: reading all of them would block the caller. */
-const limits = { processes: 16, names: 256, tableBytes: 524_288 } as const;
+const limits = { processes: 16, threads: 4096, names: 256, tableBytes: 524_288 } as const;
 
 /** How long one search waits for all processes that are in an exec, which usually takes less than 1 ms. */
 export const execWaitMs = 100;
@@ -311,10 +311,12 @@ export function workingDirectoryOf(pid: number): string | undefined {
 /** A process and its descendants, the closest first. */
 export function withDescendants(pid: number, limit: number = limits.processes): number[] {
   const family = [pid];
-  for (const one of family) {
-    const tasks = `/proc/${one}/task`;
-    if (family.length < limit)
-      family.push(...namesIn(tasks).flatMap((task) => childrenOf(`${tasks}/${task}/children`)));
+  let threads = 0;
+  for (const member of family) {
+    if (family.length >= limit || threads >= limits.threads) break;
+    const tasks = namesIn(`/proc/${member}/task`);
+    threads += tasks.length;
+    family.push(...tasks.flatMap((task) => childrenOf(`/proc/${member}/task/${task}/children`)));
   }
   return family.slice(0, limit);
 }

@@ -8,6 +8,7 @@ import type {
   DriverName,
   Grant,
   IngressTable,
+  KnownDatabase,
   NodePolicy,
   SecretUse,
   ServiceInstance,
@@ -182,7 +183,10 @@ export interface FoundDatabase {
   id: string;
   /** As the app sees it. */
   path: string;
+  /** Whether it clones another server, and so takes the identity of that. */
   isStandby: boolean;
+  /** Whether it is on a tmpfs, and so ends with its container or its machine. */
+  isInMemory: boolean;
 }
 
 /** The databases of one run of an app. */
@@ -197,8 +201,8 @@ export interface DatabaseView {
   isServing: boolean;
   /** Set if it has run for longer than a usual start takes. */
   isLate?: boolean;
-  /** Set if its slot accepted any database when this run began. That holds for all that it opens. */
-  isAccepted?: boolean;
+  /** The entries `any` of its assignment. The first report uses them up, but they hold for all that this run opens. */
+  decisions?: readonly KnownDatabase[];
 }
 
 /** A certificate on this node's disk. */

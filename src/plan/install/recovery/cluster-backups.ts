@@ -76,6 +76,8 @@ export function restoredContent(tables: ClusterTables): string[] {
     ...whole.flatMap((table) => [...table.values()].map(({ key, modRevision }) => `${key} ${modRevision}`)),
     ...[...nodes.values()].map(({ key, record: { ip, labels, roles } }) => JSON.stringify([key, ip, labels, roles])),
     ...saved.map(({ key, record }) => `${key} ${record.snapshots[0]?.id}`),
+    // A restore searches this repository for the WAL that is newer than the backup.
+    ...entriesOf(tables.archives).map(({ key, record }) => `${key} ${record.repository}`),
   ];
 }
 

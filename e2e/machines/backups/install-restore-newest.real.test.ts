@@ -15,6 +15,7 @@ import type { Machine } from '#e2e/machines/machine.ts';
 let cluster: InstalledCluster;
 let s3: RunningS3;
 let machine: Machine;
+let recoveryKey: string;
 let restored: { code: number | null; stdout: string };
 
 const ctl = (line: string, input = ''): Promise<string> =>
@@ -22,12 +23,33 @@ const ctl = (line: string, input = ''): Promise<string> =>
 const inApp = (script: string): Promise<string> =>
   machine.must(`docker exec ${containerOf('shop')} sh -ec ${quote(script)}`);
 
+/** Writes rows that neither a dump nor a backup of the cluster knows, and restores the cluster on the next machine. */
+async function loseAfterWrites(next: Machine, rows: number): Promise<void> {
+  await clusterBackupOfNow(machine);
+  await inApp(psql(`INSERT INTO rows SELECT generate_series(1, ${rows})`));
+  await archivedOn(machine);
+  await machine.cutPower();
+
+  machine = next;
+  restored = await machine.run(`photoncloud-ctl install --restore ${s3.location} --machines-are-off 2>&1`, {
+    input: s3Input + recoveryKey,
+  });
+  process.stdout.write(restored.stdout);
+}
+
+/** Returns each number of rows that the app has seen on this machine. */
+async function countsSeen(): Promise<string[]> {
+  const seen = await waitFor('a query of the app', () => inApp('cat /tmp/seen'));
+  return [...new Set(seen.trim().split('\n'))];
+}
+
 before(async () => {
-  cluster = await installCluster({ name: 'restore-newest', machines: [{}, { name: 'spare', joins: false }] });
+  const spares = ['spare', 'last'].map((name) => ({ name, joins: false }));
+  cluster = await installCluster({ name: 'restore-newest', machines: [{}, ...spares] });
   machine = cluster.first;
   await addDatabaseImages(cluster.machines, ['postgres']);
   s3 = await startS3(cluster.net.gateway);
-  const [recoveryKey] = /AGE-SECRET-KEY-1\w+/.exec(await ctl('cluster recovery-key')) ?? assert.fail('no key');
+  recoveryKey = /AGE-SECRET-KEY-1\w+/.exec(await ctl('cluster recovery-key'))?.[0] ?? assert.fail('no key');
   await ctl(`db create ${postgres(15)} main ${small.join(' ')}`);
   const shop = appOf('shop', postgres(15), 'main', `${psql('SELECT count(*) FROM rows')} >>/tmp/seen; sleep 1`);
   const old = serviceOf('old', {}, { image: busyboxImage, volumes: [{ source: 'old-data', target: '/data' }] });
@@ -38,24 +60,13 @@ before(async () => {
   await cluster.admin.apply([pair]);
   await ctl(`backup target add far ${s3.location}`, s3Input);
   await ctl('backup run main');
-  await clusterBackupOfNow(machine);
-
-  // Neither the dump nor the backup of the cluster knows these rows.
-  await inApp(psql('INSERT INTO rows SELECT generate_series(1, 3674)'));
-  await archivedOn(machine);
-  await machine.cutPower();
-  machine = cluster.machine(2);
-  restored = await machine.run(`photoncloud-ctl install --restore ${s3.location} --machines-are-off 2>&1`, {
-    input: s3Input + recoveryKey,
-  });
-  process.stdout.write(restored.stdout);
+  await loseAfterWrites(cluster.machine(2), 3674);
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => Promise.all([cluster?.stop(), s3?.stop()]));
 
 test('an app never sees the server without the rows of the archived WAL', async () => {
-  const seen = await waitFor('a query of the app', () => inApp('cat /tmp/seen'));
-  assert.deepEqual([...new Set(seen.trim().split('\n'))], ['3675']);
+  assert.deepEqual(await countsSeen(), ['3675']);
   assert.doesNotMatch(restored.stdout, /data of a dump/);
 });
 
@@ -63,4 +74,9 @@ test('a replica without a node is only named, and a deleted service is not misse
   assert.equal(restored.code, 0);
   assert.match(restored.stdout, /pair has 1 of 2 replicas/);
   assert.doesNotMatch(restored.stdout, /Not restored|old\/0/);
+});
+
+test('after a second loss, the server has the WAL that the restored cluster has archived in its own folder', async () => {
+  await loseAfterWrites(cluster.machine(3), 25);
+  assert.deepEqual([restored.code, await countsSeen()], [0, ['3700']]);
 });

@@ -7,15 +7,13 @@ import { putRecord, readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { Volume } from '#model/core/generated.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
-import { containerOf, postgres, psql, small } from '#e2e/machines/databases.ts';
+import { containerOf, postgres, psql, small, wait } from '#e2e/machines/databases.ts';
 import { addDatabaseImages } from '#e2e/machines/images.ts';
 
 let cluster: InstalledCluster;
 
-const wait = '--wait=90s';
-
 async function ctl(expected: number, line: string): Promise<string> {
-  const { code, stdout } = await cluster.first.run(`photoncloud-ctl --timeout 2m ${line} 2>&1`);
+  const { code, stdout } = await cluster.first.run(`photoncloud-ctl --timeout 5m ${line} 2>&1`);
   assert.equal(code, expected, `${line}: ${stdout}`);
   return stdout;
 }
@@ -28,10 +26,10 @@ async function deploy(expected: number, stack: string, services: object): Promis
 
 /** Returns the output of a script in a service's container, once it succeeds and prints anything. */
 const inside = (service: string, script: string): Promise<string> =>
-  waitFor(script, () => cluster.first.must(`docker exec ${containerOf(service)} sh -ec ${quote(script)}`), 60_000);
+  waitFor(script, () => cluster.first.must(`docker exec ${containerOf(service)} sh -ec ${quote(script)}`));
 
 const recorded = (service: string): Promise<unknown> =>
-  waitFor('its database', async () => (await readRecord<Volume>(cluster, `volumes/${service}/0`))?.databases, 60_000);
+  waitFor('its database', async () => (await readRecord<Volume>(cluster, `volumes/${service}/0`))?.databases);
 
 const stopped = (service: string): Promise<boolean> =>
   waitFor(
@@ -88,6 +86,15 @@ test('after a change of only the tag, the deployment fails, and the way back has
   assert.equal(await inShop('TABLE orders'), 'first\n');
 });
 
+test('after a crash and after a power cut, the database gets calls again without a decision', async () => {
+  await cluster.first.must(`docker kill ${containerOf('shop-db')}`);
+  assert.equal(await inShop('TABLE orders'), 'first\n');
+  await cluster.first.cutPower();
+  await cluster.first.boot();
+  assert.equal(await inShop('TABLE orders'), 'first\n');
+  await ctl(0, 'rollout status shop-db --wait');
+});
+
 test('the new database has got no call, stays held at the next attempt, and rollout undo returns', async () => {
   await deploy(1, 'shop', shop(17));
   await stopped('shop-db');
@@ -131,6 +138,18 @@ test('MariaDB is held in another volume, and keeps its identity through a restar
   await deploy(0, 'blog', blog('data'));
   assert.equal(await sql('SELECT * FROM posts'), 'first\n');
   await ctl(0, 'stack delete blog --yes');
+});
+
+test('a database in a volume in memory may be new at each start', async () => {
+  await cluster.first.must('docker volume create --opt type=tmpfs --opt device=tmpfs memory');
+  const run = {
+    image: postgres(15),
+    env: { POSTGRES_PASSWORD: 'secret' },
+    volumes: [{ source: 'memory', target: '/var/lib/postgresql/data' }],
+  };
+  await cluster.admin.apply([{ name: 'scratch', protocol: 'tcp', ports: { tcp: 5432 }, run }], wait);
+  await ctl(0, `rollout restart scratch ${wait}`);
+  await ctl(0, 'delete service scratch');
 });
 
 test('db upgrade, its rollback and the restore of a dump need no decision', async () => {

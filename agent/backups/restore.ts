@@ -16,7 +16,7 @@ import { count } from '#model/core/count.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { databaseKinds, dumpMount, loadOf, partialCode } from '#plan/backups/dumps.ts';
-import { joinWarnings } from '#plan/backups/findings.ts';
+import { joinWarnings } from '#model/backups/backups.ts';
 import { isUncheckable, sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
 import { specForLoad, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
 import { isInside } from '#plan/volumes/holds.ts';

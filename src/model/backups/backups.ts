@@ -87,3 +87,8 @@ export function backupCommandsOf({ backup = {} }: { backup?: BackupSettings }): 
     backup: { ...(dump && { dump }), ...(load && { load }), ...(before && { before }), ...(after && { after }) },
   };
 }
+
+/** Joins warnings, within the limit of the schemas. */
+export function joinWarnings(...warnings: (string | undefined)[]): string | undefined {
+  return warnings.filter(Boolean).join('. ').slice(0, 1000) || undefined;
+}

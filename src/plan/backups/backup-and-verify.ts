@@ -1,6 +1,7 @@
 // Advances a running backup or verification, and records its end. Pure.
 // Guarantees: each end deletes the order and releases the hold, in one transaction. A backup counts only if the agent
 // has reported its id.
+import { joinWarnings } from '#model/backups/backups.ts';
 import { changingFilesAdvice } from '#model/backups/words.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Backup, VolumeOrder } from '#model/core/generated.ts';
@@ -12,7 +13,7 @@ import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { holdOfBackup, holdOn, runningUsers } from '#plan/volumes/holds.ts';
 import { unchecked, withCheck, withRecheck, withReportedDamage } from './damage.ts';
 import { isOwnAt, withInheritedListed } from './inherited.ts';
-import { joinWarnings, lossWarning } from './findings.ts';
+import { lossWarning } from './findings.ts';
 import { type Snapshot, withLastOf } from './retention.ts';
 import { isRemote } from './repository.ts';
 import { type RequestResult, resultWrites } from './requests.ts';

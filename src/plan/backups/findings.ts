@@ -69,11 +69,6 @@ export function lossWarning(missing: readonly Snapshot[], forget: readonly strin
   );
 }
 
-/** Joins warnings, within the limit of the schemas. */
-export function joinWarnings(...warnings: (string | undefined)[]): string | undefined {
-  return warnings.filter(Boolean).join('. ').slice(0, 1000) || undefined;
-}
-
 /**
  * Returns the reasons for a slot's failed or overdue backups. A failure counts as long as the controller plans another
  * attempt.

@@ -1,13 +1,13 @@
 // Lets the controller delete old backups at an S3 or SFTP target, and records which ones stay (ADR 27). Pure.
 // Guarantees: a slot has no attempt meanwhile. The repositories of one node are pruned in turn, so a node delays only
 // its own slots.
-import type { PruneResult } from '#model/backups/backups.ts';
+import { joinWarnings, type PruneResult } from '#model/backups/backups.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Backup } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { joinWarnings, lossWarning } from './findings.ts';
+import { lossWarning } from './findings.ts';
 import { placeOf, withRepair } from './damage.ts';
 import { isOwnAt } from './inherited.ts';
 import { isInherited, isRemote, repositoryOf } from './repository.ts';

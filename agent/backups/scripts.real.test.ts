@@ -407,6 +407,39 @@ test("MariaDB leaves out the accounts that it ignores, and the entrypoint's user
   assert.equal(await restored.sql(`${state}; SELECT user FROM mysql.user WHERE user = 'ignored'`), expected);
 });
 
+test('MariaDB gets back nested views whose definers have privileges only on single objects, or no longer exist', async () => {
+  const server = await startServer(mariadb);
+  await server.sql(`CREATE USER reporter; CREATE USER auditor; CREATE DATABASE shop; CREATE DATABASE reports;
+    CREATE TABLE shop.orders AS SELECT 7 n; CREATE FUNCTION shop.twice(n int) RETURNS int DETERMINISTIC RETURN 2 * n;
+    GRANT SELECT ON shop.orders TO reporter; GRANT EXECUTE ON FUNCTION shop.twice TO reporter; GRANT CREATE VIEW ON reports.* TO reporter;
+    CREATE DEFINER = reporter VIEW reports.c AS SELECT shop.twice(n) n FROM shop.orders; GRANT SELECT (n) ON reports.c TO auditor;
+    CREATE DEFINER = auditor VIEW reports.b AS SELECT n FROM reports.c; CREATE VIEW reports.a AS SELECT n FROM reports.b;
+    CREATE SQL SECURITY INVOKER VIEW reports.invoked AS SELECT shop.twice(n) n FROM shop.orders;
+    CREATE DEFINER = gone@elsewhere VIEW reports.imported AS SELECT n FROM shop.orders`);
+  const state = `SELECT * FROM reports.a, reports.invoked; SHOW GRANTS FOR auditor;
+    SELECT table_name, definer, view_definition FROM information_schema.views WHERE table_schema = 'reports' ORDER BY 1`;
+  const expected = await server.sql(state);
+  const { code, server: restored, stderr } = await copy(mariadb, server);
+  assert.equal(code, 0, stderr);
+  assert.equal(await restored.sql(state), expected);
+});
+
+test('a read-only MariaDB that sets the character set of its clients is dumped, and a broken view costs only itself', async () => {
+  const server = await startServer(mariadb);
+  await server.sql(`CREATE DATABASE é_shop CHARACTER SET utf8mb4; USE é_shop;
+    CREATE TABLE notes (text text) ENGINE = MyISAM; CREATE VIEW smile AS SELECT '😀' text;
+    CREATE TRIGGER sign BEFORE INSERT ON notes FOR EACH ROW SET NEW.text = concat(NEW.text, '😀');
+    CREATE TABLE dropped (n int); CREATE VIEW broken AS SELECT n FROM dropped; DROP TABLE dropped;
+    SET GLOBAL init_connect = 'SET NAMES utf8mb3', GLOBAL read_only = ON`);
+  const { code, server: restored, stderr } = await copy(mariadb, server);
+  assert.equal(
+    await restored.sql('USE é_shop; INSERT INTO notes SELECT text FROM smile; SELECT text FROM notes'),
+    '😀😀\n',
+  );
+  assert.equal(code, partialCode, stderr);
+  assert.match(stderr, /the database é_shop is without some of its views: .*dropped/);
+});
+
 const prepared = (text: string): string => `EXECUTE IMMEDIATE x'${Buffer.from(text).toString('hex')}';`;
 
 test('MariaDB runs no part of a stored program as a statement of the administrator', async () => {
@@ -485,18 +518,18 @@ test('MySQL gets back its users, roles, programs and views, and runs no part of 
   assert.equal(await restored.inside("MYSQL_PWD=own mysql -h 127.0.0.1 -u app -Ne 'TABLE a_shop.earlier'"), '2\t1\n');
 });
 
-test("with a random password for root, MySQL gets back the databases of the entrypoint's user", async () => {
-  const client = 'MYSQL_PWD=own mysql -h 127.0.0.1 -u app -N shop';
-  const env = { MYSQL_RANDOM_ROOT_PASSWORD: '1', MYSQL_USER: 'app', MYSQL_PASSWORD: 'own', MYSQL_DATABASE: 'shop' };
-  const kind = { ...mysql, env, client, ready: `${client} -e 'DO 1'` };
-  const server = await startServer(kind);
-  await server.sql(
-    'CREATE TABLE t AS SELECT 7 n; CREATE VIEW v AS SELECT n FROM t; CREATE PROCEDURE p() SELECT n FROM v',
-  );
-  const { code, server: restored, stderr } = await copy(kind, server);
-  assert.equal(code, 0, stderr);
-  assert.equal(await restored.sql('CALL p()'), '7\n');
-});
+for (const [name, usual] of Object.entries({ MySQL: mysql, MariaDB: mariadb }))
+  test(`with a random password for root, ${name} gets back the databases of the entrypoint's user`, async () => {
+    const client = `MYSQL_PWD=own ${name.toLowerCase()} -h 127.0.0.1 -u app -N shop`;
+    const env = { MYSQL_RANDOM_ROOT_PASSWORD: '1', MYSQL_USER: 'app', MYSQL_PASSWORD: 'own', MYSQL_DATABASE: 'shop' };
+    const kind = { ...usual, env, client, ready: `${client} -e 'DO 1'` };
+    const server = await startServer(kind);
+    await server.sql(`CREATE TABLE t AS SELECT 7 n; CREATE TABLE log ENGINE = MyISAM AS SELECT 8 m;
+      CREATE VIEW v AS SELECT n, m FROM t, log; CREATE PROCEDURE p() SELECT * FROM v`);
+    const { code, server: restored, stderr } = await copy(kind, server);
+    assert.equal(code, 0, stderr);
+    assert.equal(await restored.sql('CALL p()'), '7\t8\n');
+  });
 
 const twoApps = `CREATE USER app; CREATE DATABASE shop; GRANT ALL ON shop.* TO app;
   CREATE USER neighbour; CREATE DATABASE wiki; GRANT ALL ON wiki.* TO neighbour;

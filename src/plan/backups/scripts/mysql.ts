@@ -177,15 +177,17 @@ quote_name() {
 
 /**
  * Logs in as a new account that reads only the given databases, and calls no function. REFERENCES shows it the names of
- * other sequences. The next dump drops an account that a failure has left. A replica must not log these changes.
+ * other sequences. The next dump drops an account that a failure has left. These changes must reach neither the binary
+ * log nor the other members of Galera, whose dumps use the same name.
  * MySQL with super_read_only creates no account; since version 8, it calls no function when it opens a view.
  */
 const becomeReader = String.raw`owner=$user owner_password=$MYSQL_PWD reader="photoncloud_dump@'127.0.0.1'"
 as_owner() (user=$owner MYSQL_PWD=$owner_password; "$@")
 is_frozen=$(sql -e "SELECT 1 FROM DUAL WHERE @@super_read_only AND @@version NOT LIKE '5.%'" 2>/dev/null || true)
+unreplicated='SET sql_log_bin = 0'; ! sql -e 'SET wsrep_on = OFF' 2>/dev/null || unreplicated="$unreplicated, wsrep_on = OFF"
 has_reader() { [ "$owner" = root ] && [ -z "$is_frozen" ]; }
 replace_reader() {
-  ! has_reader || printf '%s;\n' 'SET sql_log_bin = 0' "DROP USER IF EXISTS $reader" "$@" | as_owner sql --default-character-set=utf8mb4
+  ! has_reader || printf '%s;\n' "$unreplicated" "DROP USER IF EXISTS $reader" "$@" | as_owner sql --default-character-set=utf8mb4
 }
 become_reader() {
   has_reader || return 0
@@ -216,7 +218,8 @@ fi`;
 
 // Databases with the same authors form a group, which has its own account and sessions: even a function that runs as
 // its definer can change the settings of the session. Only the administrator may read the routines of other definers,
-// which opens no view. LOCK TABLES in a load would keep a table from using its sequence.
+// which opens no view. LOCK TABLES in a load would keep a table from using its sequence. The server's init_connect
+// applies to that account, and often sets another character set.
 const dump = String.raw`work=$(mktemp -d); cd "$dump"; end=@$(cut -c 1-2,25- /proc/sys/kernel/random/uuid)
 cat >"$work/divide" <<'END'
 ${divide}
@@ -231,7 +234,7 @@ $dumper --help >"$work/help"
 has() { grep -q -e "^ *$1[ =[]" "$work/help"; }
 show() {
   sql --raw --database="$name" -e "$1" >"$work/statements"
-  sql --database="$name" --delimiter="$end" --init-command="SET sql_mode = ''" <"$work/statements"
+  sql --database="$name" --delimiter="$end" --init-command="SET sql_mode = '', NAMES binary" <"$work/statements"
 }
 common='--hex-blob --no-tablespaces --skip-comments --skip-add-locks'
 if has --set-gtid-purged; then common="$common --set-gtid-purged=OFF"; fi
@@ -283,8 +286,12 @@ UPDATE mysql.proc SET is_deterministic = 'NO', security_type = 'DEFINER', define
 SQL
 }`;
 
-/** A view needs the views that it uses, so this repeats them all while that creates more. */
+/**
+ * A view needs the views that it uses, and their definers need their privileges on single tables and views. So this
+ * repeats both while that creates more views.
+ */
 const createViews = `try_views() {
+  ! has_grants || administer --force <"$dump/users.sql" >/dev/null 2>&1 || true
   number=0
   while IFS= read -r name; do
     file=$dump/$((number += 1)).views.sql
@@ -311,12 +318,13 @@ ${createViews}
 [ "$(sql -e 'SELECT @@event_scheduler')" != ON ] || sql -e 'SET GLOBAL event_scheduler = OFF'
 account() { echo "photoncloud_load$1@'127.0.0.1'"; }
 administer() { sql --default-character-set=utf8mb4 "$@"; }
+has_grants() { grep -aqs '^CREATE USER' "$dump/users.sql"; }
 users() {
   administer --force "$@" <users 2>errors >/dev/null || true
   ! grep -a ^ERROR errors | grep -avE '^ERROR (1054|1146|1305|1698) ' >&2 || exit 1
 }
 : >users; [ ! -e "$dump/users.sql" ] || cat "$dump/users.sql" >users
-grep -aq '^CREATE USER' users || echo 'FLUSH PRIVILEGES;' >>users
+has_grants || echo 'FLUSH PRIVILEGES;' >>users
 echo "SET GLOBAL max_allowed_packet = 1073741824;
   CREATE USER $(account) IDENTIFIED BY '$password'; GRANT ALL ON *.* TO $(account) WITH GRANT OPTION;" >>users
 users --host=localhost --protocol=socket --socket="$(sql -e 'SELECT @@socket')"
@@ -339,16 +347,16 @@ for part in tables programs views; do
     file=$dump/$((number += 1)).$part.sql
     [ -e "$file" ] && [ ! -e "$number.absent" ] || continue
     if [ $part = tables ]; then tables; else sql --force --database="$name"; fi <"$file" >/dev/null 2>errors && ! grep -aq ^ERROR errors && continue
-    : >"$number.failed"; state="without some of its $part"
+    state="without some of its $part"
     if [ $part = tables ]; then : >"$number.absent"; state='left out'; fi
     failed "the database $name is $state: $(grep -a ^ERROR errors | tail -n 1)"
   done <"$dump/databases"
 done
 while [ $number -gt 0 ]; do
-  [ -e "$number.failed" ] || ! grep -aq '^CREATE TABLE' "$dump/$number.tables.sql" || loaded
+  [ -e "$number.absent" ] || ! grep -aq '^CREATE TABLE' "$dump/$number.tables.sql" || loaded
   number=$((number - 1))
 done
-if grep -aqs '^CREATE USER' "$dump/users.sql"; then cat "$dump/users.sql" >users; users; fi
+if has_grants; then cat "$dump/users.sql" >users; users; fi
 sql <resume
 [ -z "$check" ] || for host in localhost 127.0.0.1 ::1; do echo "ALTER USER IF EXISTS healthcheck@'$host' IDENTIFIED BY '$check';"; done | sql
 sql -e "DROP USER $accounts"`;

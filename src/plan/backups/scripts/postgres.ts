@@ -137,7 +137,8 @@ const guardedSchemas = `SELECT namespace FROM (
  * has reset the role.
  * The role could write its own copy of a function in a trusted language that runs with the caller's rights, so EXECUTE
  * on it is harmless. pg_depend is no guide: an app can make its objects depend on anything. The role pg_database_owner
- * can have no members.
+ * can have no members. The server would drop the temporary table only after the client has exited, and until then it
+ * counts as a new object of the superuser.
  */
 const lend = String.raw`\set list ${'`cat list`'}
 CREATE ROLE :"loader" LOGIN PASSWORD :'password';
@@ -165,7 +166,8 @@ SELECT format('REVOKE %s FROM %I;', privilege, :'role') FROM lent
     WHERE datname = current_database() AND datconnlimit = 0 \g undo
 SELECT format('GRANT %s TO %I', privilege, :'role') FROM lent
   UNION ALL SELECT format('ALTER DATABASE %I CONNECTION LIMIT -1', datname) FROM pg_database
-    WHERE datname = current_database() AND datconnlimit = 0 \gexec`;
+    WHERE datname = current_database() AND datconnlimit = 0 \gexec
+DROP TABLE lent;`;
 
 /** Lists the objects of superusers, with the names by which later entries refer to them. */
 const listSuperusersNames = `SELECT oid, name FROM (
@@ -176,7 +178,7 @@ const listSuperusersNames = `SELECT oid, name FROM (
 ) objects (oid, name, owner) WHERE oid >= 16384 AND owner IN (SELECT oid FROM pg_roles WHERE rolsuper) ORDER BY oid, name`;
 
 /** Closes the database, and writes the statements that undo this to the file `reopen`. Its owner could lift a limit. */
-const close = String.raw`SELECT format('ALTER DATABASE %I OWNER TO %s; ALTER DATABASE %1$I CONNECTION LIMIT %s;', datname, datdba::regrole, datconnlimit)
+const close = String.raw`SELECT format('ALTER DATABASE %I OWNER TO %s; ALTER DATABASE %1$I CONNECTION LIMIT %3$s;', datname, datdba::regrole, datconnlimit)
   FROM pg_database WHERE datname = current_database() \g reopen
 SELECT format('ALTER DATABASE %I OWNER TO CURRENT_USER', current_database()),
   format('ALTER DATABASE %I CONNECTION LIMIT 0', current_database()) \gexec`;

@@ -104,6 +104,8 @@ import { wireguardUnit } from '#model/install/installation.ts';
 import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { copyFinder } from '#agent/volumes/find-copy.ts';
 import { findDatabases } from '#agent/volumes/find-databases.ts';
+import { bootFile } from '#platform/system/boot-file.ts';
+import { readBootId } from '#platform/system/machine-id.ts';
 import { Kills } from '#loop/kills.ts';
 import { runWithin } from '#platform/time/time-limit.ts';
 import { whenAborted } from '#platform/promises.ts';
@@ -138,7 +140,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const { cluster, node, controller, caddy } = config;
   const ids = { clusterId: cluster.cluster_id, nodeId: node.node_id };
   const files = new StateFiles(diskFiles, log, () => systemClock.now());
-  const kills = await Kills.load({ clock: systemClock, files: diskFiles, log }, paths.kills);
+  const kills = await Kills.load({ clock: systemClock, log }, bootFile(paths.kills, await readBootId()));
   const outputs = new LogFiles(paths.processes, systemClock);
   const startsUnits = config.process.systemd && isAgentUnit();
   const starter = new LocalStarter({ dataDir: config.data_dir, clock: systemClock, files, logs: outputs, startsUnits });

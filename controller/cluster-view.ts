@@ -11,7 +11,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, parseKey } from '#model/core/keys.ts';
 import type { Entry } from '#model/store/entry.ts';
-import type { Input } from '#loop/plan-guard.ts';
+import { oncePer } from '#model/core/once-per.ts';
 import { frozenService } from '#plan/core/frozen.ts';
 import { type ClockSeen, clockSeen } from '#plan/nodes/clock-skew.ts';
 import { machineOf } from '#plan/nodes/node-health.ts';
@@ -26,9 +26,18 @@ import {
   putParsed,
   removeKey,
 } from '#plan/core/cluster/snapshot.ts';
+import type { ServiceInput } from './service-trial.ts';
 
 /** An agent that can't reach its store asks a controller for the new address at least every 45 seconds. */
 const findStoreMs = 60_000;
+
+const inputOf = oncePer(
+  ({ modRevision, record }: Entry<Service>): ServiceInput => ({
+    name: `service ${record.name} ${modRevision}`,
+    owner: record.stack ?? record.name,
+    record,
+  }),
+);
 
 export class ClusterView {
   readonly tables: ClusterTables;
@@ -52,7 +61,7 @@ export class ClusterView {
   /** Changes that caused an exception, by key. */
   readonly #missed = new Map<string, Change>();
   /** The valid services that the tables have as invalid, by key. */
-  readonly #frozen = new Map<string, Entry<Service>>();
+  readonly #frozen = new Map<string, { entry: Entry<Service>; why: string }>();
   #leaderSinceMs = Number.POSITIVE_INFINITY;
   #massLossMs: number | undefined;
   /** When every running agent has had the time to find the store. */
@@ -128,31 +137,27 @@ export class ClusterView {
     }
   }
 
-  /** Returns the valid services, frozen or not. The key of each is its name. */
-  inputs(): Input[] {
-    const { instances, services } = this.tables;
-    return [...services.values(), ...this.#frozen.values()].map(({ modRevision, record }) => ({
-      key: record.name,
-      version: String(modRevision),
-      owner: record.stack ?? record.name,
-      instances: Math.max(instances.get(record.name)?.size ?? 0, record.replicas ?? 1),
-      record,
-    }));
+  /** Returns the valid services, frozen or not. */
+  inputs(): ServiceInput[] {
+    return this.#validServices().map(inputOf);
   }
 
-  /** Makes exactly these services count as invalid, unless they have changed since `inputs`. */
-  freeze(reasons: ReadonlyMap<Input, string>): void {
-    const records = new Set([...reasons.keys()].map(({ record }) => record));
-    for (const [key, entry] of this.#frozen) {
-      if (records.has(entry.record)) continue;
-      this.#frozen.delete(key);
-      putParsed(this.tables, { ok: true, kind: 'service', ids: { name: entry.record.name }, entry });
-    }
-    for (const [{ key: name, record }, why] of reasons) {
-      const entry = this.tables.services.get(name);
-      if (entry?.record !== record) continue;
-      this.#frozen.set(entry.key, entry);
-      putParsed(this.tables, frozenService(entry, why));
+  #validServices(): Entry<Service>[] {
+    return [...this.tables.services.values(), ...[...this.#frozen.values()].map(({ entry }) => entry)];
+  }
+
+  /** Makes exactly the services with a reason count as invalid. */
+  freeze(whyFrozen: (input: ServiceInput) => string | undefined): void {
+    for (const entry of this.#validServices()) {
+      const why = whyFrozen(inputOf(entry));
+      if (why === this.#frozen.get(entry.key)?.why) continue;
+      if (why === undefined) {
+        this.#frozen.delete(entry.key);
+        putParsed(this.tables, { ok: true, kind: 'service', ids: { name: entry.record.name }, entry });
+      } else {
+        this.#frozen.set(entry.key, { entry, why });
+        putParsed(this.tables, frozenService(entry, why));
+      }
     }
   }
 

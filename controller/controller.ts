@@ -9,7 +9,7 @@ import { StateFiles } from '#platform/system/state-files.ts';
 import type { BasePorts, Files, KeyValue, Registries, Store } from '#platform/ports.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import { Kills } from '#loop/kills.ts';
-import { PlanGuard, type PlanGuardPorts } from '#loop/plan-guard.ts';
+import { PlanGuard, type PlanGuardPorts, type Trial } from '#loop/plan-guard.ts';
 import { type Pass, Runner } from '#loop/runner.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
@@ -38,7 +38,7 @@ import { type Mirror, openMirror } from '#store/mirror.ts';
 import { AddressChecks, type NodeNetwork } from '#controller/nodes/address-checks.ts';
 import type { Lead } from './alerts/alerts.ts';
 import { factsOf, parseCluster } from './alerts/problem-facts.ts';
-import { plannerOfServices } from './plan-alone.ts';
+import { type ServiceInput, serviceTrial } from './service-trial.ts';
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { Applier } from './apply.ts';
@@ -393,29 +393,23 @@ export class Controller {
     await this.#keepIdentity(saveEveryRevisions);
     if (!isTrusted || !leadership) return undefined;
     if (this.#mirror.revision < this.#applier.writtenRevision) return { againInMs: mirrorWaitMs };
-    await this.#examineServices();
-    const next = await this.#guard.pass(this.#view.inputs(), (frozen) => {
-      this.#view.freeze(frozen);
-      return this.#act(leadership, full);
-    });
+    await this.#guard.examine(this.#view.inputs(), () => this.#newTrial());
+    const next = await this.#guard.pass(this.#view.inputs(), () => this.#act(leadership, full));
     const history = this.#mirror.get(keyOf(this.#config.clusterId, 'history'));
     const markInMs = await this.#history.mark(leadership.fence, history, this.#identity.mark);
     return markInMs === undefined ? next : { againInMs: Math.min(markInMs, next.againInMs ?? markInMs) };
   }
 
-  async #examineServices(): Promise<void> {
+  #newTrial(): Trial<ServiceInput> {
     const { clusterId, name } = this.#config;
-    const newPlanner = () => {
-      const facts = factsOf(clusterId, this.#mirror, {
-        leader: name,
-        nowMs: this.#ports.clock.now(),
-        access: undefined,
-      });
-      // A service whose status says that it is frozen gets another try.
-      const all = parseCluster(clusterId, this.#mirror);
-      return plannerOfServices(this.#view.snapshot(this.#mirror.revision), { ...facts, all });
-    };
-    await this.#guard.examine(() => this.#view.inputs(), newPlanner);
+    const facts = factsOf(clusterId, this.#mirror, { leader: name, nowMs: this.#ports.clock.now(), access: undefined });
+    // A service whose status says that it is frozen gets another try.
+    const all = parseCluster(clusterId, this.#mirror);
+    return serviceTrial(this.#view.snapshot(this.#mirror.revision), { ...facts, all });
+  }
+
+  #freezeServices(): void {
+    this.#view.freeze((input) => this.#guard.whyFrozen(input));
   }
 
   /** Leaves the election while the cluster has an unsupported format, and takes part again afterwards. */
@@ -470,7 +464,10 @@ export class Controller {
   async #act(leadership: Leadership, full: boolean): Promise<{ againInMs?: number }> {
     const { clock } = this.#ports;
     const startedMs = clock.monotonic();
+    this.#freezeServices();
     const isCopied = await copyReports(this.#copying, leadership.fence, full);
+    // A stack that has used up its time may have written more records meanwhile.
+    this.#freezeServices();
     const snapshot = this.#view.snapshot(this.#mirror.revision, {
       ...(this.#images && { images: this.#images.answers }),
       silentForMs: this.#probes.silentForMs,

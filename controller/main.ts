@@ -6,6 +6,8 @@ import { Kills } from '#loop/kills.ts';
 import { runWithin } from '#platform/time/time-limit.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
+import { bootFile } from '#platform/system/boot-file.ts';
+import { readBootId } from '#platform/system/machine-id.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { StateFiles } from '#platform/system/state-files.ts';
 import { createWatchdog } from '#platform/system/systemd.ts';
@@ -81,7 +83,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const imageSources: ApiOptions['imageSources'] = (image, receiver) =>
     running.controller?.knowsCluster() ? imageSourcesFor(running.controller.tables, image, receiver) : undefined;
   const eventLog = openEventLog(settings, log);
-  const kills = await Kills.load({ clock: systemClock, files: diskFiles, log }, stateFile(settings, 'kills', 'json'));
+  const kills = await loadKills(settings, log);
   const ofApi = { kills, eventLog, store, log, audit, endpoints, inspector, neededImages, imageSources };
   const api = authorities && (await startApi(settings, { ...ofApi, authorities }, metrics.onCertificate));
   const identityFile = stateFile(settings, 'controller', 'json');
@@ -155,6 +157,11 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   await health.close();
   await store.close();
   authorities?.close();
+}
+
+async function loadKills(settings: ControllerSettings, log: Log): Promise<Kills> {
+  const path = stateFile(settings, 'kills', 'txt');
+  return Kills.load({ clock: systemClock, log }, path === undefined ? undefined : bootFile(path, await readBootId()));
 }
 
 function openEventLog(settings: ControllerSettings, log: Log): EventLog | undefined {

@@ -30,7 +30,6 @@ import { buildsService } from '#plan/network/addresses/service-addresses.ts';
 import { Kills } from '#loop/kills.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { runProgram } from '#platform/system/exec.ts';
-import { diskFiles } from '#platform/system/files.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { builderUid } from '#agent/core/driver.ts';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
@@ -93,7 +92,7 @@ before(async () => {
   openBuilds = (more) => {
     const opened = new StackBuilds({
       ...common,
-      kills: new Kills({ clock: systemClock, files: diskFiles, log: silentLog }),
+      kills: new Kills({ clock: systemClock, log: silentLog }),
       directory: join(scratch.dir, 'builds'),
       arch: undefined,
       limits,

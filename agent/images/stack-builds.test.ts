@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Kills } from '#loop/kills.ts';
 import { killDuring, memoryDisk } from '#loop/testing/kills.ts';
-import { diskFiles } from '#platform/system/files.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
@@ -15,7 +14,7 @@ import { runWithin } from '#platform/time/time-limit.ts';
 import { BuildQueue } from './build-queue.ts';
 import { type StackBuildOptions, StackBuilds } from './stack-builds.ts';
 
-const kills = new Kills({ clock: new SimulatedClock(), files: diskFiles, log: silentLog });
+const kills = new Kills({ clock: new SimulatedClock(), log: silentLog });
 
 test('a build continues while it has a caller, and is cancelled five minutes after the last one has left', async (t) => {
   const [clock, directory] = [new SimulatedClock(), mkdtempSync(join(tmpdir(), 'builds-'))];

@@ -21,19 +21,15 @@ interface ActionsOptions {
 
 const concurrency = 16;
 
-/** Freezes the actions that process a large part of a user's record, if they were in progress at repeated kills. */
+/** Freezes the creation of a unit with a large spec, if that was in progress at repeated kills. */
 function withKillsCounted(handlers: Handlers<NodeAction>, kills: Kills): Handlers<NodeAction> {
-  const counted =
-    <A extends NodeAction>(handler: (action: A, signal: AbortSignal) => Promise<void>) =>
-    (action: A, signal: AbortSignal) => {
-      if (!isLarge(action)) return handler(action, signal);
-      const name = `${action.kind} ${action.key} ${sha256Hex(JSON.stringify(action)).slice(0, 16)}`;
-      return kills.unlessFrozen(name, `the action ${action.kind}`, () => handler(action, signal));
-    };
   return {
     ...handlers,
-    create_unit: counted(handlers.create_unit),
-    write_mesh_config: counted(handlers.write_mesh_config),
+    create_unit(action, signal) {
+      if (!isLarge(action)) return handlers.create_unit(action, signal);
+      const name = `create ${action.key} ${sha256Hex(JSON.stringify(action)).slice(0, 16)}`;
+      return kills.unlessFrozen(name, 'the start of this instance', () => handlers.create_unit(action, signal));
+    },
   };
 }
 

@@ -100,6 +100,7 @@ export class Bed {
   readonly reboots: string[] = [];
   osUpdater: LoopInterfaces['osUpdater'];
   runWithin: LoopInterfaces['runWithin'];
+  kills: LoopInterfaces['kills'];
   #controller: { cancel(): void } | undefined;
 
   constructor(seed = 1) {
@@ -203,6 +204,7 @@ export class Bed {
         reboot: async () => void this.reboots.push(this.host.bootId),
         osUpdater: this.osUpdater,
         runWithin: this.runWithin,
+        ...(this.kills && { kills: this.kills }),
         localNetwork: {
           interfaces: () =>
             Promise.resolve([

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLog } from '#platform/silent-log.ts';
+import { bootFile } from '#platform/system/boot-file.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { Kills } from './kills.ts';
 import { killDuring, memoryDisk } from './testing/kills.ts';
@@ -40,14 +44,32 @@ test('a normal stop, and a kill after the work, do not count, and an old kill is
   assert.equal((await start()).wasInterrupted('build'), false);
 });
 
-test('a disk that is full or hangs, and a damaged file, stop no work', async () => {
+test('a normal restart ends a freeze', async () => {
+  const start = memoryDisk(new SimulatedClock());
+  for (let kill = 0; kill < 2; kill++) await killDuring(await start(), 'build');
+  const frozen = await start();
+  assert.ok(frozen.whyFrozen('build'));
+  await frozen.close();
+  assert.equal((await start()).whyFrozen('build'), undefined);
+});
+
+test('a kill counts on the same boot, and a power cut does not', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kills-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const start = (boot: string) =>
+    Kills.load({ clock: new SimulatedClock(), log: silentLog }, bootFile(join(directory, 'state', 'kills'), boot));
+  await killDuring(await start('first'), 'build');
+  assert.equal((await start('second')).wasInterrupted('build'), false);
+  assert.equal((await start('first')).wasInterrupted('build'), true);
+});
+
+test('a damaged file and a full disk stop no work, and a disk that hangs delays only the first', async () => {
   const clock = new SimulatedClock();
   for (const write of [() => Promise.reject(new Error('disk full')), () => new Promise<void>(() => undefined)]) {
-    const files = { read: async () => '{"running": 7, "tallies": {"work": null}}', write };
-    const result = Kills.load({ clock, files, log: silentLog }, '/kills').then((kills) =>
-      kills.unlessFrozen('work', 'it', async () => 'done'),
-    );
-    await clock.advance(3000);
-    assert.equal(await result, 'done');
+    const file = { read: async () => '{"running": 7, "tallies": {"work": null}}', write };
+    const loading = Kills.load({ clock, log: silentLog }, file);
+    await clock.advance(1000);
+    const kills = await loading;
+    assert.equal(await kills.unlessFrozen('work', 'it', async () => 'done'), 'done');
   }
 });

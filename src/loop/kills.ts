@@ -1,15 +1,15 @@
-// Remembers across restarts which work on a user's input was in progress when the daemon was killed or crashed.
+// Remembers across restarts which work on a user's input was in progress when the daemon was killed or crashed (ADR 49).
 // Guarantees: work that was in progress at two kills is frozen for five minutes, and four times as long after each
-// further kill. A disk that is full or hangs fails no work.
+// further kill. A normal stop of the daemon, a reboot and a power cut forget all kills. A disk that is full or hangs
+// fails no work.
 // Callers must: call `close`, so that a normal stop is no kill.
 import { isObject, parseJsonObject } from '#model/core/json.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { timestamp } from '#model/core/time.ts';
-import type { BasePorts, Files } from '#platform/ports.ts';
+import type { BasePorts } from '#platform/ports.ts';
+import type { BootFile } from '#platform/system/boot-file.ts';
 
-interface KillPorts extends Pick<BasePorts, 'clock' | 'log'> {
-  files: Pick<Files, 'read' | 'write'>;
-}
+type KillPorts = Pick<BasePorts, 'clock' | 'log'>;
 
 interface Tally {
   count: number;
@@ -23,8 +23,9 @@ const maxFreezeMs = 86_400_000;
 /** From the end of a freeze, or from a single kill. */
 const forgetAfterMs = 3_600_000;
 const maxWaitForDiskMs = 1000;
-/** In characters. Even quadratic work on a smaller input takes less than a second. */
-const largeInput = 16_384;
+/** In characters. Even quadratic work on a smaller input ends before systemd kills a hung daemon. */
+const largeInput = 65_536;
+const emptyText = JSON.stringify({ running: [], tallies: {} });
 
 /** Checks whether an input is large enough to be suspected of a kill that interrupts other work too. */
 export const isLarge = (input: unknown): boolean => JSON.stringify(input).length > largeInput;
@@ -39,24 +40,24 @@ const isTally = (value: unknown): value is Tally =>
 /** Work has a name, such as `commit shop 3f2a…`. Another version of its input must have another name. */
 export class Kills {
   readonly #ports: KillPorts;
-  readonly #path: string | undefined;
+  readonly #file: BootFile | undefined;
   readonly #tallies = new Map<string, Tally>();
   readonly #running = new Set<readonly string[]>();
-  /** A daemon that has no such work never writes the file. */
-  #savedText = JSON.stringify({ running: [], tallies: {} });
+  #savedText = emptyText;
   #saving = Promise.resolve();
+  #isDiskSlow = false;
   #isClosed = false;
 
-  /** Without a path, it remembers nothing. */
-  constructor(ports: KillPorts, path?: string) {
+  /** Without a file, it remembers nothing. */
+  constructor(ports: KillPorts, file?: BootFile) {
     this.#ports = ports;
-    this.#path = path;
+    this.#file = file;
   }
 
   /** Counts a kill for all work that the previous process has not ended. Ignores an unreadable file. */
-  static async load(ports: KillPorts, path: string | undefined): Promise<Kills> {
-    const kills = new Kills(ports, path);
-    const text = path && (await ports.files.read(path).catch(() => undefined));
+  static async load(ports: KillPorts, file: BootFile | undefined): Promise<Kills> {
+    const kills = new Kills(ports, file);
+    const text = await file?.read().catch(() => undefined);
     if (text) await kills.#take(text);
     return kills;
   }
@@ -94,13 +95,15 @@ export class Kills {
   /** Runs work unless it is frozen: then throws `too_large`. `what`: its input, for the message. */
   async unlessFrozen<T>(name: string, what: string, work: () => Promise<T>): Promise<T> {
     const why = this.whyFrozen(name);
-    if (why !== undefined) throw new PhotonError('too_large', `${what} ${why}`);
-    return this.during([name], work);
+    if (why === undefined) return this.during([name], work);
+    throw new PhotonError('too_large', `${what} ${why}`, {
+      next: 'Try again after that time, or ask an operator to restart the daemon',
+    });
   }
 
   /** Runs work. If the process dies meanwhile, that counts for each of these names. */
   async during<T>(names: readonly string[], work: () => Promise<T>): Promise<T> {
-    if (names.length === 0 || this.#path === undefined) return work();
+    if (names.length === 0) return work();
     const entry = [...names];
     this.#running.add(entry);
     try {
@@ -113,9 +116,10 @@ export class Kills {
   }
 
   /** Forgets the kills of work that has succeeded since. */
-  forget(names: readonly string[]): void {
-    const known = names.filter((name) => this.#tallies.delete(name));
-    if (known.length > 0) void this.#save();
+  forget(names: ReadonlySet<string>): void {
+    const known = names.intersection(this.#tallies);
+    for (const name of known) this.#tallies.delete(name);
+    if (known.size > 0) void this.#save();
   }
 
   async close(): Promise<void> {
@@ -123,26 +127,31 @@ export class Kills {
     await this.#save();
   }
 
-  /** Resolves when the present state is on the disk, or after a short time. Never rejects. */
+  /** Resolves when the present state is in the file, or after a short time. Never rejects. */
   async #save(): Promise<void> {
-    const path = this.#path;
-    if (path === undefined) return;
+    const file = this.#file;
+    if (!file) return;
+    this.#saving = this.#saving.then(() => this.#write(file));
+    if (this.#isDiskSlow) return;
+
     const { promise, resolve } = Promise.withResolvers<void>();
-    const timer = this.#ports.clock.after(maxWaitForDiskMs, resolve);
-    this.#saving = this.#saving.then(() => this.#write(path)).then(resolve);
-    await promise;
+    const timer = this.#ports.clock.after(maxWaitForDiskMs, () => {
+      this.#isDiskSlow = true;
+      resolve();
+    });
+    await Promise.race([this.#saving, promise]);
     timer.cancel();
   }
 
-  async #write(path: string): Promise<void> {
-    const running = this.#isClosed ? [] : [...new Set([...this.#running].flat())];
-    const text = JSON.stringify({ running, tallies: Object.fromEntries(this.#tallies) });
-    if (text === this.#savedText) return;
+  async #write(file: BootFile): Promise<void> {
+    const state = { running: [...new Set([...this.#running].flat())], tallies: Object.fromEntries(this.#tallies) };
+    const text = this.#isClosed ? emptyText : JSON.stringify(state);
     try {
-      await this.#ports.files.write(path, text, 0o600);
+      if (text !== this.#savedText) await file.write(text);
       this.#savedText = text;
     } catch (thrown) {
       this.#ports.log.warn({ err: thrown }, 'could not save which work is in progress');
     }
+    this.#isDiskSlow = false;
   }
 }

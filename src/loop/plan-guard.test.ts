@@ -3,37 +3,50 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
+import type { Kills } from './kills.ts';
 import { type Input, PlanGuard } from './plan-guard.ts';
 import { memoryDisk } from './testing/kills.ts';
 
 interface Costly extends Input {
   costMs: number;
-  isFatal?: boolean;
+  instances: number;
   /** Costs that again for each other such input. */
   pairMs?: number;
+  /** Where it kills the process: in each plan, or in the rest of a pass. */
+  kills?: 'plan' | 'pass';
 }
 
-function inputOf(key: string, costMs: number, more: Partial<Costly> = {}): Costly {
-  return { key, version: '1', owner: key, instances: 1, record: {}, costMs, ...more };
+function inputOf(name: string, costMs: number, more: Partial<Costly> = {}): Costly {
+  return { name, owner: name, instances: 1, record: {}, costMs, ...more };
 }
 
 const many = (count: number, costMs: number, owner: string): Costly[] =>
   Array.from({ length: count }, (_, at) => inputOf(`${owner}-${at}`, costMs, { owner }));
+const inOwnStacks = (inputs: readonly Costly[]): Costly[] => inputs.map((input) => ({ ...input, owner: input.name }));
 
 class Daemon {
   readonly clock = new SimulatedClock();
   readonly #start = memoryDisk(this.clock);
   #guard: PlanGuard | undefined;
-  #nextKills: ReturnType<ReturnType<typeof memoryDisk>> | undefined;
+  #nextKills: Promise<Kills> | undefined;
   #claimedMs = 0;
+  /** Of a plan without inputs. */
+  fixedMs = 0;
   /** The time for which plans have blocked the thread. */
   blockedMs = 0;
+  trials = 0;
   kills = 0;
+  /** How many of the next passes are killed, whatever their inputs are. */
+  doomedPasses = 0;
 
   #plan(inputs: readonly Costly[]): void {
     const paired = inputs.filter(({ pairMs }) => pairMs).length;
-    this.#claimedMs = inputs.reduce((sum, { costMs, pairMs = 0 }) => sum + costMs + pairMs * paired, 0);
-    if (!inputs.some(({ isFatal }) => isFatal) || this.#nextKills) return;
+    this.#claimedMs = inputs.reduce((sum, { costMs, pairMs = 0 }) => sum + costMs + pairMs * paired, this.fixedMs);
+    if (inputs.some(({ kills }) => kills === 'plan')) this.#kill();
+  }
+
+  #kill(): void {
+    if (this.#nextKills) return;
     this.kills++;
     this.#nextKills = this.#start();
   }
@@ -44,7 +57,7 @@ class Daemon {
     return this.#claimedMs > maxMs ? onTimeout() : result;
   };
 
-  /** Runs passes, and restarts after each kill, until one succeeds. Returns the keys that it has left out. */
+  /** Runs passes, and restarts after each kill, until one succeeds. Returns the names that it has left out. */
   async settle(inputs: readonly Costly[]): Promise<string[]> {
     for (let tries = 0; tries < 20; tries++) {
       if (!this.#guard || this.#nextKills) {
@@ -55,32 +68,43 @@ class Daemon {
       const result: { frozen?: string[] | undefined } = {};
       const ended = this.#pass(this.#guard, inputs).catch(() => undefined);
       void ended.then((frozen) => (result.frozen = frozen));
-      await this.clock.until(() => 'frozen' in result);
+      await this.clock.until(() => 'frozen' in result, 600_000);
       if (result.frozen && !this.#nextKills) return result.frozen;
     }
     return assert.fail('no pass succeeds');
   }
 
   async #pass(guard: PlanGuard, inputs: readonly Costly[]): Promise<string[]> {
-    const planAlone = (some: readonly Costly[]): void => this.#plan(some);
-    await guard.examine(
-      () => inputs,
-      () => planAlone,
-    );
-    return guard.pass(inputs, async (frozen) => {
-      guard.limit('plan', () => this.#plan(inputs.filter((input) => !frozen.has(input))));
-      return [...frozen.keys()].map(({ key }) => key);
+    const plan = (some: readonly Costly[]): void => {
+      this.trials++;
+      this.#plan(some);
+    };
+    await guard.examine(inputs, () => ({ plan, instancesOf: ({ instances }) => instances }));
+    return guard.pass(inputs, async () => {
+      const planned = inputs.filter((input) => guard.whyFrozen(input) === undefined);
+      guard.limit('plan', () => this.#plan(planned));
+      if (this.doomedPasses-- > 0 || planned.some(({ kills }) => kills === 'pass')) this.#kill();
+      return inputs.filter((input) => !planned.includes(input)).map(({ name }) => name);
     });
   }
 }
 
-const others = many(100, 0.1, 'other');
+const others = inOwnStacks(many(100, 0.1, 'other'));
 const slow = inputOf('slow', Infinity);
+const large = { text: 'a'.repeat(70_000) };
 
-test('only the slow record is frozen, until it changes', async () => {
+test('without a timeout or a kill, no record is examined', async () => {
   const daemon = new Daemon();
-  assert.deepEqual(await daemon.settle([...others, slow]), ['slow']);
-  assert.deepEqual(await daemon.settle([...others, { ...slow, version: '2', costMs: 1 }]), []);
+  await daemon.settle(others);
+  await daemon.settle([...others, inputOf('new', 1)]);
+  assert.equal(daemon.trials, 0);
+});
+
+test('only the slow record is frozen, also within its stack, until it changes', async () => {
+  const daemon = new Daemon();
+  const siblings = many(30, 20, 'slow');
+  assert.deepEqual(await daemon.settle([...others, slow, ...siblings]), ['slow']);
+  assert.deepEqual(await daemon.settle([...others, { ...slow, name: 'fixed', costMs: 200 }, ...siblings]), []);
 });
 
 test('a record that becomes slow without a change is found too', async () => {
@@ -89,13 +113,17 @@ test('a record that becomes slow without a change is found too', async () => {
   assert.deepEqual(await daemon.settle([...others, slow]), ['slow']);
 });
 
-test('further slow records and versions of a stack cost little time', async () => {
+test('any number of slow records of a stack cost a bounded time, and freeze none that was planned', async () => {
   const daemon = new Daemon();
-  await daemon.settle([...others, slow]);
+  const running = [...others, inputOf('sibling', 1, { owner: 'slow' })];
+  await daemon.settle(running);
+  const flood = many(1000, Infinity, 'slow');
+  assert.equal((await daemon.settle([...running, ...flood])).length, 1000);
+  assert.ok(daemon.blockedMs < 15_000, `${daemon.blockedMs} claimed ms`);
+
   daemon.blockedMs = 0;
-  const more = [{ ...slow, version: '2' }, ...many(20, Infinity, 'slow')];
-  assert.equal((await daemon.settle([...others, ...more])).length, 21);
-  assert.ok(daemon.blockedMs < 1000, `${daemon.blockedMs} claimed ms`);
+  assert.equal((await daemon.settle([...running, ...flood, slow])).length, 1001);
+  assert.ok(daemon.blockedMs < 100, `${daemon.blockedMs} claimed ms`);
 });
 
 test('of the records of a stack that are only slow together, enough are frozen, and none of another stack', async () => {
@@ -103,7 +131,7 @@ test('of the records of a stack that are only slow together, enough are frozen, 
   const frozen = await new Daemon().settle([...others, ...chain]);
   assert.deepEqual(
     frozen,
-    chain.slice(100).map(({ key }) => key),
+    chain.slice(105).map(({ name }) => name),
   );
 });
 
@@ -119,19 +147,33 @@ test('a frozen record gets another try, so a freeze ends with its cause', async 
 });
 
 test('a cluster that is only large gets more time, and nothing is frozen', async () => {
-  const large = many(50, 200, 'large').map((input) => ({ ...input, owner: input.key }));
-  assert.deepEqual(await new Daemon().settle(large), []);
+  const stacks = inOwnStacks(many(50, 200, 'large'));
+  const replicated = many(10, 500, 'replicated').map((input) => ({ ...input, instances: 1000 }));
+  assert.deepEqual(await new Daemon().settle([...stacks, ...replicated]), []);
 });
 
-test('a large record that kills the daemon twice is frozen, and a small one after it has done so alone', async () => {
-  for (const [record, kills] of [
-    [{ text: 'a'.repeat(20_000) }, 2],
-    [{}, 3],
-  ] as const) {
+test('a plan that is slow without any record freezes none', async () => {
+  const daemon = new Daemon();
+  daemon.fixedMs = 8000;
+  assert.deepEqual(await daemon.settle(others), []);
+});
+
+test('a record that kills the daemon twice is frozen, and no other, until it changes', async () => {
+  for (const more of [{ kills: 'plan' }, { kills: 'pass', record: large }] as const) {
     const daemon = new Daemon();
-    const fatal = inputOf('fatal', 1, { isFatal: true, record });
-    assert.deepEqual(await daemon.settle([...others, fatal]), ['fatal']);
-    assert.equal(daemon.kills, kills);
-    assert.deepEqual(await daemon.settle([...others, { ...fatal, version: '2', isFatal: false }]), []);
+    const running = [...others, inputOf('large', 1, { record: large })];
+    await daemon.settle(running);
+    assert.deepEqual(await daemon.settle([...running, inputOf('fatal', 1, more)]), ['fatal']);
+    assert.equal(daemon.kills, 2);
+    assert.deepEqual(await daemon.settle([...running, inputOf('fixed', 1)]), []);
   }
+});
+
+test('kills with another cause freeze no small record, and a large one for five minutes', async () => {
+  const daemon = new Daemon();
+  const inputs = [...others, inputOf('large', 1, { record: large })];
+  daemon.doomedPasses = 10;
+  assert.deepEqual(await daemon.settle(inputs), ['large']);
+  await daemon.clock.advance(300_000);
+  assert.deepEqual(await daemon.settle(inputs), []);
 });

@@ -1,8 +1,7 @@
 // Keeps one user's records from stopping a planner: interrupts a plan that takes too long, finds the records that cause
-// that by planning them alone, and freezes those (ADR 49).
-// Guarantees: nothing is frozen for its time unless a whole plan has timed out, and then only if it is slow on its own, or
-// with the others of its stack. Otherwise the limit grows. A freeze ends when the record changes or is deleted, and is
-// checked again later.
+// that by planning each stack alone, and freezes those (ADR 49).
+// Guarantees: a record is frozen for its time only if its own stack is slow. If no stack is, the limit grows. A freeze
+// ends when the record changes or is deleted, and is checked again later.
 // Callers must: treat frozen records as invalid, and retry a pass that throws.
 import { PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
@@ -13,13 +12,19 @@ import { isLarge, type Kills } from './kills.ts';
 
 /** One version of a record that a user decides. */
 export interface Input {
-  key: string;
-  version: string;
-  /** Its stack. The slow records of a stack share their time. */
+  /** Names the record and its version. */
+  name: string;
+  /** Its stack. The records of a stack share their time. */
   owner: string;
-  /** The instances that it has, or asks for. */
-  instances: number;
   record: object;
+}
+
+/** Evaluates some inputs as if no others existed. */
+export interface Trial<I> {
+  /** Must be pure. */
+  plan(inputs: readonly I[]): unknown;
+  /** Returns how many instances an input has, or asks for. */
+  instancesOf(input: I): number;
 }
 
 export interface PlanGuardPorts extends Pick<BasePorts, 'clock' | 'log'> {
@@ -30,11 +35,7 @@ export interface PlanGuardPorts extends Pick<BasePorts, 'clock' | 'log'> {
   watchdog?: (() => void) | undefined;
 }
 
-/** Plans as if only these inputs existed, and discards the plan. Must be pure. */
-type PlanAlone<I> = (inputs: readonly I[]) => unknown;
-
-interface Planner<I> {
-  planAlone: PlanAlone<I>;
+interface CalibratedTrial<I> extends Trial<I> {
   /** What a plan may take without any input. */
   fixedMs: number;
 }
@@ -47,24 +48,23 @@ interface Step {
 
 /** A fifth of a lease. */
 const maxStepMs = 3000;
-/** What the records of one owner may take beyond the usual. */
-const maxOwnerMs = 1000;
-/** However many instances they have. */
-const maxAloneMs = 2 * maxStepMs;
-/** A search by halves wastes at most this in each step. */
-const maxGroupMs = 250;
-/** What the placement of an instance takes. */
-const usualMs = 0.2;
-/** For a collection of garbage, and for code that is not compiled yet. */
-const slackMs = 10;
-const checkAgainMs = 600_000;
+/** The time of a stack: this, and `instanceMs` for each record and instance, up to `maxOwnerMs`. */
+const ownerMs = 1000;
+/** Three times what the placement of an instance takes, and fifty times what a running one does. */
+const instanceMs = 0.5;
+const maxOwnerMs = 2 * maxStepMs;
+/** What the timeouts of one stack may take between two retries. */
+const maxWastedMs = 10_000;
+/** Several stacks that take longer together are only examined in smaller groups. */
+const groupMs = 250;
+/** After a timeout, so that the daemon renews its lease. */
+const restMs = 100;
+const retryAfterMs = 600_000;
 
-/** The name under which kills count that may have any new record as their cause. */
-const anyInput = 'plan';
-const nameOf = ({ key, version }: Input): string => `plan ${key} ${version}`;
-const usualMsOf = (inputs: readonly Input[]): number =>
-  inputs.reduce((sum, { instances }) => sum + (1 + instances) * usualMs, 0);
 const tooSlow = 'takes too long to plan, and is frozen';
+const amongSlow = 'is frozen for up to ten minutes, because many records of its stack take too long to plan';
+
+const sizeOf = ({ record }: Input): number => JSON.stringify(record).length;
 
 export class PlanGuard {
   readonly #ports: PlanGuardPorts;
@@ -72,10 +72,10 @@ export class PlanGuard {
   /** The names of the inputs of the last complete pass, and of those that were examined since. */
   #checked = new Set<string>();
   readonly #slow = new Set<string>();
-  /** By owner: the time that its records took beyond the usual. */
-  readonly #spentMs = new Map<string, number>();
+  /** By owner: the time of its trials that have timed out. */
+  readonly #wastedMs = new Map<string, number>();
   /** When the slow inputs get another try. */
-  #checkAgainAtMs = Infinity;
+  #retryAtMs = Infinity;
   /** Until then each new input is examined before a plan has it. */
   #waryUntilMs = -Infinity;
 
@@ -91,10 +91,7 @@ export class PlanGuard {
     this.#steps.set(name, step);
     const result = runWithin(step.maxMs, work, () => {
       this.#noteTimeout(step);
-      throw new PhotonError(
-        'too_large',
-        `the step "${name}" took too long; the records that cause this will be frozen`,
-      );
+      throw new PhotonError('too_large', `the step "${name}" took too long; the daemon searches for the cause`);
     });
     step.timeouts = 0;
     return result;
@@ -109,138 +106,169 @@ export class PlanGuard {
   }
 
   #isWary(): boolean {
-    return this.#ports.clock.monotonic() < this.#waryUntilMs || this.#ports.kills.wasInterrupted(anyInput);
+    return this.#ports.clock.monotonic() < this.#waryUntilMs;
   }
 
   #beWary(): void {
     const nowMs = this.#ports.clock.monotonic();
-    this.#waryUntilMs = nowMs + 2 * checkAgainMs;
-    this.#checkAgainAtMs = Math.min(this.#checkAgainAtMs, nowMs + checkAgainMs);
+    this.#waryUntilMs = nowMs + 2 * retryAfterMs;
+    this.#retryAtMs = Math.min(this.#retryAtMs, nowMs + retryAfterMs);
   }
 
-  /** Runs a pass. `work` gets the frozen inputs, each with the reason. */
-  async pass<T>(inputs: readonly Input[], work: (frozen: ReadonlyMap<Input, string>) => Promise<T>): Promise<T> {
+  /** Returns why an input is frozen, as a predicate for its record; undefined if it may be planned. */
+  whyFrozen({ name, owner }: Input): string | undefined {
+    if (this.#checked.has(name)) return undefined;
+    if (this.#slow.has(name)) return tooSlow;
+    if ((this.#wastedMs.get(owner) ?? 0) >= maxWastedMs) return amongSlow;
+    return this.#ports.kills.whyFrozen(name);
+  }
+
+  /** Runs a pass. A kill meanwhile counts for the new inputs. */
+  async pass<T>(inputs: readonly Input[], work: () => Promise<T>): Promise<T> {
     const { kills } = this.#ports;
-    const frozen = new Map<Input, string>();
-    for (const input of inputs) {
-      const why = this.#whyFrozen(input);
-      if (why !== undefined) frozen.set(input, why);
-    }
+    const planned = inputs.filter((input) => this.whyFrozen(input) === undefined);
+    // A small input hardly causes a kill, so its second one counts only while it is tried alone.
+    const suspects = planned.filter(({ name, record }) =>
+      kills.wasInterrupted(name) ? isLarge(record) : !this.#checked.has(name),
+    );
+    const result = await kills.during(
+      suspects.map(({ name }) => name),
+      work,
+    );
 
-    const planned = inputs.filter((input) => !frozen.has(input));
-    const added = planned.filter((input) => !this.#checked.has(nameOf(input)));
-    const large = planned.filter((input) => this.#isSuspect(input) && isLarge(input.record)).map(nameOf);
-    const result = await kills.during(added.length + large.length > 0 ? [anyInput, ...large] : [], () => work(frozen));
-
-    const names = new Set(planned.map(nameOf));
+    const names = new Set(planned.map(({ name }) => name));
     // A step outside this pass may have asked for an examination meanwhile.
     this.#checked = this.#isWary() ? names.intersection(this.#checked) : names;
-    kills.forget([anyInput, ...names]);
+    kills.forget(names);
     return result;
   }
 
-  #isSuspect(input: Input): boolean {
-    return !this.#checked.has(nameOf(input)) || this.#ports.kills.wasInterrupted(nameOf(input));
-  }
-
-  #whyFrozen(input: Input): string | undefined {
-    return this.#slow.has(nameOf(input)) ? tooSlow : this.#ports.kills.whyFrozen(nameOf(input));
-  }
-
   /**
-   * After a recent timeout or kill, finds the slow ones among the new inputs. Other work runs between its steps.
-   * Returns whether it has frozen any.
+   * Tries the inputs that a kill has interrupted, and after a recent timeout all new ones. Other work runs between the
+   * trials. Returns whether it has frozen any.
    */
-  async examine<I extends Input>(inputsNow: () => readonly I[], newPlanner: () => PlanAlone<I>): Promise<boolean> {
-    if (this.#ports.clock.monotonic() >= this.#checkAgainAtMs) this.#thaw();
-    if (!this.#isWary()) return false;
+  async examine<I extends Input>(inputs: readonly I[], newTrial: () => Trial<I>): Promise<boolean> {
+    const { clock, kills } = this.#ports;
+    if (clock.monotonic() >= this.#retryAtMs) this.#thaw();
+    const isWary = this.#isWary();
+    const suspects = inputs.filter((input) => this.#isNew(input) && (isWary || kills.wasInterrupted(input.name)));
+    if (suspects.length === 0) return false;
 
-    const slowBefore = this.#slow.size;
-    const isNew = (input: I): boolean => !this.#checked.has(nameOf(input)) && this.#whyFrozen(input) === undefined;
-    for (let added = inputsNow().filter(isNew); added.length > 0; added = inputsNow().filter(isNew)) {
-      const planAlone = newPlanner();
-      // Shows the speed of this machine, and the cost of the nodes.
-      const emptyMs = await this.#measure([anyInput], maxStepMs, () => planAlone([]));
-      const planner = { planAlone, fixedMs: slackMs + 3 * Math.min(emptyMs, maxStepMs) };
-      const byOwner = Map.groupBy(inputsNow(), ({ owner }) => owner);
-      await this.#examineGroup(added, planner);
-      for (const [owner, ofOwner] of Map.groupBy(added, (input) => input.owner))
-        await this.#examineOwner(byOwner.get(owner) ?? [], ofOwner, planner);
-    }
-    return this.#slow.size > slowBefore;
+    const trial = await this.#calibrate(newTrial());
+    // The cause is none of the inputs.
+    if (!trial) return false;
+
+    for (const input of suspects.filter(({ name }) => kills.wasInterrupted(name))) await this.#tryAlone(input, trial);
+    const owners = new Set(suspects.map(({ owner }) => owner));
+    const ofOwners = inputs.filter(({ owner }) => owners.has(owner));
+    if (isWary) await this.#examineOwners([...Map.groupBy(ofOwners, ({ owner }) => owner).values()], trial);
+    return suspects.some((input) => this.whyFrozen(input) !== undefined);
+  }
+
+  #isNew(input: Input): boolean {
+    return !this.#checked.has(input.name) && this.whyFrozen(input) === undefined;
   }
 
   #thaw(): void {
-    this.#checkAgainAtMs = Infinity;
-    if (this.#slow.size > 0) this.#beWary();
+    this.#retryAtMs = Infinity;
+    if (this.#wastedMs.size > 0) this.#beWary();
     this.#slow.clear();
-    this.#spentMs.clear();
+    this.#wastedMs.clear();
   }
 
-  /** Searches a group by halves for inputs that are slow alone. */
-  async #examineGroup<I extends Input>(group: readonly I[], planner: Planner<I>): Promise<void> {
-    const [first, second] = group;
-    if (first && !second) return this.#examineOne(first, planner);
-
-    // A kill within a group would not show its cause.
-    if (!this.#ports.kills.wasInterrupted(anyInput)) {
-      const maxMs = planner.fixedMs + Math.min(usualMsOf(group), maxGroupMs);
-      const tookMs = await this.#measure([anyInput], maxMs, () => planner.planAlone(group));
-      if (tookMs < Infinity) return group.forEach((input) => this.#checked.add(nameOf(input)));
-    }
-    const half = Math.ceil(group.length / 2);
-    await this.#examineGroup(group.slice(0, half), planner);
-    await this.#examineGroup(group.slice(half), planner);
+  /** Measures a plan without inputs, which shows the speed of this machine and the cost of the nodes. */
+  async #calibrate<I>(trial: Trial<I>): Promise<CalibratedTrial<I> | undefined> {
+    let tookMs = 0;
+    const timed = (): void => {
+      const beginMs = processorMs();
+      trial.plan([]);
+      tookMs = processorMs() - beginMs;
+    };
+    if (!(await this.#fits(maxStepMs, timed))) return undefined;
+    return { ...trial, fixedMs: Math.min(maxStepMs, 3 * tookMs) };
   }
 
-  async #examineOne<I extends Input>(input: I, { fixedMs, planAlone }: Planner<I>): Promise<void> {
-    const spentMs = this.#spentMs.get(input.owner) ?? 0;
-    // Otherwise each further slow record could buy time with replicas.
-    const expectedMs = fixedMs + (spentMs < maxOwnerMs ? usualMsOf([input]) : 0);
-    const tookMs = await this.#measure([nameOf(input)], expectedMs + maxOwnerMs - spentMs, () => planAlone([input]));
-    this.#spentMs.set(input.owner, Math.min(maxOwnerMs, spentMs + Math.max(0, tookMs - expectedMs)));
-    if (tookMs < Infinity) this.#checked.add(nameOf(input));
-    else this.#freeze([input]);
+  async #tryAlone<I extends Input>(input: I, trial: CalibratedTrial<I>): Promise<void> {
+    if (!this.#isNew(input)) return;
+    const isFast = await this.#ports.kills.during([input.name], () => this.#fitsOwner(input.owner, [input], trial));
+    if (!isFast) this.#freeze(input);
+  }
+
+  /** Searches the stacks by halves. Each list has all inputs of one stack. */
+  async #examineOwners<I extends Input>(owners: readonly (readonly I[])[], trial: CalibratedTrial<I>): Promise<void> {
+    const [first = [], second] = owners;
+    if (!second) return this.#examineOwner(first, trial);
+
+    const planned = owners.flat().filter((input) => this.whyFrozen(input) === undefined);
+    if (await this.#fits(trial.fixedMs + groupMs, () => trial.plan(planned))) return this.#accept(planned);
+    const half = Math.ceil(owners.length / 2);
+    await this.#examineOwners(owners.slice(0, half), trial);
+    await this.#examineOwners(owners.slice(half), trial);
   }
 
   /**
-   * Finds inputs that are only slow together, such as a long chain of dependencies. Freezes half of the added ones
-   * until the rest fits, so that a stack that is merely large starts in parts.
+   * Accepts as many new inputs of a stack as fit its time together with the accepted ones, and freezes the others. So it
+   * also finds inputs that are only slow together, such as a long chain of dependencies.
    */
-  async #examineOwner<I extends Input>(all: readonly I[], added: readonly I[], planner: Planner<I>): Promise<void> {
-    const isPlanned = (input: I): boolean => this.#whyFrozen(input) === undefined;
-    const planned = all.filter(isPlanned);
-    const suspects = added.filter(isPlanned);
-    if (planned.length < 2 || suspects.length === 0) return;
+  async #examineOwner<I extends Input>(all: readonly I[], trial: CalibratedTrial<I>): Promise<void> {
+    const tryToAccept = async (added: readonly I[], owner: string): Promise<boolean> => {
+      const accepted = all.filter(({ name }) => this.#checked.has(name));
+      const isFast = await this.#fitsOwner(owner, [...accepted, ...added], trial);
+      if (isFast) this.#accept(added);
+      return isFast;
+    };
 
-    const maxMs = planner.fixedMs + usualMsOf(planned) + maxOwnerMs;
-    if ((await this.#measure([anyInput], maxMs, () => planner.planAlone(planned))) < Infinity) return;
-    this.#freeze(suspects.slice(Math.floor(suspects.length / 2)));
-    await this.#examineOwner(planned, suspects, planner);
+    // A slow input is most likely a large one, and costs the fewest timeouts if it comes last.
+    const sizes = new Map(all.map((input) => [input, this.#isNew(input) ? sizeOf(input) : 0]));
+    const sorted = all.toSorted((a, b) => (sizes.get(a) ?? 0) - (sizes.get(b) ?? 0));
+    /** Inputs of which at least one does not fit. */
+    let tooMany: I[] = [];
+    for (;;) {
+      const left = sorted.filter((input) => this.#isNew(input));
+      const [next] = left;
+      if (!next) return;
+
+      if (tooMany.length === 1) {
+        this.#freeze(next);
+        tooMany = [];
+        continue;
+      }
+      const added = tooMany.length === 0 ? left : tooMany.slice(0, Math.ceil(tooMany.length / 2));
+      tooMany = (await tryToAccept(added, next.owner)) ? tooMany.slice(added.length) : added;
+    }
   }
 
-  #freeze(inputs: readonly Input[]): void {
-    for (const input of inputs) {
-      this.#slow.add(nameOf(input));
-      this.#checked.delete(nameOf(input));
-    }
+  #accept(inputs: readonly Input[]): void {
+    for (const { name } of inputs) this.#checked.add(name);
+  }
+
+  #freeze({ name }: Input): void {
+    this.#slow.add(name);
+    this.#ports.log.warn({ record: name }, 'a record takes too long to plan, and is frozen');
+  }
+
+  /** Checks whether a plan of these inputs ends within the time of their stack. */
+  async #fitsOwner<I>(owner: string, inputs: readonly I[], trial: CalibratedTrial<I>): Promise<boolean> {
+    const instances = inputs.reduce((sum, input) => sum + 1 + trial.instancesOf(input), 0);
+    const maxMs = trial.fixedMs + Math.min(maxOwnerMs, ownerMs + instances * instanceMs);
+    if (await this.#fits(maxMs, () => trial.plan(inputs))) return true;
+
+    this.#wastedMs.set(owner, (this.#wastedMs.get(owner) ?? 0) + maxMs);
     for (const step of this.#steps.values()) step.timeouts = 0;
     this.#beWary();
-    const keys = inputs.slice(0, 20).map(({ key }) => key);
-    this.#ports.log.warn({ keys, count: inputs.length }, 'records take too long to plan, and are frozen');
+    return false;
   }
 
-  /** Returns the processor time of a plan; Infinity after a timeout. A kill meanwhile counts for these names. */
-  async #measure(names: readonly string[], maxMs: number, plan: () => unknown): Promise<number> {
-    const { clock, kills, runWithin, watchdog } = this.#ports;
-    const timed = (): number => {
-      const beginMs = processorMs();
+  async #fits(maxMs: number, plan: () => unknown): Promise<boolean> {
+    const { clock, runWithin, watchdog } = this.#ports;
+    const endsInTime = (): boolean => {
       // A planner that throws is not slow, and the pass reports that.
       unlessThrown(plan);
-      return processorMs() - beginMs;
+      return true;
     };
-    await clock.sleep(0);
+    const isFast = runWithin ? runWithin(maxMs, endsInTime, () => false) : endsInTime();
     watchdog?.();
-    return kills.during(names, async () => runWithin?.(Math.min(maxMs, maxAloneMs), timed, () => Infinity) ?? 0);
+    await clock.sleep(isFast ? 0 : restMs);
+    return isFast;
   }
 }

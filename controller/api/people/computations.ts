@@ -13,6 +13,8 @@ import { processorMs } from '#platform/time/clock.ts';
 const longestMs = 3000;
 /** A shorter step needs no pause. */
 const shortMs = 250;
+/** After a longer one, all steps wait this long, so that the controller renews its leases. */
+const restMs = 100;
 
 export class Computations {
   readonly #clock: Clock;
@@ -20,6 +22,8 @@ export class Computations {
   readonly #worker: ParserWorker;
   /** By kind of step and person: the end of the pause after the last step. */
   readonly #last = new Map<string, Promise<void>>();
+  /** Resolves when the next step of any user may block the thread. */
+  #threadFree: Promise<void> = Promise.resolve();
 
   constructor(clock: Clock, mostMs = longestMs) {
     this.#clock = clock;
@@ -52,6 +56,16 @@ export class Computations {
     this.#worker.close();
   }
 
+  /** Waits until other work has run since the last step of any user. Returns the function that ends the turn. */
+  async #takeThread(): Promise<() => void> {
+    const previous = this.#threadFree;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#threadFree = promise;
+    await previous;
+    await new Promise(setImmediate);
+    return resolve;
+  }
+
   #inTurn<T>(queue: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     const [previous, askedMs] = [this.#last.get(queue), this.#clock.monotonic()];
     const { promise, resolve, reject } = Promise.withResolvers<T>();
@@ -59,12 +73,13 @@ export class Computations {
       await previous;
       // Its input no longer counts for the person, so such steps must not pile up.
       const isLeft = previous && signal.aborted && this.#clock.monotonic() - askedMs > longestMs;
-      // Other work runs between two steps.
-      await new Promise(setImmediate);
+      const freeThread = await this.#takeThread();
       const beginMs = processorMs();
       const result = isLeft ? Promise.reject(new PhotonError('aborted', 'the client has left')) : work();
       // Only the time in which the step has blocked this thread.
       const pauseMs = processorMs() - beginMs - shortMs;
+      if (pauseMs > 0) this.#clock.after(restMs, freeThread);
+      else freeThread();
       await result.then(resolve, reject);
       if (pauseMs > 0) await new Promise<void>((end) => void this.#clock.after(2 * pauseMs, end));
       if (this.#last.get(queue) === own) this.#last.delete(queue);

@@ -84,7 +84,7 @@ describe('a viewer of a stack', () => {
 
 test('a user whose large input was in progress at two kills is refused such input, and others are not', async () => {
   const start = memoryDisk(systemClock);
-  const large = { sources: [{ ...source, text: source.text + ' '.repeat(20_000) }] };
+  const large = { sources: [{ ...source, text: source.text + ' '.repeat(70_000) }] };
   for (let kill = 0; kill < 2; kill++) {
     const api = await startTestApi(1, silentLog, await start());
     const list = api.store.list.bind(api.store);
@@ -93,7 +93,8 @@ test('a user whose large input was in progress at two kills is refused such inpu
       if (prefix === prefixOf('demo', 'quota')) await start();
       return list(prefix, options);
     };
-    await api.call('diffDocuments', large, { headers: await api.token(ofShop, 'eve') }).finally(() => api.close());
+    await api.call('diffDocuments', large, { headers: await api.token(ofShop, 'eve') });
+    await api.close();
   }
   const api = await startTestApi(1, silentLog, await start());
   const statusOf = async (user: string, input: object) =>
@@ -108,7 +109,7 @@ test('a user whose large input was in progress at two kills is refused such inpu
 });
 
 test('a stored record on which a check of a change hangs fails only that request', async (t) => {
-  using _poison = poisonRecords();
+  t.after(poisonRecords());
   const api = await startTestApi();
   t.after(() => api.close());
   await api.put(keyOf('demo', 'service', web.name), { ...web, run: { ...web.run, env: { HANG_IN: 'decide' } } });
@@ -116,7 +117,7 @@ test('a stored record on which a check of a change hangs fails only that request
   assert.equal(status, 413);
 });
 
-test('an endless step is ended, and only the next step of its person waits for a pause', async () => {
+test('an endless step is ended, and only the next step of its person waits for a long pause', async () => {
   const { clock, signal } = opContext();
   const computations = new Computations(clock, 600);
   const endless = computations.run('eve', signal, () => {
@@ -125,6 +126,10 @@ test('an endless step is ended, and only the next step of its person waits for a
   await assert.rejects(endless, { code: 'too_large' });
   const done: string[] = [];
   const [eve, anna] = ['eve', 'anna'].map((name) => computations.run(name, signal, () => done.push(name)));
+  // The controller first gets time for its leases.
+  await clock.advance(0);
+  assert.deepEqual(done, []);
+  await clock.advance(100);
   await anna;
   assert.deepEqual(done, ['anna']);
   await clock.advance(60_000);

@@ -97,7 +97,7 @@ test('an instance that hangs the planner of the agent is frozen and named, and c
 test('a record that has killed the controller twice is frozen and named', async () => {
   const [controller] = cluster.controllers;
   assert.ok(controller);
-  const env = { DIE_IN: 'planCluster', PADDING: 'a'.repeat(20_000) };
+  const env = { DIE_IN: 'planCluster' };
   await putByHand(cluster, 'services/shop-kills', recordOf('shop-kills', { env }));
   for (const kill of ['first', 'second']) {
     await eventually(cluster, `the ${kill} kill`, () => !controller.program.running());

@@ -7,14 +7,14 @@ import { silentLog } from '#platform/silent-log.ts';
 export function memoryDisk(clock: Clock): () => Promise<Kills> {
   const disk: { text?: string; writer?: object } = {};
   return () => {
-    const files = {
+    const file = {
       read: async () => disk.text,
-      write: async (_path: string, text: string) => {
-        if (disk.writer === files) disk.text = text;
+      write: async (text: string) => {
+        if (disk.writer === file) disk.text = text;
       },
     };
-    disk.writer = files;
-    return Kills.load({ clock, files, log: silentLog }, '/kills');
+    disk.writer = file;
+    return Kills.load({ clock, log: silentLog }, file);
   };
 }
 

@@ -1,4 +1,4 @@
-// For tests: stands for the next slow function that a planner calls with a user's input.
+// For tests: simulates the next slow function that a planner calls with a user's input.
 // A record is poisoned by an environment variable whose value names a function. `HANG_IN` starts an exponential regular
 // expression whenever that function reads the variable, and `DIE_IN` kills the process.
 
@@ -28,9 +28,9 @@ function poisonEnv(key: string, env: unknown): unknown {
   return env;
 }
 
-/** Poisons the records that this process parses, until the result is disposed. */
-export function poisonRecords(): Disposable {
+/** Poisons the records that this process parses, until the returned function is called. */
+export function poisonRecords(): () => void {
   const { parse } = JSON;
   JSON.parse = (text, reviver) => parse(text, /"(HANG|DIE)_IN"/.test(text) ? poisonEnv : reviver);
-  return { [Symbol.dispose]: () => void (JSON.parse = parse) };
+  return () => void (JSON.parse = parse);
 }

@@ -46,6 +46,11 @@ export const recordReasons = {
       `${key}: ${path === undefined ? '' : `${path} `}${problem}; nothing that it describes changes until it is fixed`,
     ({ edit }) => `fix the record: ${edit}; until then nothing that it describes is changed`,
   ),
+  record_frozen: row(
+    { key: 'text', problem: 'text' },
+    ({ key, problem }) => `${key} ${problem}; nothing that it describes changes meanwhile`,
+    'change or delete the service. To try it again unchanged, restart the leading controller, or the agent of the named node',
+  ),
   record_skipped: row(
     { key: 'text' },
     ({ key }) => `${key}: the record is invalid and was skipped`,

@@ -19,7 +19,7 @@ export function pathsOf(dataDir: string) {
     storePlace: `${dataDir}/state/store-place.json`,
     controllers: `${dataDir}/state/controllers.json`,
     desired: `${dataDir}/state/desired.json`,
-    kills: `${dataDir}/state/kills.json`,
+    kills: `${dataDir}/state/kills.txt`,
     history: `${dataDir}/state/history.db`,
     boot: `${dataDir}/state/boot.json`,
     running: `${dataDir}/state/running`,

@@ -1,12 +1,12 @@
 // Makes a valid record count as invalid, because a daemon has frozen it (ADR 49). Pure.
 import type { Service } from '#model/core/generated.ts';
+import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import type { Entry, InvalidRecord, ParsedEntry } from '#model/store/entry.ts';
 import { byId } from './entries.ts';
 
-/** The path of the problem. A fault that only the controller finds in a valid record has that of a field. */
-export const wholeRecord = '$';
+const rule = 'frozen';
 
-/** Returns what stands in for a frozen service. `why`: a predicate for its record. */
+/** Returns the invalid record that replaces a frozen service. `why`: a predicate for its record. */
 export function frozenService({ createRevision, key, modRevision, record }: Entry<Service>, why: string): ParsedEntry {
   const invalid: InvalidRecord = {
     key,
@@ -14,10 +14,16 @@ export function frozenService({ createRevision, key, modRevision, record }: Entr
     ids: { name: record.name },
     modRevision,
     createRevision,
-    problems: [{ path: wholeRecord, found: 'a valid record', rule: 'frozen', message: why }],
+    problems: [{ path: '$', found: 'a valid record', rule, message: why }],
     ...(record.stack !== undefined && { stack: record.stack }),
   };
   return { ok: false, invalid };
+}
+
+/** Returns the reason of a frozen record; undefined for one that is really invalid. */
+export function frozenReason({ key, problems: [problem] }: InvalidRecord): Reason | undefined {
+  if (problem?.rule !== rule) return undefined;
+  return reasonOf('record_frozen', { key, problem: problem.message });
 }
 
 /** Replaces the services that the leading controller reports as frozen, so that they stop no other reader either. */
@@ -28,9 +34,7 @@ export function withFrozenServices(all: readonly ParsedEntry[]): ParsedEntry[] {
     const { key, modRevision, record } = parsed.entry;
     const status = statuses.get(record.name);
     if (status?.observed_mod_revision !== modRevision) return parsed;
-    const frozen = status.conditions.find(
-      (condition) => condition.type === 'invalid_record' && condition.key === key && condition.path === wholeRecord,
-    );
+    const frozen = status.conditions.find((condition) => condition.reason === 'record_frozen' && condition.key === key);
     const why = frozen?.details?.['problem'];
     return typeof why === 'string' ? frozenService(parsed.entry, why) : parsed;
   });

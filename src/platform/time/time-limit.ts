@@ -12,6 +12,7 @@ const script = new Script(`${workName}()`);
  * half of that, returns the result of `onTimeout` instead.
  */
 export function runWithin<T>(maxMs: number, work: () => T, onTimeout: () => T): T {
+  const { stackTraceLimit } = Error;
   // The timeout counts the time of other programs too, so work that got little of it runs again.
   for (let timeout = Math.ceil(maxMs); ; timeout *= 2) {
     const beginMs = processorMs();
@@ -22,6 +23,8 @@ export function runWithin<T>(maxMs: number, work: () => T, onTimeout: () => T): 
       if ((thrown as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw thrown;
     } finally {
       Reflect.set(globalThis, workName, undefined);
+      // An interruption skips the `finally` blocks of the work, and the evaluation of CEL restores this in one.
+      Error.stackTraceLimit = stackTraceLimit;
     }
     if (processorMs() - beginMs >= maxMs / 2) return onTimeout();
   }

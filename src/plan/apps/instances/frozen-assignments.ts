@@ -1,16 +1,21 @@
 // Takes the assignments that the agent has frozen out of its desired state (ADR 49). Pure.
-// Guarantees: a frozen instance stays as it is, like one whose record was never readable. It can still be removed.
+// Guarantees: a frozen instance is treated like one whose record is unreadable. It can still be removed.
 import type { Assignment } from '#model/core/generated.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { ConditionView } from '#plan/core/conditions.ts';
-import { wholeRecord } from '#plan/core/frozen.ts';
 import { instanceName } from '#plan/core/node/snapshot.ts';
 import type { DesiredState } from './remembered.ts';
 
-/** Why an assignment is frozen, by `service/instance`. */
-type Frozen = ReadonlyMap<string, string>;
+export interface FrozenAssignment {
+  why: string;
+  /** Its last version that was not frozen. Without one, the agent leaves the instance alone. */
+  previous: Assignment | undefined;
+}
+
+/** By `service/instance`. */
+type Frozen = ReadonlyMap<string, FrozenAssignment>;
 
 /** Returns only as much of an assignment as its stop needs. */
 function stoppedAssignment(assignment: Assignment): Assignment {
@@ -45,7 +50,7 @@ export function withoutFrozen(desired: DesiredState, frozen: Frozen): DesiredSta
   return {
     ...desired,
     assignments: plannable(desired.assignments),
-    leaving: plannable(desired.leaving),
+    leaving: [...plannable(desired.leaving), ...[...staying].flatMap((name) => frozen.get(name)?.previous ?? [])],
     broken: [...new Set([...desired.broken, ...staying])].sort(),
   };
 }
@@ -53,9 +58,9 @@ export function withoutFrozen(desired: DesiredState, frozen: Frozen): DesiredSta
 /** Returns the conditions of the node that name its frozen assignments. */
 export function frozenConditions(clusterId: string, { assignments }: DesiredState, frozen: Frozen): ConditionView[] {
   return assignments.flatMap((assignment) => {
-    const problem = frozen.get(instanceName(assignment));
+    const problem = frozen.get(instanceName(assignment))?.why;
     if (problem === undefined) return [];
     const key = keyOf(clusterId, 'assignment', assignment.node_id, assignment.service, assignment.instance_id);
-    return { type: 'invalid_assignment', ...explain('invalid_record', { key, problem }), key, path: wholeRecord };
+    return { type: 'record_frozen', ...explain('record_frozen', { key, problem }), key };
   });
 }

@@ -398,6 +398,7 @@ export const agentConditions = [
   'environment_mismatch',
   'invalid_assignment',
   'invalid_ingress',
+  'record_frozen',
   'address_gone',
 ] as const;
 type AgentCondition = (typeof agentConditions)[number];

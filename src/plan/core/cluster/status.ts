@@ -1,5 +1,6 @@
 // The status of each service, for the operator.
 // Guarantees: unchanged statuses are not written; `since` stays the same while a condition or a blocked slot exists.
+import { frozenReason } from '#plan/core/frozen.ts';
 import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import type { Condition, ServiceStatus } from '#model/core/generated.ts';
 import { explain, type Explained, explainReason, type Reason, reasonOf } from '#model/explain/reasons.ts';
@@ -159,12 +160,10 @@ export function invalidCondition(broken: InvalidRecord): ReportedCondition {
 }
 
 /** Returns the reason for an invalid record, with its first problem. */
-export function invalidReason({ key, problems: [problem] }: InvalidRecord): Reason {
-  return reasonOf('invalid_record', {
-    key,
-    path: problem?.path,
-    problem: problem?.message ?? 'does not match its key',
-  });
+export function invalidReason(broken: InvalidRecord): Reason {
+  const [problem] = broken.problems;
+  const details = { key: broken.key, path: problem?.path, problem: problem?.message ?? 'does not match its key' };
+  return frozenReason(broken) ?? reasonOf('invalid_record', details);
 }
 
 /** Returns one condition for each field that the record's schema does not have. */

@@ -7,6 +7,9 @@ import { editCommand } from '#model/core/commands.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { byId, keyIdsOf, entryKindOf, validRecordsOf } from '#plan/core/entries.ts';
+import type { InvalidRecord } from '#model/store/entry.ts';
+import type { ExplainedReason } from '#plan/core/explained-reason.ts';
+import { frozenReason } from '#plan/core/frozen.ts';
 import { adviceAfterLoss } from '#plan/explain/why/after-loss.ts';
 import type { DataFacts } from '#plan/volumes/adoption.ts';
 import {
@@ -108,6 +111,12 @@ function dataFactsIn({ all }: ProblemFacts): DataFacts {
   return { liveNodes, volumes: validRecordsOf(all, 'volume'), instances: validRecordsOf(all, 'instance') };
 }
 
+function invalidReasons(invalid: InvalidRecord): ExplainedReason[] {
+  const frozen = frozenReason(invalid);
+  if (frozen) return [explainReason(frozen)];
+  return invalid.problems.map((problem) => ({ reason: 'invalid_record', message: describeProblem(problem) }));
+}
+
 /** Finds invalid records, and unknown fields and keys. */
 function recordProblems({ all, strays }: ProblemFacts): ClusterProblem[] {
   const ofRecords = all.flatMap((found) => {
@@ -119,7 +128,7 @@ function recordProblems({ all, strays }: ProblemFacts): ClusterProblem[] {
           reason: 'unknown_field',
           message: `${path}${nearest ? `; did you mean ${nearest}?` : ''}`,
         }))
-      : found.invalid.problems.map((problem) => ({ reason: 'invalid_record', message: describeProblem(problem) }));
+      : invalidReasons(found.invalid);
     const stack = found.ok ? undefined : found.invalid.stack;
     return reasons.map((one) => ({
       ...clusterProblemOf([kind, ...ids].join('/'), one, { edit: editCommand(kind, ...ids) }),

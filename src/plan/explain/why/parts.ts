@@ -12,6 +12,8 @@ import { cycleConditions, dependencyWait, lastRun } from '#plan/apps/services/de
 import { failedUpdateOf, recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
+import { explainReason } from '#model/explain/reasons.ts';
+import { frozenReason } from '#plan/core/frozen.ts';
 import type { EventKind } from '#plan/core/event.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
@@ -242,7 +244,10 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
 }
 
 /** Returns the reason for an unreadable record. `effect`: its consequence. */
-export function invalidRecordReason({ problems: [problem] }: InvalidRecord, effect?: string): ExplainedReason {
+export function invalidRecordReason(broken: InvalidRecord, effect?: string): ExplainedReason {
+  const frozen = frozenReason(broken);
+  if (frozen) return explainReason(frozen);
+  const [problem] = broken.problems;
   const place = problem ? `${problem.path} ${problem.message}` : 'it does not match its key';
   return {
     reason: 'invalid_record',

@@ -10,6 +10,7 @@ import { Login } from './pages/login.tsx';
 import { type PageRoute, routes } from './routes.ts';
 import { Empty, Failure, Loading, Notice, Page } from './ui/layout.tsx';
 import { Logo } from './ui/logo.tsx';
+import { Revocations } from './ui/revocations.tsx';
 import { QuietButton, Status, wordsOf } from './ui/text.tsx';
 
 const Invitation = lazy(async () => ({ default: (await import('./pages/users/invitation.tsx')).Invitation }));
@@ -75,6 +76,7 @@ function Frame({ name, roles }: { name: string; roles: string }) {
           </div>
         )}
         {connection === 'live' && <Incomplete />}
+        <Revocations />
         {logout.error && <Notice tone="bad" title={`Could not log out: ${logout.error.message}`} />}
         <Guard key={subject}>
           <Suspense fallback={<Loading />}>

@@ -11,7 +11,7 @@ import { get } from '#cli/records/get.ts';
 import { bandwidthFlag, deleteAfterFlag, moveInputOf, pathsFlag } from '#cli/moves/volume-move.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
-import { enforcementFlag, finishRevocation } from '#cli/output/enforcement.ts';
+import { enforcementFlag, warnIfUnenforced } from '#cli/output/enforcement.ts';
 import { printChange, printText, printWarnings, progressContext } from '#cli/output/result.ts';
 import { followWait, showWait } from '#cli/output/wait.ts';
 import { addJoinCommands, listPending } from './join.ts';
@@ -132,5 +132,5 @@ async function leave(context: Context, node: string, timeoutMs: number): Promise
 function finishDeletion(context: Context, result: NodeDeleted, timeoutMs?: number): Promise<number> {
   printText(context, result, ({ id, revoked }) => `node/${id} deleted, ${count(revoked, 'certificate')} revoked\n`);
   printWarnings(context, result);
-  return finishRevocation(context, [result], timeoutMs);
+  return warnIfUnenforced(context, [result], timeoutMs);
 }

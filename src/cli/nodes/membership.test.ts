@@ -280,7 +280,7 @@ test('deleting a node revokes all its certificates and removes its records, howe
       revoked_at: since,
       until: expires,
     });
-    assert.equal(await ctl(context, 'node', 'delete', 'n'), 1);
+    assert.equal(await ctl(context, 'node', 'delete', 'n'), 0);
     assert.match(context.printed.err, /may still work here:\n {2}node\/n-2: its agent does not run/);
     const { kvs } = await context.store.list(prefixOf('demo', 'revoked-certificate'));
     const revoked = kvs.map((kv) => JSON.parse(kv.value) as RevokedCertificate);

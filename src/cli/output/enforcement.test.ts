@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ctlWith, testContext } from '#cli/testing/context.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { MemoryAgents, type MemoryNode } from '#ops/testing/agents.ts';
 import { putAs } from '#ops/testing/context.ts';
@@ -11,7 +12,10 @@ const policy = { policy_id: 'p', environment: 'prod', source_service: 'web', tar
 const documentOf = (access: string, id = 'p'): string =>
   JSON.stringify({ kind: 'MTLSPolicy', ...policy, policy_id: id, access });
 
-/** Runs a command on the nodes `a` and `b`, and returns its exit code and its output. A device dials `a`. */
+/**
+ * Runs a command on the nodes `a` and `b`, and returns its exit code and its output. A device dials `a`. The agent of
+ * `c` has never run.
+ */
 async function run(args: string[], nodes: Record<string, MemoryNode>, { alive = ['a', 'b'], input = '' } = {}) {
   const context = testContext({ openAgents: new MemoryAgents(nodes).openAgents });
   const put = (kind: Parameters<typeof keyOf>[1], id: string, record: object) =>
@@ -25,14 +29,22 @@ async function run(args: string[], nodes: Record<string, MemoryNode>, { alive = 
     const live = { session: 's', agent_uid: 'u', machine_id: name, boot_id: 'b', version: '1' };
     if (alive.includes(name)) await putWithLease(context.store, keyOf('demo', 'liveness', name), live);
   }
+  await put('node', 'c', { node_id: 'c', ip: '10.212.0.3' });
+  await put('node-certificate', 'c', {
+    subject: 'spiffe://photoncloud/demo/node/c',
+    ca_id: '0123456789abcdef',
+    last_rotated_at: meta.created_at,
+    expires_at: '2099-01-01T00:00:00Z',
+    fingerprint_sha256: 'c'.repeat(64),
+  });
   const device = { address: '10.212.255.254', type: 'device', name: 'laptop', via: '10.212.0.1' };
   await put('peer', device.address, { ...device, public_key: `${'c'.repeat(42)}A=` });
   await put('policy', 'p', { ...policy, access: 'allow' });
   await put('grant', 'tool', { service: 'tool', access: ['process'] });
 
-  let code: number | undefined;
-  const ended = ctlWith(context, { input }, ...args).finally(() => (code ??= -1));
-  while (code === undefined) await context.clock.advance(500).then(() => new Promise(setImmediate));
+  const command = { hasEnded: false };
+  const ended = ctlWith(context, { input }, ...args).finally(() => (command.hasEnded = true));
+  while (!command.hasEnded) await context.clock.advance(500).then(() => new Promise(setImmediate));
   return `${await ended}\n${context.printed.out}${context.printed.err}`;
 }
 
@@ -71,7 +83,34 @@ test('a policy that only allows calls waits for no node', async () => {
   assert.match(await run(['apply', '-f', '-'], {}, { input: documentOf('allow', 'q') }), /^0\n/);
 });
 
+test('a lost node is named, but fails neither a change of services beside a policy, nor the deletion of another node', async () => {
+  const service = JSON.stringify({
+    kind: 'Service',
+    name: 'web',
+    protocol: 'http',
+    ports: { http: 80 },
+    run: { image: 'web:1' },
+  });
+  const input = `${service}\n---\n${documentOf('deny')}`;
+  const applied = await run(['apply', '-f', '-'], { a: {} }, { alive: ['a'], input });
+  assert.match(applied, /^0\n.*may still work here:\n {2}node\/b: /s);
+
+  const deleted = await run(['node', 'delete', 'c'], { a: {} }, { alive: ['a'] });
+  assert.match(deleted, /^0\nnode\/c deleted, 1 certificate revoked\n.*may still work here:\n {2}node\/b: /s);
+});
+
+test('a running agent that has no API, or is too old, is named, but fails no command', async () => {
+  for (const code of ['unsupported', 'not_found'] as const) {
+    const b = {
+      get lagging(): never {
+        throw new PhotonError(code, 'it cannot confirm');
+      },
+    };
+    assert.match(await run(['delete', 'policy', 'p'], { a: {}, b }), /^0\n.*may still work here:\n {2}node\/b: /s);
+  }
+});
+
 test('node delete waits until a controller has taken the node out of the WireGuard mesh', async () => {
   const output = await run(['node', 'delete', 'b'], { a: {} }, { alive: ['a'] });
-  assert.match(output, /^[1-9].*cluster: no controller has removed it from the WireGuard mesh/s);
+  assert.match(output, /timed out.*cluster: no controller has removed it from the WireGuard mesh/s);
 });

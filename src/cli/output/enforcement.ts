@@ -1,23 +1,51 @@
 // Ends a command that takes access away: waits until the nodes enforce the change, or names those that do not.
+// Guarantees: a lost node fails no deployment, and no deletion of another node.
+import { joinRevocations, type Revocation } from '#model/access/revocation.ts';
 import { parseDuration } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { timeoutFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { joinRevocations, type Revocation } from '#plan/access/revocations.ts';
 import { visible } from '#platform/terminal.ts';
 import { followWait } from './wait.ts';
 
 const defaultWait = '1m';
+const defaultWaitMs = parseDuration(defaultWait, '--wait');
 
-/** Returns the option `--wait` of a command that only takes access away. */
+/** What a command has done to one record. */
+interface Result {
+  action?: string;
+  revocation?: Revocation;
+}
+
+/** Returns the option `--wait` of a command that takes access away. */
 export const enforcementFlag = () => timeoutFlag('how long to wait until the nodes enforce it', defaultWait);
 
-/** Waits for the revocations in these results, if they have any, and returns the exit code. */
-export async function finishRevocation(
+/**
+ * Waits for the revocations in these results, and returns the exit code. A node that does not enforce them fails the
+ * command only if it has changed nothing else.
+ */
+export function finishRevocation(
   context: Context,
-  results: readonly { revocation?: Revocation }[],
-  timeoutMs = parseDuration(defaultWait, '--wait'),
+  results: readonly Result[],
+  timeoutMs = defaultWaitMs,
 ): Promise<number> {
+  const hasOtherChanges = results.some(({ action, revocation }) => !revocation && action !== 'unchanged');
+  return hasOtherChanges
+    ? warnIfUnenforced(context, results, Math.min(timeoutMs, defaultWaitMs))
+    : waitEnforced(context, results, timeoutMs);
+}
+
+/** Waits for the revocations in these results, and names the nodes that lag behind. Fails only if it is interrupted. */
+export async function warnIfUnenforced(
+  context: Context,
+  results: readonly Result[],
+  timeoutMs = defaultWaitMs,
+): Promise<number> {
+  const code = await waitEnforced(context, results, timeoutMs);
+  return code === exitCodes.interrupted ? code : exitCodes.done;
+}
+
+async function waitEnforced(context: Context, results: readonly Result[], timeoutMs: number): Promise<number> {
   const revocation = joinRevocations(results);
   if (!revocation) return exitCodes.done;
 
@@ -26,7 +54,7 @@ export async function finishRevocation(
   if (unenforced.length === 0) return code;
 
   const lines = [
-    'the change is stored, but the access may still work here:',
+    'the change is stored, but the previous access may still work here:',
     ...unenforced.map(({ message, subject }) => `  ${subject}: ${visible(message)}`),
     'A node enforces it once its agent runs and reaches the store. If that cannot wait, shut its machine down.',
   ];

@@ -10,6 +10,7 @@ import type { InputOf, OperationName, ProgressOf, ResultOf } from '#dashboard/ap
 import { type AccessRequest, type Change, Changes, HostAccess, Planned } from './changes.tsx';
 import { Failure } from './layout.tsx';
 import { Outcome, useDryRun } from './review.tsx';
+import { useRevocations } from './revocations.tsx';
 import { Command } from './text.tsx';
 
 interface ActionProps<N extends OperationName> {
@@ -84,24 +85,14 @@ function checkWritten(result: unknown): void {
     });
 }
 
-const enforcementTimeoutMs = 60_000;
-
-/** A change that takes access away has succeeded only when the nodes enforce it. */
-async function waitEnforced(result: unknown): Promise<void> {
-  for (const one of [result].flat() as (Pick<ResultOf<'applyDocuments'>[number], 'revocation'> | undefined)[]) {
-    if (!one?.revocation) continue;
-    const { outcome, unenforced = [] } = await call('waitEnforced', {
-      ...one.revocation,
-      timeoutMs: enforcementTimeoutMs,
-    });
-    if (outcome === 'done') continue;
-    const places = unenforced.map(({ message, subject }) => `${subject}: ${message}`);
-    const detail = ['The change is stored, but the access may still work here:', ...places].join('\n');
-    throw new RequestError({ status: 409, detail });
-  }
-}
-
-function useConfirmation<N extends OperationName>({ operation, input, isIncomplete, onProgress }: ActionProps<N>) {
+function useConfirmation<N extends OperationName>({
+  operation,
+  input,
+  isIncomplete,
+  onProgress,
+  title,
+}: ActionProps<N>) {
+  const followRevocations = useRevocations(title);
   const change = useMutation({
     gcTime: 0,
     async mutationFn(confirmed: readonly string[]) {
@@ -110,8 +101,8 @@ function useConfirmation<N extends OperationName>({ operation, input, isIncomple
         confirmed.length > 0 ? ({ ...input, confirmed } as InputOf<N>) : input,
         onProgress && { onProgress },
       );
+      followRevocations(result);
       checkWritten(result);
-      await waitEnforced(result);
       return result;
     },
     onSettled: () => noteChanges(),

@@ -10,8 +10,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { listKind, readRecords } from '#ops/store/read.ts';
 import type { WaitEvent, WaitResult } from '#ops/store/wait-rows.ts';
 import { type Enforcer, enforcers } from '#plan/access/enforcement.ts';
-import type { Revocation } from '#plan/access/revocations.ts';
-import type { Progress } from '#plan/apps/rollouts/progress.ts';
+import type { Revocation } from '#model/access/revocation.ts';
 import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 const againMs = 500;
@@ -25,11 +24,19 @@ export interface Enforced extends WaitResult {
   unenforced?: { subject: string; message: string }[];
 }
 
-type Rows = Map<string, Progress>;
+/** `unknown`: the agent runs and holds its lease, but there is no way to ask it. */
+interface Row {
+  state: 'waiting' | 'failed' | 'unknown';
+  text: string;
+}
+
+/** By subject. */
+type Rows = Map<string, Row>;
 
 /**
  * Waits until the nodes enforce the `revocation` in the result of another operation. Fails once only nodes without a
- * running agent are left. Throws `api_denied`.
+ * running agent are left. A running agent that cannot be asked, such as one without an API, is only named.
+ * Throws `api_denied`.
  * @role viewer for stacks
  */
 export async function* waitEnforced(
@@ -56,9 +63,10 @@ async function* repeatCheck(
   const quietUntilMs = clock.monotonic() + quietMs;
   while (!signal.aborted) {
     const rows = await check();
-    const outcome = outcomeOf(rows, clock.monotonic() >= untilMs);
-    if (outcome === 'done') return { outcome };
+    if (rows.size === 0) return { outcome: 'done' };
     if (signal.aborted) break;
+
+    const outcome = outcomeOf(rows, clock.monotonic() >= untilMs);
     if (outcome) return { outcome, unenforced: [...rows].map(([subject, { text }]) => ({ subject, message: text })) };
 
     if (clock.monotonic() >= quietUntilMs)
@@ -71,9 +79,9 @@ async function* repeatCheck(
 const waitingFor = (rows: Rows): string => `waiting for ${listed([...rows.keys()])}`;
 
 function outcomeOf(rows: Rows, isLate: boolean): WaitResult['outcome'] | undefined {
-  if (rows.size === 0) return 'done';
-  if ([...rows.values()].every(({ state }) => state === 'failed')) return 'failed';
-  return isLate ? 'timed_out' : undefined;
+  const states = new Set([...rows.values()].map(({ state }) => state));
+  if (states.has('waiting')) return isLate ? 'timed_out' : undefined;
+  return states.has('failed') ? 'failed' : 'done';
 }
 
 /** Returns the nodes that have had an agent. A node whose own certificate is revoked can confirm nothing. */
@@ -101,7 +109,8 @@ async function checkNodes(
     return new Map([['cluster', { state: 'waiting', text: 'no controller has removed it from the WireGuard mesh' }]]);
 
   const alive = new Set((await listKind(context, 'liveness')).flatMap(keyIdsOf));
-  const { answers, errors } = await askEachNode(context, [...open], limits, (node, signal) =>
+  // A lost node would delay each round until the request times out.
+  const { answers, errors } = await askEachNode(context, [...open.intersection(alive)], limits, (node, signal) =>
     agents.lagging(node, keys, signal),
   );
   const rows: Rows = new Map();
@@ -123,12 +132,12 @@ async function hasPeerOfDeletedNode(context: OpContext, keys: readonly string[])
   return peers.some(({ name }) => !nodes.includes(name));
 }
 
-function laggingRow(lagging: readonly Enforcer[]): Progress {
+function laggingRow(lagging: readonly Enforcer[]): Row {
   return { state: 'waiting', text: lagging.map((part) => enforcers[part]).join('; ') };
 }
 
-function silentRow(error: PhotonError | undefined, isAlive: boolean): Progress {
+function silentRow(error: PhotonError | undefined, isAlive: boolean): Row {
   if (!isAlive) return { state: 'failed', text: 'its agent does not run, or does not reach the store' };
-  if (error?.code === 'not_found') return { state: 'failed', text: 'its agent is too old to confirm it' };
-  return { state: error?.code === 'unsupported' ? 'failed' : 'waiting', text: error?.message ?? '' };
+  if (error?.code === 'not_found') return { state: 'unknown', text: 'its agent is too old to confirm it' };
+  return { state: error?.code === 'unsupported' ? 'unknown' : 'waiting', text: error?.message ?? '' };
 }

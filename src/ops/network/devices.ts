@@ -7,7 +7,7 @@ import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid, validated } from '#ops/store/change.ts';
 import { listKind, readRecords } from '#ops/store/read.ts';
-import type { Revocation } from '#plan/access/revocations.ts';
+import type { Revocation } from '#model/access/revocation.ts';
 import { assignAddress, hostsOfUrls, peersIn } from '#plan/network/wireguard/addresses.ts';
 
 /** What a device needs for its configuration. */

@@ -6,7 +6,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { JoinToken } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import type { Revocation } from '#plan/access/revocations.ts';
+import type { Revocation } from '#model/access/revocation.ts';
 import { tokenState } from '#plan/nodes/join-admission.ts';
 import { nodeDeleted, revocationsOf } from '#plan/certificates/revocation.ts';
 import type { Write } from '#store/commit.ts';

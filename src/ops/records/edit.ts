@@ -23,7 +23,8 @@ import { updateRecord } from '#store/update.ts';
 import { completed } from '#ops/write/field-ownership.ts';
 import type { Source } from '#ops/write/manifest.ts';
 import { dashboardWarningOf } from '#plan/ingress/floating-address.ts';
-import { type Revocation, revocationIn } from '#plan/access/revocations.ts';
+import type { Revocation } from '#model/access/revocation.ts';
+import { revocationIn } from '#plan/access/revocations.ts';
 import { keyAndRevisionOf, entryIn } from '#plan/core/entries.ts';
 
 /** The record to edit. */

@@ -1,7 +1,7 @@
 // The results of operations that write or delete several records, each of which may fail by itself.
 import type { ErrorCode } from '#model/core/errors.ts';
 import type { Kind } from '#model/core/kinds.ts';
-import type { Revocation } from '#plan/access/revocations.ts';
+import type { Revocation } from '#model/access/revocation.ts';
 import type { ServiceRequest } from '#plan/apps/rollouts/replaced-change.ts';
 
 /** What happened to one record. */

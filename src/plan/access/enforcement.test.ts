@@ -84,3 +84,7 @@ test('a deleted grant is enforced once no instance runs with its access', () => 
   assert.deepEqual([lagging('running', []), lagging('exited', [grant])], [['instances'], ['instances']]);
   assert.deepEqual(lagging('exited', []), []);
 });
+
+test('a narrower grant is enforced on a node without its service', () => {
+  assert.deepEqual(laggingBehind(applied(), { kind: 'grant', id: 'web', record: grant, isInSidecars: false }), []);
+});

@@ -68,7 +68,8 @@ function obeysGrant(
     const hasEnded = assignment.managed && unit.known && unit.value?.state !== 'running';
     return assignment.service === service && !hasEnded && !!runGap(current, workloadOfAssignment(assignment, reserved));
   };
-  return sameJson(known, current) && !work.some(isBeyond);
+  // An agent keeps only the grants of the services on its node.
+  return (known === undefined || sameJson(known, current)) && !work.some(isBeyond);
 }
 
 /** Checks whether the pass has planned the firewall with this version of a record. */

@@ -1,18 +1,11 @@
 // Decides which changes of records take access away, so that a command must wait until the nodes enforce them. Pure.
+import type { Revocation } from '#model/access/revocation.ts';
 import type { ClusterMeta, Grant, MTLSPolicy } from '#model/core/generated.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import { meshAccessOf } from '#plan/network/policies/access-policy.ts';
 
 /** The kinds of records whose enforcement a node confirms. */
 export const enforcedKinds: ReadonlySet<Kind> = new Set(['cluster', 'grant', 'peer', 'policy', 'revoked-certificate']);
-
-/** A change that takes access away. It is in effect only when the nodes have applied it. */
-export interface Revocation {
-  /** Of the changed records. */
-  keys: string[];
-  /** The nodes that enforce it. Absent: all. */
-  nodes?: string[] | undefined;
-}
 
 /** `before` is undefined for a new record, and `after` for a deleted one. */
 interface RecordChange {
@@ -25,12 +18,6 @@ interface RecordChange {
 /** Returns the field `revocation` for the result of a change; empty unless the change may take access away. */
 export function revocationIn(change: RecordChange): { revocation?: Revocation } {
   return mayTakeAccess(change) ? { revocation: { keys: [change.key] } } : {};
-}
-
-/** Returns one revocation for all of these results; undefined if none takes access away. */
-export function joinRevocations(results: readonly { revocation?: Revocation }[]): Revocation | undefined {
-  const all = results.flatMap(({ revocation }) => revocation ?? []);
-  return all.length > 1 ? { keys: all.flatMap(({ keys }) => keys) } : all[0];
 }
 
 function mayTakeAccess({ after, before, kind }: RecordChange): boolean {

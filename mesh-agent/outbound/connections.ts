@@ -22,7 +22,8 @@ import { keyOfEndpoint, type Route, type Routing } from './route-table.ts';
 import { leavingName, serverNameOfPart } from '#mesh-agent/io/server-names.ts';
 import { Silence } from '#mesh-agent/io/silence.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
-import { Unreached, type Way } from './unreached.ts';
+import { UnansweredConnections } from './unanswered.ts';
+import { type Destination, Unreached, type Way } from './unreached.ts';
 
 export interface ConnectionsOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' | 'log'> {
   service: string;
@@ -43,7 +44,7 @@ export interface LiveConnection {
   since: number;
 }
 
-interface Live extends LiveConnection {
+interface Live extends LiveConnection, Destination {
   /** Fingerprints of the certificates that the server and this client presented. */
   far: string | undefined;
   own: string | undefined;
@@ -67,6 +68,7 @@ const strength = { plain: 0, tls: 1, mtls: 2 } as const satisfies Record<Transpo
 
 export class Connections {
   readonly unreached: Unreached;
+  readonly #unanswered: UnansweredConnections<Destination>;
   readonly #options: ConnectionsOptions;
   readonly #routing: Routing;
   readonly #kept = new Map<string, Kept>();
@@ -77,7 +79,16 @@ export class Connections {
   constructor(options: ConnectionsOptions, routing: Routing) {
     this.#options = options;
     this.#routing = routing;
-    this.unreached = new Unreached({ ...options, connects: (target, way) => this.#connects(target, way) });
+    this.unreached = new Unreached({
+      ...options,
+      listens: (way) => this.#listens(way),
+      connects: (target, way) => this.#connects(target, way),
+    });
+    this.#unanswered = new UnansweredConnections<Destination>({
+      clock: options.clock,
+      open: this.#live,
+      onUnanswered: (connections) => this.unreached.unanswered(connections),
+    });
   }
 
   /** Returns the reusable connections to an endpoint. */
@@ -123,7 +134,7 @@ export class Connections {
   async #open(target: string, route: Route): Promise<Socket> {
     const { discovery, clock, metrics, refusals, service, log } = this.#options;
     const identity = this.#options.identity();
-    const { part } = parseCalledName(target);
+    const { part, service: called } = parseCalledName(target);
     let dialled: Dialled;
     try {
       dialled = await this.#dial(target, route, {
@@ -145,8 +156,15 @@ export class Connections {
     if (route.transport !== 'plain') metrics.handshakes.inc({ service, side: 'outbound', result: 'ok' });
     const { stream, fingerprintSha256: far } = dialled;
     const own = route.transport === 'mtls' ? identity?.fingerprintSha256 : undefined;
-    this.#live.set(stream, { target, endpoint: route.key, transport: route.transport, since: clock.now(), far, own });
-    stream.once('close', () => this.#live.delete(stream));
+    const { key: endpoint, transport } = route;
+    this.#live.set(stream, { target, way: route, endpoint, transport, since: clock.now(), far, own });
+    this.#unanswered.watch();
+    // Otherwise the instances of a service are forgotten while its only connections are old ones.
+    const unpin = discovery.pin(called);
+    stream.once('close', () => {
+      this.#live.delete(stream);
+      unpin();
+    });
     return stream;
   }
 
@@ -160,6 +178,14 @@ export class Connections {
       if (thrownFailure(thrown).code === 'connect_failed') this.unreached.failed(target, way);
       throw thrown;
     }
+  }
+
+  #listens({ address }: Way): Promise<boolean> {
+    const { clock, limits } = this.#options;
+    return openTcp(clock, address, limits.connectMs).then(
+      (socket) => Boolean(socket.destroy()),
+      () => false,
+    );
   }
 
   /** Connects as a call does, with its handshake: a path that drops only large packets passes a bare connection. */
@@ -225,6 +251,12 @@ export class Connections {
       sessions.retire();
     }
     this.#kept.clear();
+  }
+
+  /** Ends the tests of connections. */
+  stopTests(): void {
+    this.#unanswered.close();
+    this.unreached.close();
   }
 
   /** Resets all open connections. */

@@ -222,7 +222,7 @@ export class Calls {
   /** Also stops following subsets. Call after the last connection has closed. */
   stop(): void {
     this.#subsets.close();
-    this.#connections.unreached.close();
+    this.#connections.stopTests();
     this.close();
   }
 

@@ -1,24 +1,43 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { test } from 'node:test';
+import { freePort } from '#e2e/harness/scratch.ts';
 import type { Endpoint, Target } from '#mesh-agent/discovery/discovery.ts';
-import { MeshClock } from '#mesh-agent/testing/fixture.ts';
+import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
+import { UnansweredConnections } from './unanswered.ts';
 import { Unreached } from './unreached.ts';
 
 const way = { address: { host: '192.0.2.2', port: 20_001 }, transport: 'mtls' } as const;
 const reported = [{ target: 'db', node: 'far' }];
 
-/** A call to `db:5432` has just failed. */
-function afterFailure(change: Partial<Endpoint> = {}) {
+function duringCut(change: Partial<Endpoint> = {}) {
   const endpoint = { ip: way.address.host, port: 20_000, meshPort: 20_001, nodeId: 'far', isLeaving: false, ...change };
-  const [clock, path] = [new MeshClock(), { isCut: true, attempts: 0 }];
+  const [clock, path] = [new MeshClock(), { isCut: true, attempts: 0, tests: 0 }];
   const unreached = new Unreached({
     clock,
     nodeId: 'near',
     discovery: { watched: () => ({ endpoints: [endpoint] }) as unknown as Target },
+    listens: async () => ++path.tests > 0 && !path.isCut,
     connects: async () => ++path.attempts > 0 && !path.isCut,
   });
-  unreached.failed('db:5432', way);
   return { clock, endpoint, path, unreached };
+}
+
+/** A call to `db:5432` has just failed. */
+function afterFailure(change: Partial<Endpoint> = {}) {
+  const cut = duringCut(change);
+  cut.unreached.failed('db:5432', way);
+  return cut;
+}
+
+/** Two connections to `db:5432` are open, and `stream` is one of them. */
+function withPool(change: Partial<Endpoint> = {}) {
+  const { clock, path, unreached } = duringCut(change);
+  const stream = { bytesRead: 10, bytesWritten: 10 };
+  const open = new Map([stream, { ...stream }].map((counts) => [counts, { target: 'db:5432', way }]));
+  new UnansweredConnections({ clock, open, onUnanswered: (found) => unreached.unanswered(found) }).watch();
+  return { clock, path, stream, unreached };
 }
 
 test('an instance counts after three more attempts, and no longer after the cut, without a further call', async () => {
@@ -51,4 +70,51 @@ test('an instance that is on this node, is not ready, or leaves is no sign of a 
     Object.assign(late.endpoint, change);
     assert.deepEqual(late.unreached.list(), []);
   }
+});
+
+test('an open connection that gets no response shows a cut, and an idle or a slow one causes one test', async () => {
+  const { clock, path, stream, unreached } = withPool();
+  path.isCut = false;
+  await clock.advance(60_000);
+  assert.deepEqual([unreached.list(), path.tests, path.attempts], [[], 1, 0]);
+
+  path.isCut = true;
+  stream.bytesWritten++;
+  await clock.advance(30_000);
+  assert.deepEqual(unreached.list(), reported);
+});
+
+test('an open connection to an app without a sidecar causes no test', async () => {
+  const { clock, path } = withPool({ port: way.address.port, meshPort: undefined });
+  await clock.advance(60_000);
+  assert.equal(path.tests, 0);
+});
+
+test('a sidecar reports a cut on a connection that has been open for half an hour', async (t) => {
+  const clock = new MeshClock();
+  const mesh = await Mesh.create('dev', clock);
+  t.after(() => mesh.close());
+  const far = createServer((socket) =>
+    socket
+      .on('error', () => undefined)
+      .resume()
+      .write('hello'),
+  );
+  await once(far.listen(0, '127.0.0.1'), 'listening');
+  const port = await freePort('127.0.0.1');
+  await mesh.service('db', { protocol: 'tcp', ports: { tcp: 5432 } });
+  await mesh.instance('db', 'db-0', (far.address() as AddressInfo).port, { node_id: 'far' });
+  await mesh.placeIdentity('app');
+  await mesh.place({ name: 'app', nodeId: 'near', upstreams: [{ service: 'db', port }] });
+  const agent = await clock.runDuring(mesh.start());
+
+  const pooled = connect(port, '127.0.0.1');
+  mesh.onClose(() => void pooled.resetAndDestroy());
+  await clock.runDuring(once(pooled, 'data'), 10);
+  await clock.advance(1_800_000);
+
+  far.close();
+  pooled.write('query');
+  await clock.runUntil('the report', () => agent.services()[0]?.unreached, 1000);
+  assert.deepEqual(agent.services()[0]?.unreached, reported);
 });

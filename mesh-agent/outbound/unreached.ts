@@ -1,9 +1,9 @@
 // Finds the instances on other nodes to which one service gets no connection.
-// Guarantees: nothing is sent before a connection has failed. An instance counts only while it is ready, after further
-// attempts have failed too, and until one succeeds, even if the app has stopped calling.
+// Guarantees: before a connection has failed, nothing is sent that reaches an app. An instance counts only while it is
+// ready, after further attempts have failed too, and until one succeeds, even if the app has stopped calling.
 import { parseCalledName } from '#model/core/address.ts';
 import type { UnreachedTarget } from '#model/network/sidecar-view.ts';
-import type { Discovery } from '#mesh-agent/discovery/discovery.ts';
+import type { Discovery, Endpoint } from '#mesh-agent/discovery/discovery.ts';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
 import type { Route } from './route-table.ts';
@@ -11,8 +11,16 @@ import type { Route } from './route-table.ts';
 /** Where and how a connection is opened. */
 export type Way = Pick<Route, 'address' | 'transport'>;
 
+/** A called service, and the way to one of its instances. */
+export interface Destination {
+  target: string;
+  way: Way;
+}
+
 export interface UnreachedOptions {
-  /** Checks whether an endpoint accepts a connection. Never rejects. */
+  /** Checks whether an endpoint accepts a TCP connection. Never rejects. */
+  listens: (way: Way) => Promise<boolean>;
+  /** Checks whether a call gets a connection, with its handshake. Never rejects. */
   connects: (target: string, way: Way) => Promise<boolean>;
   discovery: Pick<Discovery, 'watched'>;
   /** Undefined without an agent, which would report the result. */
@@ -20,9 +28,7 @@ export interface UnreachedOptions {
   clock: Clock;
 }
 
-interface Suspect {
-  target: string;
-  way: Way;
+interface Suspect extends Destination {
   /** Of the further attempts. */
   failures: number;
   timer?: Timer;
@@ -45,9 +51,23 @@ export class Unreached {
 
   failed(target: string, way: Way): void {
     const suspect = { target, way, failures: 0 };
-    if (this.#isClosed || this.#suspects.has(keyOf(way)) || this.#nodeOf(suspect) === undefined) return;
+    if (this.#isClosed || this.#suspects.has(keyOf(way)) || !this.#endpointOf(suspect)) return;
     this.#suspects.set(keyOf(way), suspect);
     this.#tryLater(suspect);
+  }
+
+  /**
+   * Tests the ways of open connections that get no response. In a cut, TCP repeats their data for 15 minutes, and an app
+   * with a pool opens no new connection meanwhile.
+   */
+  unanswered(connections: readonly Destination[]): void {
+    const byWay = new Map(connections.map((connection) => [keyOf(connection.way), connection]));
+    for (const [key, { target, way }] of byWay) {
+      // A sidecar ignores an empty connection, while MariaDB blocks the caller after a hundred.
+      const hasSidecar = this.#endpointOf({ target, way })?.meshPort === way.address.port;
+      if (!hasSidecar || this.#suspects.has(key)) continue;
+      void this.#options.listens(way).then((listens) => listens || this.failed(target, way));
+    }
   }
 
   connected(way: Way): void {
@@ -56,7 +76,7 @@ export class Unreached {
 
   list(): UnreachedTarget[] {
     return [...this.#suspects.values()].flatMap((suspect) => {
-      const node = suspect.failures >= failuresForReport ? this.#nodeOf(suspect) : undefined;
+      const node = suspect.failures >= failuresForReport ? this.#endpointOf(suspect)?.nodeId : undefined;
       return node === undefined ? [] : [{ target: parseCalledName(suspect.target).service, node }];
     });
   }
@@ -71,14 +91,14 @@ export class Unreached {
     this.#suspects.delete(keyOf(way));
   }
 
-  /** Returns the node of an endpoint; undefined if it is this one, or if the store shows why connections may fail. */
-  #nodeOf({ target, way: { address } }: Suspect): string | undefined {
+  /** Returns the endpoint; undefined if it is on this node, or if the store shows why connections may fail. */
+  #endpointOf({ target, way: { address } }: Destination): Endpoint | undefined {
     const { discovery, nodeId } = this.#options;
     const endpoint = discovery
       .watched(target)
       ?.endpoints.find(({ ip, meshPort, port }) => ip === address.host && [meshPort, port].includes(address.port));
     if (!endpoint || endpoint.isLeaving || endpoint.isUnready) return undefined;
-    return nodeId === undefined || endpoint.nodeId === nodeId ? undefined : endpoint.nodeId;
+    return nodeId === undefined || endpoint.nodeId === nodeId ? undefined : endpoint;
   }
 
   #tryLater(suspect: Suspect): void {
@@ -89,7 +109,7 @@ export class Unreached {
 
   async #try(suspect: Suspect): Promise<void> {
     const { target, way } = suspect;
-    const isOver = this.#nodeOf(suspect) === undefined || (await this.#options.connects(target, way));
+    const isOver = !this.#endpointOf(suspect) || (await this.#options.connects(target, way));
     if (this.#suspects.get(keyOf(way)) !== suspect) return;
     if (isOver) return this.#forget(way);
     suspect.failures++;

@@ -74,6 +74,7 @@ export interface ServiceFile {
   streams?: StreamConfig[];
   mode?: MeshMode;
   endpoint?: string;
+  nodeId?: string;
 }
 
 /**
@@ -324,7 +325,7 @@ export class Mesh {
       upstreams = [],
       mode = 'auto',
     } = file;
-    const { endpoint = this.endpoint, streams = [] } = file;
+    const { endpoint = this.endpoint, nodeId, streams = [] } = file;
     return [
       `[service]\nname = "${name}"\nprotocol = "${protocol}"\ncontrol_allow = ${JSON.stringify(allow)}`,
       ...(control === undefined ? [] : [`control_addr = "${controlHost}:${control}"`]),
@@ -343,6 +344,7 @@ export class Mesh {
       ),
       ...streams.map((stream) => stringify({ stream: [stream] })),
       `[cluster]\ncluster_id = "${clusterId}"\nenvironment = "${this.environment}"\nchainfire_endpoint = ["${endpoint}"]`,
+      ...(nodeId === undefined ? [] : [`node_id = "${nodeId}"`]),
       `[mtls]\nmode = "${mode}"\nca_cert_path = "${this.dir}/bundle.pem"\ncert_path = "${this.dir}/${name}.pem"\nkey_path = "${this.dir}/${name}.key"\n`,
     ].join('\n');
   }

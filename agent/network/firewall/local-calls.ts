@@ -73,13 +73,13 @@ export class LocalCalls implements Part {
   }
 
   /**
-   * Returns the calls that have begun in the kernel since the table was written, and the active UDP flows. Empty if the
-   * kernel does not list them.
+   * Returns the calls that have begun in the kernel since the table was written, and the open ones: an app with a pool
+   * of connections may begin none. Empty if the kernel does not list them.
    */
   async recentCalls(): Promise<AddressPair[]> {
     const noted = await this.#options.packetFilter?.notedCalls().catch(() => undefined);
     const connections = await this.#connections().catch(() => []);
-    return [...(noted?.passed ?? []), ...connections.filter(({ protocol }) => protocol === 'udp')];
+    return [...(noted?.passed ?? []), ...connections];
   }
 
   /** Returns the callers of the last day, and the calls of the last minutes that the rules still refuse. */

@@ -48,6 +48,16 @@ async function calls(source: string, host: string): Promise<boolean> {
 const datagram = (from: string, to: string, text: string): string =>
   `perl -MIO::Socket::INET -e 'IO::Socket::INET->new(Proto => "udp", LocalAddr => "${from}:4000", PeerAddr => "${to}:5000")->send("${text}") or die'`;
 
+/** Returns a command that opens a TCP socket, and runs some Perl with it as `$s` in the background. */
+const keepSocket = (socket: string, work: string): string =>
+  `perl -MIO::Socket::INET -e '$s = IO::Socket::INET->new(${socket}) or die; fork and exit; close $_ for *STDOUT, *STDERR; ${work}' </dev/null`;
+
+/** Returns the address that a name has for a service on node-2. */
+async function resolve(source: string, name: string): Promise<string> {
+  const found = await near.must(`docker exec ${await containerOf(near, source)} nslookup -type=a ${name}.`);
+  return /Name:.*Address: (\S+)/s.exec(found)?.[1] ?? assert.fail(found);
+}
+
 async function cutProblems(): Promise<string[]> {
   const problems: ClusterProblem[] = JSON.parse((await cluster.admin.ctl(['problems', '-o', 'json'])).stdout);
   return problems
@@ -62,14 +72,19 @@ before(async () => {
   [first, near, far] = [cluster.first, cluster.machine(2), cluster.machine(3)];
   for (const machine of [near, far]) await machine.must(await joinCommand(cluster.admin));
   const run = { image: busyboxImage };
+  const sink = { ...run, command: ['nc', '-ll', '-p', '8080', '-e', 'dd', 'of=/dev/null'], stop_timeout_s: 1 };
   const inStack = { stack: 'shop', protocol: 'tcp', ports: { tcp: 8080 } };
   const services = [
     serviceOf('web', on(near), run),
     serviceOf('api', on(far), run),
+    serviceOf('pool', on(near), run),
+    serviceOf('queue', { ...on(far), protocol: 'tcp', ports: { tcp: 8080 }, health: undefined }, sink),
     serviceOf('shop-app', { ...on(near), ...inStack }, run),
+    serviceOf('shop-pool', { ...on(near), ...inStack }, run),
     serviceOf('shop-db', { ...on(far), ...inStack }, run),
   ];
-  await cluster.admin.apply([...services, policyOf('web', 'api', 'allow')], '--wait');
+  const strict = { ...policyOf('pool', 'queue', 'allow'), mode: 'strict', mtls_required: true };
+  await cluster.admin.apply([...services, policyOf('web', 'api', 'allow'), strict], '--wait');
   const database = await addressOf(far, 'shop-db');
   await waitFor('a call in the kernel', () => calls('shop-app', database));
   await waitFor('a call through the sidecars', () => calls('web', 'api'));
@@ -151,14 +166,23 @@ test('a policy that denies calls is in effect when apply ends, and a hung sideca
 test('a cut between two nodes shows in problems, status and why, with the calls that fail, until it ends', async () => {
   const database = await addressOf(far, 'shop-db');
   await waitFor('the calls', async () => (await calls('shop-app', database)) && calls('web', 'api'));
+  // Like pools, which keep sending during a cut and open no new connection: in the kernel, and through the sidecars.
+  await inContainer(far, 'shop-db', keepSocket('Listen => 9, LocalPort => 6000', 'sleep'));
+  for (const [source, address] of [
+    ['shop-pool', `${database}:6000`],
+    ['pool', `${await resolve('pool', 'queue')}:8080`],
+  ] as const)
+    await inContainer(near, source, keepSocket(`"${address}"`, '$s->send("a") while sleep 1'));
   assert.deepEqual(await cutProblems(), []);
 
   await near.must(`nft 'table ip cut {
     chain in { type filter hook input priority 0; ip saddr ${far.ip} drop; }
     chain out { type filter hook output priority 0; ip daddr ${far.ip} drop; }; }'`);
   const expected = [
-    'node/node-2: it cannot reach node-3, so these calls fail: shop-app to shop-db, web to api',
+    'node/node-2: it cannot reach node-3, so these calls fail: pool to queue, shop-app to shop-db, shop-pool to shop-db, web to api',
+    'service/pool: calls of pool on node-2 do not reach queue on node-3',
     'service/shop-app: calls of shop-app on node-2 do not reach shop-db on node-3',
+    'service/shop-pool: calls of shop-pool on node-2 do not reach shop-db on node-3',
     'service/web: calls of web on node-2 do not reach api on node-3',
   ];
   await waitFor('the problems', async () => {

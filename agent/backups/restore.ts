@@ -198,7 +198,7 @@ function withOffer(
   { id }: Snapshot,
 ): ResticDamaged {
   const next = order.skips_damaged
-    ? 'The repository must be repaired first, which starts now. Run the command again'
+    ? 'The repository needs a repair first, which the controller starts within an hour. Then run the command again'
     : `Take another backup, or restore the undamaged files: ${restoreCommand(slot)} ${id} --skip-damaged`;
   return new ResticDamaged(code, message, { next });
 }

@@ -14,7 +14,7 @@ import type { BackupStorage } from '#model/core/generated.ts';
 import { contentOf } from '#platform/net/rest-relay.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { Restic, ResticDamaged, ResticUnfinished } from '#platform/system/restic.ts';
-import { damages } from '#platform/system/testing/damage.ts';
+import { damages, flipByte } from '#platform/system/testing/damage.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { Rclones } from './rclone.ts';
 import { Repository } from './repository.ts';
@@ -275,11 +275,34 @@ test('a restic that is too old for a repair says which version is needed', async
   await assert.rejects(controller.maintain({ work: 'repair' }), /needs restic 0\.17 or newer, and \S+ has 0\.14/);
 });
 
-test('inherited backups are deleted only if no cluster has saved one there since the restore', async () => {
-  const { controller, dir } = await withBackup();
+test('a repair fails if it leaves damage that the next backup would reuse, and says what to do without a config', async () => {
+  const { add, controller, dir, password } = await withBackup();
+  const masterKey = await runProgram('restic', ['-r', dir, '--no-cache', 'cat', 'masterkey'], {
+    env: { RESTIC_PASSWORD: password },
+  });
+  // It has the size of a pack with this one blob.
+  const garbage = randomBytes(109);
+  const blobs = [{ id: hash('sha256', 'next'), type: 'data', offset: 0, length: 36 }];
+  await add('data', garbage);
+  await add('index', sealed(masterKey, { packs: [{ id: hash('sha256', garbage), blobs }] }));
+  await assert.rejects(controller.maintain({ work: 'repair' }), /a pack that .* was saved with wrong content/);
+
+  flipByte(`${dir}/config`);
+  await assert.rejects(controller.open('backup'), { message: /config or its key is damaged/, next: /another backup/ });
+});
+
+test('inherited backups are deleted only if their cluster has saved nothing since the restore', async () => {
+  const { controller, dir, repository } = await withBackup();
   const deleteAfter = (time: Date) =>
     controller.maintain({ work: 'delete_inherited', restored_at: time.toISOString() });
   await assert.rejects(deleteAfter(new Date(0)), /another cluster still uses/);
+
+  const restoredAt = new Date();
+  const ofClusters = new Restic({ ...repository, path: '_cluster' }, { ...keys, password: 'photoncloud' });
+  await ofClusters.open('write');
+  await ofClusters.backup({ name: 'cluster.age', content: Buffer.from('x') }, { tags: ['cluster=demo'] });
+  await assert.rejects(deleteAfter(restoredAt), /still uses the repository: it has saved a backup of the cluster/);
+
   await deleteAfter(new Date());
   const left = readdirSync(dir, { recursive: true, encoding: 'utf8' });
   assert.deepEqual(

@@ -8,11 +8,14 @@ import { Readable } from 'node:stream';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, VolumeOrder } from '#model/core/generated.ts';
 import { isSurplus, type Maintained, type Maintenance, type Prune, unfinishedTag } from '#model/backups/backups.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { LoginTest } from '#model/secrets/secrets.ts';
 import { addsBackups, repositoryAccessOf } from '#plan/backups/node-access.ts';
+import { folderIn } from '#plan/backups/repository.ts';
 import { contentOf, type RestRequest, type RestResponse, type RestServer } from '#platform/net/rest-relay.ts';
-import { maintain } from '#platform/system/maintenance.ts';
+import { maintain, stillInUse } from '#platform/system/maintenance.ts';
 import { Restic, type ResticKeys, type ResticOptions } from '#platform/system/restic.ts';
+import { lastClusterBackupMs } from '#store/secrets/cluster-backups.ts';
 import type { Rclones } from './rclone.ts';
 
 /** restic aims at 16 MiB. The list of a huge directory is never split. */
@@ -26,6 +29,8 @@ export class Repository {
   readonly #restic: (options: ResticOptions) => Restic;
   readonly #appendOnly: RestServer;
   readonly #full: RestServer;
+  /** For the cluster that has created this repository. */
+  readonly #lastClusterBackupMs: () => Promise<number | undefined>;
 
   constructor(
     rclones: Rclones,
@@ -36,6 +41,7 @@ export class Repository {
     this.#restic = (more) => new Restic(repository, { password, ...(!more.server && keys) }, { ...options, ...more });
     this.#appendOnly = rclones.serverOf(repository, keys, 'append-only');
     this.#full = rclones.serverOf(repository, keys, 'full');
+    this.#lastClusterBackupMs = () => lastClusterBackupMs(repository, keys, folderIn(repository.path), options);
   }
 
   /** Checks that the repository opens. Creates a missing one for a backup. Throws as `Restic.open`. */
@@ -161,7 +167,15 @@ export class Repository {
   /** Does the work as `maintain`. A repository that does not exist has no damaged backups. */
   async maintain(maintenance: Maintenance): Promise<Maintained> {
     if (!(await this.#restic({}).exists())) return { damaged: [] };
+    if (maintenance.work === 'delete_inherited') await this.#refuseRunningCluster(maintenance);
     return maintain(this.#restic({ server: this.#full }), maintenance);
+  }
+
+  /** Throws `conflict` if the original cluster still runs. It saves itself daily, however rarely it saves this slot. */
+  async #refuseRunningCluster({ restored_at: restoredAt = '' }: Maintenance): Promise<void> {
+    const lastMs = (await this.#lastClusterBackupMs()) ?? 0;
+    if (lastMs > (parseTimestamp(restoredAt) ?? 0))
+      throw stillInUse(`it has saved a backup of the cluster at ${timestamp(lastMs)}`);
   }
 }
 

@@ -1,7 +1,7 @@
 // The backups of a cluster and of its restored copy in one repository, with real restic.
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { startTestApi } from '#controller/api/people/testing/api.ts';
@@ -12,12 +12,13 @@ import type { ClusterMeta } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { foldersAfterRestore } from '#plan/backups/repository.ts';
-import { damages } from '#platform/system/testing/damage.ts';
+import { damages, flipByte } from '#platform/system/testing/damage.ts';
 import { readClusterBackups, sendClusterBackup } from '#store/secrets/cluster-backups.ts';
 
 async function targetOn(t: TestContext) {
   const [api, scratch, path] = [await startTestApi(), await createScratch('cluster-backups'), process.env['PATH']];
-  t.after(() => Promise.all([api.close(), scratch.close(), (process.env['PATH'] = path)]));
+  t.after(() => Promise.all([api.close(), scratch.close()]));
+  t.after(() => (process.env['PATH'] = path));
   process.env['PATH'] = `${dirname(condaProgram('restic'))}:${path}`;
   const [{ clusterId, store }, { vault } = assert.fail()] = [api, api.apis[0]];
   const storage = { type: 'directory', location: `${scratch.dir}/far` } as const;
@@ -31,11 +32,14 @@ async function targetOn(t: TestContext) {
     created_at: timestamp(0),
     uid: '5f0c1a2e',
   };
-  const send = async (meta: ClusterMeta, text: string): Promise<void> => {
+  const send = async (meta: ClusterMeta, text: string, { isDaily = true } = {}): Promise<void> => {
     await api.put(keyOf(clusterId, 'cluster'), meta);
     writeFileSync(`${scratch.dir}/file`, Buffer.concat([Buffer.from(`${text} `), randomBytes(200_000)]));
-    const daily = { keep: 7, onKept: () => undefined };
-    await sendClusterBackup({ clusterId, store, vault, target: 'far', signal: t.signal, daily }, `${scratch.dir}/file`);
+    const daily = isDaily && { daily: { keep: 7, onKept: () => undefined } };
+    await sendClusterBackup(
+      { clusterId, store, vault, target: 'far', signal: t.signal, ...daily },
+      `${scratch.dir}/file`,
+    );
   };
   const read = async () => {
     const [texts, warnings]: [string[], string[]] = [[], []];
@@ -79,4 +83,20 @@ test('a damaged index stops neither a restore nor the next backup, and a damaged
   await send(original, 'second');
   const { texts, warnings } = await read();
   assert.deepEqual([texts, warnings.length, readdirSync(`${dir}/snapshots`).length], [['second 5f0c1a2e 0'], 1, 2]);
+});
+
+test('after a flipped byte in the newest backup, a restore takes the previous one, and says so', async (t) => {
+  const { dir, original, read, send } = await targetOn(t);
+  const largePacks = (): string[] =>
+    readdirSync(`${dir}/data`, { recursive: true, encoding: 'utf8' })
+      .map((path) => `${dir}/data/${path}`)
+      .filter((path) => statSync(path).size > 100_000);
+  await send(original, 'first', { isDaily: false });
+  const earlier = largePacks();
+  await send(original, 'second');
+  flipByte(largePacks().find((path) => !earlier.includes(path)) ?? assert.fail('no new pack'));
+
+  const { texts, warnings } = await read();
+  assert.deepEqual(texts, ['first 5f0c1a2e 0']);
+  assert.match(warnings.join('\n'), /^the backup \w{8} of \S+ is damaged, and is skipped$/);
 });

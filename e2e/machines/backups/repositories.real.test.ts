@@ -46,7 +46,7 @@ test('after a flipped byte, the backup shows as failed, its other files restore,
 
   assert.match(await on.fails(['backup', 'restore', 'notes', '--as', 'whole']), /it is damaged.*--skip-damaged/s);
   assert.match(await on.ctl(['backup', 'list', 'notes']), new RegExp(`${id} .* failed`));
-  assert.match(await on.ctl(['backup', 'restore', 'notes', id, '--as', 'rest', '--skip-damaged']), /1 damaged path/);
+  assert.match(await on.fails(['backup', 'restore', 'notes', id, '--as', 'rest', '--skip-damaged']), /1 damaged path/);
   assert.equal(
     await first.must('cd /var/lib/docker/volumes/rest/_data; ls; cat small photoncloud.damaged'),
     'photoncloud.damaged\nsmall\nnote\n/volumes/notes-data/large\n',

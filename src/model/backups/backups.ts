@@ -27,6 +27,9 @@ export interface RemoteMaintenance extends Maintenance {
   repository: BackupRepository;
 }
 
+/** The limit of the schemas for a list of damaged snapshots. */
+export const maxDamaged = 1000;
+
 /** The ids of the snapshots that lack data, and of the damaged ones that were deleted. */
 export interface Maintained {
   damaged: string[];

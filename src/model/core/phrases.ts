@@ -38,6 +38,7 @@ export function because(problem: string | undefined): string {
 
 export const phaseTexts: Readonly<Record<string, string>> = {
   pending: 'waiting for a controller',
+  repairing: 'waiting for any repair of the repository',
   preparing: 'checking the space and pulling the images',
   checking: 'checking the copy there',
   stopping: 'stopping its services',

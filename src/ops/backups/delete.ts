@@ -1,10 +1,11 @@
 // Deletes the backups that no retention deletes for a user: inherited ones, and damaged ones before their time.
 // Guarantees: nothing is deleted without a confirmation. A service that exists keeps its inherited backups until one of
-// its own has passed its check.
+// its own has passed its check. The files of another cluster stay until it has had time to show that it still runs.
 import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
+import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
 import { parseRecords } from '#model/validation/parse-entry.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
@@ -12,9 +13,10 @@ import { changeRecord } from '#ops/store/change.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
-import { type Catalog, isAt, isDeletion, type Place, placeOf, withWork } from '#plan/backups/damage.ts';
+import { type Catalog, distinctPlaces, isDeletion, type Place, placeOf, withWork } from '#plan/backups/damage.ts';
 import { inheritedPlacesOf, withoutPlace } from '#plan/backups/inherited.ts';
 import { isInherited } from '#plan/backups/repository.ts';
+import { minRetentionDaysOf } from '#plan/backups/retention.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -38,7 +40,8 @@ export interface DeletionStarted {
 
 /**
  * Starts the deletion of damaged or inherited backups, with those of WAL. Throws `not_found` if there are none,
- * `conflict` in a drill or for the only good backups of a service, and without `confirm` `unconfirmed`.
+ * `conflict` in a drill, for the only good backups of a service, or within the minimum retention after the restore, and
+ * without `confirm` `unconfirmed`.
  * @role operator, changes
  */
 export async function deleteBackups(context: OpContext, input: BackupDeletion): Promise<DeletionStarted> {
@@ -58,9 +61,10 @@ export async function deleteBackups(context: OpContext, input: BackupDeletion): 
   if (records.length === 0 && !includesCluster)
     throw new PhotonError('not_found', `there are no ${which} backups${slots === undefined ? '' : ` of ${slots}`}`);
   if (which === 'inherited') for (const record of records) refuseLastBackups(tables, record);
-  if (!input.confirm) throw unconfirmed(records, input, includesCluster);
-
   const nowMs = context.clock.now();
+  if (which === 'inherited' && !keepFiles) refuseEarlyDeletion(tables, nowMs);
+  if (!input.confirm) throw unconfirmed(meta, records, input, includesCluster);
+
   const change = <R extends Catalog>(record: R): R =>
     placesOf(meta, record, which).reduce(
       (next, place) => (keepFiles ? withoutPlace(next, place) : withWork(next, `delete_${which}`, place, nowMs)),
@@ -79,8 +83,24 @@ export async function deleteBackups(context: OpContext, input: BackupDeletion): 
 
 function placesOf(meta: ClusterMeta | undefined, record: Catalog, which: BackupDeletion['which']): Place[] {
   if (which === 'inherited') return inheritedPlacesOf(meta, record);
-  const { damaged = [] } = record;
-  return damaged.filter((place, at) => damaged.findIndex((other) => isAt(place, other)) === at);
+  return distinctPlaces(ownDamagedOf(meta, record));
+}
+
+/** Returns the damaged backups of a record, without the inherited ones, which another cluster may still need. */
+function ownDamagedOf(meta: ClusterMeta | undefined, { damaged = [] }: Catalog): Place[] {
+  return damaged.filter(({ repository }) => !isInherited(meta, repository));
+}
+
+/** Throws `conflict` during the minimum retention after the restore. Only its next backup shows that a cluster runs. */
+function refuseEarlyDeletion({ backupTargets, meta }: ClusterTables, nowMs: number): void {
+  const days = Math.max(0, ...[...backupTargets.values()].map(({ record }) => minRetentionDaysOf(record)));
+  const fromMs = (parseTimestamp(meta?.record.restore?.restored_at ?? '') ?? 0) + days * dayMs;
+  if (nowMs >= fromMs) return;
+  throw new PhotonError(
+    'conflict',
+    `nothing was deleted: the original cluster may still run, so its backups stay for the minimum retention of ${count(days, 'day')} after the restore`,
+    { next: `Run the command again after ${timestamp(fromMs)}, or add --keep-files` },
+  );
 }
 
 /** Throws `conflict` if a slot that has data would keep no backup that has passed its check. */
@@ -99,13 +119,14 @@ function refuseLastBackups({ backups, meta, volumes }: ClusterTables, { service,
 }
 
 function unconfirmed(
+  meta: ClusterMeta | undefined,
   records: readonly Catalog[],
   { keepFiles, which }: BackupDeletion,
   includesCluster: boolean,
 ): PhotonError {
   const names = [...new Set(records.map(({ service }) => service))].sort();
   const owners = [...names, ...(includesCluster ? ['the cluster itself'] : [])].join(', ');
-  const damaged = records.flatMap((record) => record.damaged ?? []);
+  const damaged = records.flatMap((record) => ownDamagedOf(meta, record));
   const effects = {
     damaged: `this deletes ${count(damaged.length, 'damaged backup')} of ${owners}, with the undamaged files in them`,
     inherited: keepFiles

@@ -49,8 +49,9 @@ export function verifiedSlotOf({
 /** Returns the base backups of an archive with their WAL, without what a repair has found damaged. */
 export function intactBasesOf(archive: Archive): Base[] {
   if (!archive.damaged?.length) return archive.bases;
-  const isIntact = ({ id }: { id: string }): boolean => !isDamaged(archive, id);
-  return archive.bases.filter(isIntact).map((base) => ({ ...base, wal: base.wal.filter(isIntact) }));
+  return archive.bases
+    .filter((base) => !isDamaged(archive, base))
+    .map((base) => ({ ...base, wal: base.wal.filter(({ id }) => !isDamaged(archive, { id, target: base.target })) }));
 }
 
 /** Times that can be restored, with both ends. */

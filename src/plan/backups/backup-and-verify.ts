@@ -15,7 +15,7 @@ import { unchecked, withCheck, withRecheck, withReportedDamage } from './damage.
 import { isOwnAt, withInheritedListed } from './inherited.ts';
 import { lossWarning } from './findings.ts';
 import { type Snapshot, withLastOf } from './retention.ts';
-import { isRemote } from './repository.ts';
+import { isInherited, isRemote } from './repository.ts';
 import { type RequestResult, resultWrites } from './requests.ts';
 import { assignmentOf, isMoving } from './slot-data.ts';
 
@@ -38,6 +38,8 @@ export function advanceAttempt(context: PlanContext, entry: Entry<Backup>, runni
   const attempt = { context, entry, running, order };
   const status = order && statusOfStep(order.record);
   const step = order?.record.step;
+  if (isInherited(tables.meta?.record, record.repository))
+    return cancel(attempt, 'it is from before the restore of the cluster');
   if (status?.state === 'failed') return fail(attempt, status.problem ?? 'the agent reported no reason');
   if (
     running.task === 'backup' &&
@@ -116,7 +118,11 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   const saved = { saved_at: running.started_at, saved_sources: order.record.volumes.map(({ source }) => source) };
   const [{ nowMs }, target] = [context.snapshot, repository?.target ?? ''];
   const listed = { ...entry.record, ...saved, snapshots: snapshotsAfter(attempt, order.record, status) };
-  const record = withRecheck(withInheritedListed(listed, target, nowMs), target, nowMs);
+  const record = withRecheck(
+    withInheritedListed(context.snapshot.tables.meta?.record, listed, target, nowMs),
+    target,
+    nowMs,
+  );
   if (repository && isRemote(repository))
     record.prune = { target: repository.target, saved: snapshot, forget, since: now };
   if (record.verify) {

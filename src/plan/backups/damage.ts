@@ -23,6 +23,9 @@ const mostNamed = 5;
 export const isAt = (one: Place, other: Place): boolean =>
   one.target === other.target && one.repository === other.repository;
 
+export const distinctPlaces = (places: readonly Place[]): Place[] =>
+  places.filter((place, at) => places.findIndex((other) => isAt(place, other)) === at);
+
 /** Returns the backups or the base backups of a record. */
 export const listedIn = (record: Catalog): (Archive['bases'] | Backup['snapshots'])[number][] =>
   'bases' in record ? record.bases : record.snapshots;
@@ -32,8 +35,9 @@ export function placeOf(record: Catalog, { repository, target }: Partial<Place> 
   return { target, repository: repository ?? record.repository };
 }
 
-export const isDamaged = ({ damaged = [] }: Catalog, id: string | undefined): boolean =>
-  damaged.some((one) => one.id === id);
+/** Checks whether a repair has found a snapshot damaged. A node's findings in its directory count only for that. */
+export const isDamaged = ({ damaged = [] }: Catalog, { id, target }: { id: string; target: string }): boolean =>
+  damaged.some((one) => one.id === id && one.target === target);
 
 /** Returns the ids of the snapshots in a repository that a repair has found damaged. */
 export const damagedAt = ({ damaged = [] }: Catalog, place: Place): string[] =>
@@ -41,9 +45,11 @@ export const damagedAt = ({ damaged = [] }: Catalog, place: Place): string[] =>
 
 export const isDeletion = ({ work }: Work): boolean => work === 'delete_damaged' || work === 'delete_inherited';
 
+export const dueMsOf = (work: Work): number => parseTimestamp(work.due_at) ?? 0;
+
 /** Checks whether work is under way, or waits for nothing but other work. */
 export function isDue(work: Work, nowMs: number): boolean {
-  return (parseTimestamp(work.due_at) ?? 0) <= nowMs && !(isDeletion(work) && work.problem !== undefined);
+  return dueMsOf(work) <= nowMs && !(isDeletion(work) && work.problem !== undefined);
 }
 
 /** Checks whether backups must leave the record's own repository alone. */
@@ -83,7 +89,8 @@ export function withReportedDamage<R extends Catalog>(record: R, order: VolumeOr
   const status = order && statusOfStep(order);
   if (!status?.is_damaged || !order?.repository) return record;
   const place = { target: order.repository.target, repository: order.repository.path, node_id: order.node_id };
-  const isExpected = !order.skips_damaged && isDamaged(record, status.snapshot?.id ?? order.snapshot);
+  const id = status.snapshot?.id ?? order.snapshot ?? '';
+  const isExpected = !order.skips_damaged && damagedAt(record, place).includes(id);
   return withRepair(record, place, nowMs, { hasFailed: status.state === 'failed' && !isExpected });
 }
 
@@ -125,10 +132,12 @@ export function failedRestoreWrites({ nowMs, tables }: ClusterSnapshot, order: V
   return [replace(entry, withReportedDamage(checked, order, nowMs))];
 }
 
-/** Returns the reasons for the failed repairs and the damaged backups of a record. */
-export function damageFindings({ damaged = [], maintenance = [], service, slot: number }: Catalog): ExplainedReason[] {
-  const slot = `${service}/${number}`;
-  const problem = maintenance.find((one) => one.work === 'repair' && one.problem !== undefined)?.problem;
+/** Returns the reasons for the failed repairs and the damaged backups in the repository that a record writes to. */
+export function damageFindings(record: Catalog): ExplainedReason[] {
+  const slot = `${record.service}/${record.slot}`;
+  const isOwn = ({ repository }: Place): boolean => repository === record.repository;
+  const problem = record.maintenance?.filter(isOwn).find((one) => one.work === 'repair' && one.problem)?.problem;
+  const damaged = record.damaged?.filter(isOwn) ?? [];
   const ids = damaged.slice(0, mostNamed).map(({ id }) => id);
   return [
     ...(problem === undefined ? [] : [explain('backups_not_repaired', { slot, problem })]),

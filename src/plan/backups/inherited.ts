@@ -1,8 +1,8 @@
 // Keeps the backups from before a restore of the cluster apart from its own (ADR 52). Pure.
 // Guarantees: each inherited backup names its repository, so no retention counts or deletes it.
 import type { Backup, ClusterMeta } from '#model/core/generated.ts';
-import { type Catalog, isAt, listedIn, type Place, placeOf, withWork } from './damage.ts';
-import { isInherited, repositoryPathOf } from './repository.ts';
+import { type Catalog, distinctPlaces, isAt, listedIn, type Place, placeOf, withWork } from './damage.ts';
+import { isInherited, previousPathsOf, repositoryPathOf } from './repository.ts';
 
 /** Checks whether a backup is in the repository that its record writes to, at this target. */
 export const isOwnAt = (one: Partial<Place>, target: string | undefined): boolean =>
@@ -18,13 +18,21 @@ export function withOwnRepository(meta: ClusterMeta, { prune: _prune, ...record 
   };
 }
 
-/** Returns the record after a backup to this target. The first one of a restored cluster completes its list. */
+/**
+ * Returns the record after a backup to this target. The first one of a restored cluster completes its list: each
+ * earlier cluster may have saved backups that no record has.
+ */
 export function withInheritedListed(
-  { previous_repository: repository, ...record }: Backup,
+  meta: ClusterMeta | undefined,
+  { previous_repository: previous, ...record }: Backup,
   target: string,
   nowMs: number,
 ): Backup {
-  return repository === undefined ? record : withWork(record, 'list', { target, repository }, nowMs);
+  if (previous === undefined) return record;
+  return [previous, ...previousPathsOf(meta, record)].reduce(
+    (next: Backup, repository) => withWork(next, 'list', { target, repository }, nowMs),
+    record,
+  );
 }
 
 /** Returns the repositories with the inherited backups of a record. */
@@ -32,7 +40,7 @@ export function inheritedPlacesOf(meta: ClusterMeta | undefined, record: Catalog
   const places = listedIn(record)
     .map((one) => placeOf(record, one))
     .filter(({ repository }) => isInherited(meta, repository));
-  return places.filter((place, at) => places.findIndex((other) => isAt(place, other)) === at);
+  return distinctPlaces(places);
 }
 
 /** Returns the record without anything that it has of a repository. */

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MaintenanceResult } from '#model/backups/backups.ts';
-import type { Backup, BackupStorage, VolumeOrder } from '#model/core/generated.ts';
+import type { Backup, BackupStorage, ClusterMeta, VolumeOrder } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
-import { withWork } from './damage.ts';
+import { dueMsOf, withWork } from './damage.ts';
 import { agesOf, backupFindings } from './findings.ts';
 import { foldersAfterRestore } from './repository.ts';
 
 const remote: BackupStorage = { type: 's3', location: 'https://s3.example/b' };
 const directory: BackupStorage = { type: 'directory', location: '/far' };
-const [first, original, dayS] = ['4bba301e', 'test/_/db/0', 86_400];
+const [first, original, dayS] = ['4bba301e', 'test-uid00000/_/db/0', 86_400];
 const damage = { state: 'failed', problem: 'it is damaged', is_damaged: true, inconclusive: false } as const;
 
 /** It has the readable backup `first`, and keeps only its last backups. */
@@ -22,6 +22,7 @@ class Cluster extends RestoringCluster {
   constructor(storage = remote) {
     super([withData('db', { backup: { keep: { last: 1 } } })], 1);
     this.ends = () => undefined;
+    this.put('backup', { ...this.record, repository: original }, 'db', '0');
     this.put('backup-target', { name: 'far', storage, created_at: timestamp(0), min_retention_days: 0 }, 'far');
     this.settle();
   }
@@ -72,11 +73,11 @@ class Cluster extends RestoringCluster {
   }
 
   /** As `install --restore`. Returns the path of the slot's new repository. */
-  restoreCluster(nonce: string): string {
+  restoreCluster(nonce: string, more: Partial<ClusterMeta['restore']> = {}): string {
     this.pass(60);
     const [meta, now] = [this.tables.meta?.record ?? assert.fail(), timestamp(this.nowMs)];
     const restore = { backup_at: now, restored_at: now, confirmed: true, ...foldersAfterRestore(meta, nonce) };
-    this.put('cluster', { ...meta, restore });
+    this.put('cluster', { ...meta, restore: { ...restore, ...more } });
     this.settle();
     return `${restore.folder}/_/db/0`;
   }
@@ -159,6 +160,76 @@ test('a restore of the undamaged files waits for the repair that a failed restor
   assert.throws(() => cluster.order, /no order/);
   cluster.endMaintenance({ damaged: [first] });
   assert.deepEqual([cluster.order.skips_damaged, cluster.order.snapshot], [true, first]);
+});
+
+test('a restore of another backup interrupts a repair, which would replace its packs', () => {
+  const cluster = withFailedCheck();
+  cluster.restore({ as: 'earlier', snapshot: first });
+  cluster.settle();
+  assert.deepEqual([cluster.order.snapshot, cluster.asked], [first, []]);
+  cluster.cancel();
+  cluster.settle();
+  assert.deepEqual(cluster.asked, [`repair ${original}`]);
+});
+
+test('a restore of the undamaged files waits neither in a drill, which repairs nothing, nor for a deletion', () => {
+  const drill = new Cluster();
+  drill.restoreCluster('aaaaaaaa', { is_drill: true });
+  drill.restore({ as: 'whole' });
+  drill.settle();
+  drill.report(damage);
+  assert.deepEqual(drill.asked, []);
+
+  const deleting = new Cluster();
+  const place = { target: 'far', repository: original };
+  deleting.put('backup', withWork(deleting.record, 'delete_damaged', place, deleting.nowMs), 'db', '0');
+  for (const cluster of [drill, deleting]) {
+    cluster.restore({ as: 'rest', skips_damaged: true });
+    cluster.settle();
+    assert.equal(cluster.order.skips_damaged, true);
+  }
+});
+
+test('a repair that keeps failing downloads the repository only once a day', () => {
+  const cluster = withFailedCheck();
+  const [work = assert.fail()] = cluster.record.maintenance ?? [];
+  cluster.put('backup', { ...cluster.record, maintenance: [{ ...work, failures: 20 }] }, 'db', '0');
+  cluster.endMaintenance({ problem: 'that needs restic 0.17 or newer' });
+  const [retry = assert.fail()] = cluster.record.maintenance ?? [];
+  assert.equal(Math.round((dueMsOf(retry) - cluster.nowMs) / 3_600_000), 24);
+});
+
+test('the repairs that one node has caused run in turn, and delay none of another node', () => {
+  const cluster = new Cluster();
+  for (const [slot, node] of Object.entries({ 1: 'hostile', 2: 'hostile', 3: 'other' })) {
+    const place = { target: 'far', repository: `test/_/db/${slot}`, node_id: node };
+    const record = { ...cluster.record, slot, repository: place.repository };
+    cluster.put('backup', withWork(record, 'repair', place, cluster.nowMs), 'db', slot);
+  }
+  assert.deepEqual(cluster.asked, ['repair test/_/db/1', 'repair test/_/db/3']);
+});
+
+test('a restored cluster does not finish a backup that the original had started', () => {
+  const cluster = new Cluster(directory);
+  cluster.wait(dayS);
+  assert.equal(cluster.order.repository?.path, original);
+  const own = cluster.restoreCluster('aaaaaaaa');
+  assert.deepEqual(
+    cluster.orders().map(({ repository }) => repository?.path),
+    [own],
+  );
+});
+
+test('the first backup after two restores lists the repositories of both earlier clusters', () => {
+  const cluster = new Cluster();
+  const second = cluster.restoreCluster('aaaaaaaa');
+  cluster.restoreCluster('bbbbbbbb');
+  cluster.wait(dayS);
+  cluster.save('00000001');
+  assert.deepEqual(
+    cluster.record.maintenance?.map(({ repository, work }) => `${work} ${repository}`),
+    [`list ${original}`, `list ${second}`],
+  );
 });
 
 test('two clusters that are restored from one backup write and delete only in repositories of their own', () => {

@@ -1,16 +1,16 @@
 // Has the maintenance of repositories done, and records its results (ADR 52). Pure.
 // Guarantees: at an S3 or SFTP target, only the controller repairs and deletes. No backup uses a repository meanwhile.
 // A drill does nothing, and a restored cluster nothing that was requested before the restore.
-import type { Maintained, Maintenance } from '#model/backups/backups.ts';
+import { type Maintained, type Maintenance, maxDamaged } from '#model/backups/backups.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Archive, Backup, BackupTarget, SavedSnapshot, VolumeOrder } from '#model/core/generated.ts';
 import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
-import { entriesOf } from '#plan/core/cluster/snapshot.ts';
+import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { type Catalog, damagedAt, isAt, isDeletion, isDue, placeOf, unchecked, type Work } from './damage.ts';
+import { type Catalog, damagedAt, dueMsOf, isAt, isDeletion, isDue, placeOf, unchecked, type Work } from './damage.ts';
 import { withoutPlace } from './inherited.ts';
 import { isRemote, repositoryOf } from './repository.ts';
 import { pauseAfterMs } from './schedule.ts';
@@ -33,67 +33,99 @@ interface Turn {
 const owner = 'maintenance/repository';
 /** Found backups must not push recorded ones out of a record. */
 const mostListed = 200;
-const mostDamaged = 1000;
+
+const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
 
 export function planMaintenance(context: PlanContext): void {
   const { nowMs, tables } = context.snapshot;
-  const entries = whyReadOnly(tables.meta?.record) ? [] : [...entriesOf(tables.backups), ...entriesOf(tables.archives)];
-  const ids = new Set<string>();
-  for (const entry of entries.filter(({ record }) => record.maintenance).sort((a, b) => (a.key < b.key ? -1 : 1))) {
+  const turns: Turn[] = [];
+  const entries = [...entriesOf(tables.backups), ...entriesOf(tables.archives)];
+  for (const entry of entries.filter(({ record }) => record.maintenance?.length).sort(byKey)) {
     const { maintenance = [] } = entry.record;
-    for (const retryAt of maintenance.map(({ due_at: due }) => parseTimestamp(due) ?? 0))
-      if (retryAt > nowMs) context.blocked.push({ key: entry.key, ...explain('schedule'), retryAt });
-    const work = maintenance.find((one) => isDue(one, nowMs));
-    if (!work || isInUse(context, entry.record, work)) continue;
+    const valid = maintenance.filter((work) => !isObsolete(tables, work));
+    if (valid.length < maintenance.length) {
+      write(context, entry, 'its maintenance is obsolete', { ...entry.record, maintenance: valid });
+      continue;
+    }
 
-    const id = `maintain-${sha256Hex(`${entry.key} ${work.work} ${work.target} ${work.repository} ${work.due_at}`).slice(0, 12)}`;
-    ids.add(id);
-    planWork({ context, entry, work, id });
+    for (const retryAt of maintenance.map(dueMsOf))
+      if (retryAt > nowMs) context.blocked.push({ key: entry.key, ...explain('schedule'), retryAt });
+    const work = maintenance.find((one) => isDue(one, nowMs) && !isInUse(context, entry.record, one));
+    if (work) turns.push({ context, entry, work, id: idOf(entry, work) });
   }
 
-  const ended = entriesOf(tables.orders).filter(({ record }) => record.owner === owner && !ids.has(record.order_id));
-  for (const entry of ended.sort((a, b) => (a.key < b.key ? -1 : 1)))
+  // The work of one node runs in turn, so that its reports delay no other node. The oldest first: none is interrupted.
+  const oldestFirst = turns.sort((a, b) => dueMsOf(a.work) - dueMsOf(b.work));
+  const lanes = Map.groupBy(oldestFirst, ({ entry, work }) => nodesOf(tables, entry.record, work)[0]);
+  const running = [...lanes.values()].flatMap((lane) => lane.slice(0, 1));
+  for (const turn of running) planWork(turn);
+
+  const ended = entriesOf(tables.orders).filter(
+    ({ record }) => record.owner === owner && !running.some(({ id }) => id === record.order_id),
+  );
+  for (const entry of ended.sort(byKey))
     planAction(context, 'backup_advance', entry.key, 'its maintenance has ended', [remove(entry)]);
 }
 
-/** Checks whether work must wait. A restore takes no lock, and only a deletion could take its data away. */
+function idOf({ key }: Entry<Catalog>, { due_at: due, repository, target, work }: Work): string {
+  return `maintain-${sha256Hex(`${key} ${work} ${target} ${repository} ${due}`).slice(0, 12)}`;
+}
+
+function write(context: PlanContext, entry: Entry<Catalog>, reason: string, record: Catalog): void {
+  planAction(context, 'backup_advance', entry.key, reason, [replace(entry, record)]);
+}
+
+/** Checks whether work will never be done. It must leave the record, because backups and restores wait for it. */
+function isObsolete({ backupTargets, meta }: ClusterTables, work: Work): boolean {
+  if (whyReadOnly(meta?.record)) return true;
+  if (dueMsOf(work) < (parseTimestamp(meta?.record.restore?.restored_at ?? '') ?? 0)) return true;
+  // A user waits for the result of a deletion.
+  return !backupTargets.has(work.target) && !isDeletion(work);
+}
+
+/** Checks whether work must wait, or be interrupted. Nodes take no locks, and even a repair replaces packs. */
 function isInUse(context: PlanContext, record: Catalog, work: Work): boolean {
   if (isDeletion(work) && isMoving(context, record)) return true;
-  if (work.repository !== record.repository) return false;
-  if ('snapshots' in record) return !!(record.running ?? record.prune);
-  const orders = entriesOf(context.snapshot.tables.orders).map((entry) => entry.record);
-  const hasOrder = orders.some((order) => order.owner === `archive/${record.service}/${record.slot}`);
-  return hasOrder || record.pruning_since !== undefined;
+
+  const isPruned = ('snapshots' in record ? record.prune : record.pruning_since) !== undefined;
+  if (isPruned && work.repository === record.repository) return true;
+
+  return entriesOf(context.snapshot.tables.orders).some(({ record: order }) => {
+    // A lost node keeps the last step of a restore, which reads no backup.
+    const hasEnded = order.step === 'abort' || order.step === 'commit';
+    return order.repository?.path === work.repository && order.owner !== owner && !hasEnded;
+  });
+}
+
+/** Returns the nodes whose directory may have the repository, the most likely one first. */
+function nodesOf({ volumes }: ClusterTables, record: Catalog, work: Work): string[] {
+  const home = volumes.get(record.service)?.get(record.slot)?.record.node_id;
+  return [work.node_id, home, 'node_id' in record ? record.node_id : undefined].filter((node) => node !== undefined);
 }
 
 function planWork(turn: Turn): void {
   const { context, entry, work } = turn;
   const { nowMs, tables } = context.snapshot;
-  const write = (reason: string, record: Catalog): void =>
-    planAction(context, 'backup_advance', entry.key, reason, [replace(entry, record)]);
-  const others = entry.record.maintenance?.filter((one) => one !== work) ?? [];
-  const rest = { ...entry.record, maintenance: others };
-
-  const isStale = work.due_at < (tables.meta?.record.restore?.restored_at ?? '');
-  if (isStale) return write('the work is from before the restore of the cluster', rest);
   const target = tables.backupTargets.get(work.target)?.record;
-  if (!target && !isDeletion(work)) return write(`there is no target ${work.target}`, rest);
-
-  const isLate = nowMs - (parseTimestamp(work.due_at) ?? 0) > 2 * dayMs;
+  const isLate = nowMs - dueMsOf(work) > 2 * dayMs;
   const found = target ? resultOf(turn, target) : { problem: `there is no target ${work.target}` };
   const result = found ?? (isLate ? { problem: 'timed out after 2 days' } : undefined);
   if (!result) return;
-  if (!('problem' in result))
-    return write(`its maintenance has ended: ${work.work}`, recordAfter(rest, work, result, nowMs));
 
-  const [problem, failures] = [result.problem.slice(0, 1000), (work.failures ?? 0) + 1];
-  const retry = {
-    ...work,
-    problem,
-    failures,
-    ...(!isDeletion(work) && { due_at: timestamp(nowMs + pauseAfterMs(failures)) }),
-  };
-  write(problem, { ...rest, maintenance: [...others, retry] });
+  const others = entry.record.maintenance?.filter((one) => one !== work) ?? [];
+  if ('problem' in result) {
+    const problem = result.problem.slice(0, 1000);
+    return write(context, entry, problem, { ...entry.record, maintenance: [...others, failed(work, problem, nowMs)] });
+  }
+  const record = recordAfter({ ...entry.record, maintenance: others }, work, result, nowMs);
+  write(context, entry, `its maintenance has ended: ${work.work}`, record);
+}
+
+/** Returns work after a failure. The pause doubles up to a day, because each repair downloads the whole repository. */
+function failed(work: Work, problem: string, nowMs: number): Work {
+  const failures = (work.failures ?? 0) + 1;
+  if (isDeletion(work)) return { ...work, problem, failures };
+  return { ...work, problem, failures, due_at: timestamp(nowMs + pauseAfterMs(failures, dayMs)) };
 }
 
 /** Asks the controller or the node for the work, and returns its result once it has ended. */
@@ -118,14 +150,11 @@ function resultOfNode(
   { context, entry, id, work }: Turn,
   fields: Pick<VolumeOrder, 'maintenance' | 'repository'>,
 ): Result | undefined {
-  const { orders, volumes } = context.snapshot.tables;
-  const { record } = entry;
-  const home = volumes.get(record.service)?.get(record.slot)?.record.node_id;
-  const candidates = [work.node_id, home, 'node_id' in record ? record.node_id : undefined];
-  const node = candidates.find((one) => one !== undefined && context.nodes.get(one).health === 'alive');
+  const { tables } = context.snapshot;
+  const node = nodesOf(tables, entry.record, work).find((one) => context.nodes.get(one).health === 'alive');
   if (node === undefined) return { problem: 'no node that has its backups is alive' };
 
-  const order = orders.get(node)?.get(id)?.record;
+  const order = tables.orders.get(node)?.get(id)?.record;
   if (!order) {
     const key = context.key('volume-order', node, id);
     const created: VolumeOrder = { node_id: node, order_id: id, owner, task: 'verify', volumes: [], ...fields };
@@ -156,7 +185,7 @@ function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number
   const { repository, target } = work;
   const known = damagedAt(record, work);
   const elsewhere = record.damaged?.filter((one) => !isAt(one, work)) ?? [];
-  const damaged = [...result.damaged.map((id) => ({ id, target, repository })), ...elsewhere].slice(0, mostDamaged);
+  const damaged = [...result.damaged.map((id) => ({ id, target, repository })), ...elsewhere].slice(0, maxDamaged);
   const next = { ...record, damaged, ...(result.isIntact && { intact_at: timestamp(nowMs) }) };
   const deleted = result.deleted?.filter((id) => known.includes(id)) ?? [];
   if ('bases' in next) return archiveWithout(next, deleted);

@@ -16,16 +16,18 @@ export function repositoryPathOf(meta: ClusterMeta, slot: Slot): string {
   return pathIn(folderOf(meta), slot);
 }
 
-/** Returns the path that a slot's repository had before the last restore of the cluster, if there was one. */
-export function previousPathOf({ restore }: ClusterMeta, slot: Slot): string | undefined {
-  const [folder] = restore?.previous_folders ?? [];
-  return folder && pathIn(folder, slot);
+/** Returns the paths that a slot's repository had before each restore of the cluster, the last one first. */
+export function previousPathsOf(meta: ClusterMeta | undefined, slot: Slot): string[] {
+  return (meta?.restore?.previous_folders ?? []).map((folder) => pathIn(folder, slot));
 }
 
 /** Returns the name that keeps a cluster apart from others in a target, even from its restored copies. */
 export function folderOf({ cluster_id: cluster, restore, uid = '' }: ClusterMeta): string {
   return restore?.folder ?? `${cluster}-${uid.slice(0, 8)}`;
 }
+
+/** Returns the folder of the cluster that has created a repository. */
+export const folderIn = (path: string): string => path.split('/')[0] ?? path;
 
 /** Returns the folder of the cluster from which this one was first restored; for that cluster, its own. */
 export function originOf(folder: string): string {
@@ -41,7 +43,7 @@ export function foldersAfterRestore(meta: ClusterMeta, nonce: string): { folder:
 /** Checks whether a repository is from before a restore of the cluster. Another cluster may still use it. */
 export function isInherited(meta: ClusterMeta | undefined, path: string): boolean {
   const folder = meta?.restore?.folder;
-  return folder !== undefined && !path.startsWith(`${folder}/`);
+  return folder !== undefined && folderIn(path) !== folder;
 }
 
 export function repositoryOf(

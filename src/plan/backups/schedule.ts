@@ -18,7 +18,7 @@ import { awaitsMaintenance, isDamaged, placeOf } from './damage.ts';
 import { isOwnAt, withOwnRepository } from './inherited.ts';
 import { minRetentionDaysOf, type Snapshot, surplusSnapshots, withLastOf } from './retention.ts';
 import { planPrunes } from './prune.ts';
-import { isInherited, previousPathOf, repositoryOf, repositoryPathOf } from './repository.ts';
+import { isInherited, previousPathsOf, repositoryOf, repositoryPathOf } from './repository.ts';
 import { endRequests, openRequests, resultWrites } from './requests.ts';
 import { backupSettingsOf, ownSettingsOf, whyReadOnly } from './settings.ts';
 import {
@@ -167,7 +167,7 @@ function plannedRecord(
     slot: volume.slot,
     ...(service.stack !== undefined && { stack: service.stack }),
   };
-  const previous = tables.meta && previousPathOf(tables.meta.record, ids);
+  const [previous] = previousPathsOf(tables.meta?.record, ids);
   const first = {
     repository: tables.meta ? repositoryPathOf(tables.meta.record, ids) : '',
     ...(previous && { previous_repository: previous }),
@@ -200,13 +200,13 @@ function plannedRecord(
   const replacement =
     newest &&
     !settings.stops &&
-    isDamaged(record, newest.id) &&
+    isDamaged(record, newest) &&
     timestamp((parseTimestamp(last ?? '') ?? 0) + afterDamageMs);
   const regular = scheduled !== undefined && replacement && replacement < scheduled ? replacement : scheduled;
   const due = isEarly ? [scheduled, before?.due_at ?? scheduled, timestamp(nowMs)].sort()[0] : regular;
   const unchecked = newest?.readable_at === undefined ? newest?.at : undefined;
   // Another cluster may delete an inherited backup.
-  const checkable = newest && newest.repository === undefined && !isDamaged(record, newest.id) ? newest : undefined;
+  const checkable = newest && newest.repository === undefined && !isDamaged(record, newest) ? newest : undefined;
   const verifyDue =
     checkable && (settings.verify ? (nextRun(context, before, settings.verify, checked) ?? checkable.at) : unchecked);
   return {
@@ -255,8 +255,9 @@ function nextRun(
   return next;
 }
 
-/** Returns the pause before a retry. After each failure, it doubles, from a minute to an hour. */
-export const pauseAfterMs = (failures: number): number => Math.min(3_600_000, 60_000 * 2 ** (failures - 1));
+/** Returns the pause before a retry. After each failure, it doubles, from a minute to `maxMs`. */
+export const pauseAfterMs = (failures: number, maxMs = 3_600_000): number =>
+  Math.min(maxMs, 60_000 * 2 ** (failures - 1));
 
 /** Returns when the next attempt is due; undefined without a schedule. */
 export function nextAttemptMs(record: Backup, task: Task): number | undefined {

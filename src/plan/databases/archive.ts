@@ -36,7 +36,7 @@ import {
 } from '#plan/backups/damage.ts';
 import { isOwnAt } from '#plan/backups/inherited.ts';
 import { longestPruneMs } from '#plan/backups/prune.ts';
-import { isInherited, isRemote, previousPathOf, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
+import { isInherited, isRemote, previousPathsOf, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { openRequests, type RequestResult, resultWrites } from '#plan/backups/requests.ts';
 import { minRetentionDaysOf } from '#plan/backups/retention.ts';
 import { pauseAfterMs } from '#plan/backups/schedule.ts';
@@ -189,7 +189,7 @@ function isStray(
 /** Returns the repository of a new archive. A server that is older than a restore may have one from before it. */
 function firstPathOf(meta: ClusterMeta, volume: Volume, ids: Pick<Archive, 'service' | 'slot' | 'stack'>): string {
   const isOlder = msOf(volume.created_at) < msOf(meta.restore?.restored_at);
-  return (isOlder ? previousPathOf(meta, ids) : undefined) ?? repositoryPathOf(meta, ids);
+  return (isOlder ? previousPathsOf(meta, ids)[0] : undefined) ?? repositoryPathOf(meta, ids);
 }
 
 function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<VolumeOrder>[]): void {
@@ -227,7 +227,7 @@ function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<
     else if (order.record.repository?.path === record.repository) turn.orders.push(order.record);
   turn.record = closed(
     turn.record,
-    (one) => isDamaged(record, one.id) || (target ? one.target !== target.name : !tables.backupTargets.has(one.target)),
+    (one) => isDamaged(record, one) || (target ? one.target !== target.name : !tables.backupTargets.has(one.target)),
   );
   if (target)
     turn.record = retained(
@@ -266,6 +266,8 @@ function advance(turn: Turn, entry: Entry<VolumeOrder>): void {
   const needsApp = work.work === 'base' || work.work === 'wal';
   const isObsolete =
     order.repository?.path !== record.repository ||
+    // A restored store has the orders of the original cluster.
+    ((needsApp || work.work === 'prune') && isInherited(tables.meta?.record, record.repository)) ||
     (needsApp && work.after !== undefined && !record.bases.some(isOpen));
   const isLost = node !== slot.volume.node_id || ['lost', 'failed'].includes(context.nodes.get(node).health);
   const isInterrupted = isLost || (needsApp && assignmentOf(context, slot.volume)?.desired !== 'running');

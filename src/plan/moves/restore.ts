@@ -17,7 +17,7 @@ import { failedRestoreWrites, isAt, isDue, placeOf } from '#plan/backups/damage.
 import { orderAppOf } from '#plan/backups/dumps.ts';
 import { mayLackBackups } from '#plan/backups/findings.ts';
 import type { Snapshot } from '#plan/backups/retention.ts';
-import { isRemote, previousPathOf, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
+import { isRemote, previousPathsOf, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { whyNotLoaded } from '#plan/backups/slot-data.ts';
 import { agentAbsentGuard, replace } from '#plan/core/cluster/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
@@ -199,11 +199,13 @@ function orderOf(
   };
   const repository =
     recordedRepositoryOf(tables, part, at) ??
-    previousPathOf(tables.meta.record, ids) ??
+    previousPathsOf(tables.meta.record, ids)[0] ??
     repositoryPathOf(tables.meta.record, ids);
-  const repairs = backupOf(tables, part)?.maintenance?.filter((one) => isAt(one, { repository, target: target.name }));
+  const repair = backupOf(tables, part)?.maintenance?.find(
+    (one) => one.work === 'repair' && isAt(one, { repository, target: target.name }),
+  );
   // Only a repair shows which files are damaged.
-  if (restore.skips_damaged && repairs?.some((one) => isDue(one, context.snapshot.nowMs))) return undefined;
+  if (restore.skips_damaged && repair && isDue(repair, context.snapshot.nowMs)) return undefined;
   const { disks } = recordAfter({ context, move }, part);
   const isOfMachine = (source: string): boolean =>
     source.startsWith('/') || (service.run?.volumes ?? []).some((one) => one.external && one.source === source);

@@ -157,7 +157,8 @@ export function explainMove(tables: Tables, move: Move): Explained {
       return explain('restore_done', { ...own, from: keptOn, backup_at: snapshot?.at, bytes, problem });
     if (phase === 'failed' || phase === 'cancelled') return explain('restore_failed', { ...own, problem });
     const awaited = phase === 'starting' && holds && held !== undefined ? revision : undefined;
-    return explain('restoring', { ...own, phase, bytes, copied_bytes, problem, revision: awaited });
+    const shown = phase === 'pending' && move.restore.skips_damaged ? 'repairing' : phase;
+    return explain('restoring', { ...own, phase: shown, bytes, copied_bytes, problem, revision: awaited });
   }
   if (phase === 'done') return explain('move_done', { ...about, bytes, stop_s });
   if (phase === 'failed' || phase === 'cancelled') return explain(`move_${phase}`, { ...about, problem });

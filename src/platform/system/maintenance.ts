@@ -1,13 +1,10 @@
 // Repairs a repository, and deletes backups for a user. A controller does that at an S3 or SFTP target, and a node in
 // its directory.
 // Guarantees: only this restic's own findings count as damage. A repair deletes no snapshot.
-import type { Maintenance, Maintained } from '#model/backups/backups.ts';
+import { type Maintained, type Maintenance, maxDamaged } from '#model/backups/backups.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { Restic } from './restic.ts';
-
-/** The limit of the schemas. */
-const mostDamaged = 1000;
 
 /** Does any work except `list`, in a repository that exists. Throws as `Restic`, and `conflict`. */
 export async function maintain(
@@ -30,20 +27,22 @@ async function findDamaged(restic: Restic, among?: readonly string[]): Promise<s
   const damaged: string[] = [];
   // One at a time: the paths of a forged snapshot could imitate restic's lines about another one.
   for (const { id } of await restic.snapshots())
-    if (damaged.length < mostDamaged && (among?.includes(id) ?? true) && (await restic.lostIn(id)).length > 0)
+    if (damaged.length < maxDamaged && (among?.includes(id) ?? true) && (await restic.lostIn(id)).length > 0)
       damaged.push(id);
   return damaged;
+}
+
+/** Returns the refusal to delete the backups of a cluster that still runs. */
+export function stillInUse(evidence: string): PhotonError {
+  return new PhotonError('conflict', `another cluster still uses the repository: ${evidence}`, {
+    next: 'To remove these backups only from the lists of this cluster, add --keep-files',
+  });
 }
 
 async function deleteInherited(restic: Restic, restoredMs: number): Promise<Maintained> {
   const all = await restic.snapshots();
   const later = all.find(({ atMs }) => atMs > restoredMs);
-  if (later)
-    throw new PhotonError(
-      'conflict',
-      `another cluster still uses the repository: it has saved ${later.id} there at ${timestamp(later.atMs)}`,
-      { next: 'To remove these backups only from the lists of this cluster, add --keep-files' },
-    );
+  if (later) throw stillInUse(`it has saved ${later.id} there at ${timestamp(later.atMs)}`);
   await restic.forget(all.map(({ id }) => id));
   return { damaged: [] };
 }

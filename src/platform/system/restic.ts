@@ -123,9 +123,12 @@ const serverFailed = /unexpected HTTP response \(5\d\d\)|server response unexpec
 const locked = /already locked/;
 const damageSigns = [
   /ciphertext verification failed|invalid data returned|contains errors|LoadIndex returned errors/,
-  /not found in (the )?(repository|index)|Unknown blob|index is not complete|packs from index missing/,
+  /not found in (the )?(repository|index)|Unknown blob|index is not complete|packs from index missing|tree \w{64} is not known/,
   /<(data|index)\/\w{10}>.{0,500}(not exist|no such file|too short|unexpected EOF|out of bounds|\(416\)|not satisfiable)/i,
 ];
+
+const withoutRepair =
+  'restic cannot repair that. Put an earlier version of the file back, or set another backup.target';
 
 /** The first that matches explains a failure. */
 const causes: [pattern: RegExp, why: string, next: string][] = [
@@ -185,8 +188,8 @@ export class Restic {
     const found = await this.#run(['cat', 'config', '--no-lock'], { limitMs: answerMs, hasOutput: true });
     const said = found.lines.join('\n');
     if (found.code === 0) return purpose === 'write' ? this.unlock() : undefined;
-    if (!noRepository.test(said) || found.isDamaged || causes.some(([pattern]) => pattern.test(said)))
-      throw this.#explain('open', found);
+    if (found.isDamaged) throw this.#failure('open', 'its file config or its key is damaged', withoutRepair);
+    if (!noRepository.test(said) || causes.some(([pattern]) => pattern.test(said))) throw this.#explain('open', found);
     const where = type === 'directory' ? ' on this node; backups in a directory stay on the node that made them' : '';
     if (purpose === 'read')
       throw new PhotonError('not_found', this.#failure('open', `it does not exist${where}`).message);
@@ -330,23 +333,33 @@ export class Restic {
 
       isDamaged = true;
       await this.#requireRepairs('repair');
-      await this.#salvage(found.packs);
+      const salvaged = await this.#salvage(found.packs);
       await this.#must('repair', ['repair', 'index']);
+
+      // The index still lists the data of such a pack, so the next backup would not store it again.
+      const hasLeftDamage =
+        salvaged < found.packs.size || found.lines.some((line) => line.startsWith('download error'));
+      if (flags.length > 0 && hasLeftDamage)
+        throw this.#failure('repair', 'it has a pack that cannot be read, or that was saved with wrong content');
     }
     return isDamaged;
   }
 
-  /** Replaces those of these packs that have changed. A forged index can make restic blame any other one. */
-  async #salvage(suspects: Iterable<string>): Promise<void> {
+  /**
+   * Replaces those of these packs that have changed, and returns their number. A forged index can make restic blame any
+   * other one.
+   */
+  async #salvage(suspects: Iterable<string>): Promise<number> {
     const changed: string[] = [];
     for (const id of suspects) if (await this.#hasChanged(id)) changed.push(id);
-    if (changed.length === 0) return;
+    if (changed.length === 0) return 0;
 
     // restic leaves a copy of each pack in its working directory, and /tmp may be in memory.
     const directory = await mkdtemp('/var/tmp/photoncloud-repair-');
     const confine = (command: string[]): string[] => ['env', `--chdir=${directory}`, ...command];
     try {
       await this.#must('repair', ['repair', 'packs', ...changed], { confine });
+      return changed.length;
     } finally {
       await rm(directory, { recursive: true, force: true });
     }
@@ -591,7 +604,8 @@ function readLine(line: string, ended: Ended, onProgress: FileOptions['onProgres
     type === 'error' ? `${item}: ${error?.message ?? JSON.stringify(error)}` : (message?.message ?? line)
   ).trimEnd();
   if (showsDamage(text)) ended.isDamaged = true;
-  const [, pack] = /^pack ([0-9a-f]{64})(?!: does not exist|: not referenced)/.exec(text) ?? [];
+  const [, pack] =
+    /^pack ([0-9a-f]{64})(?!: does not exist|: not referenced| contained in| contains a mix)/.exec(text) ?? [];
   if (pack !== undefined) ended.packs.add(pack);
   if (text !== '') ended.lines = [...ended.lines, ...text.split('\n')].slice(-40);
 }

@@ -6,14 +6,14 @@ import { readFile } from 'node:fs/promises';
 import type { TargetKeys } from '#model/backups/backups.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { BackupStorage, BackupTarget, ClusterMeta } from '#model/core/generated.ts';
+import type { BackupRepository, BackupStorage, BackupTarget, ClusterMeta } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
 import { folderOf, originOf, repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
 import { surplusBackups } from '#plan/install/recovery/cluster-backups.ts';
 import type { ClusterStore } from '#platform/ports.ts';
-import { RepositoryLocked, Restic, ResticDamaged, type Snapshot } from '#platform/system/restic.ts';
+import { RepositoryLocked, Restic, ResticDamaged, type ResticOptions, type Snapshot } from '#platform/system/restic.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { targetKeysOf } from './backups.ts';
 import type { Vault } from './vault.ts';
@@ -108,6 +108,18 @@ async function forgetOld(restic: Restic, meta: ClusterMeta, keep: number): Promi
   await restic.forget([...surplusBackups(own, keep).map((one) => one.name), ...inherited.map(({ id }) => id)]);
 }
 
+/** Returns when the cluster of this folder last saved itself at a target, if it ever has. Throws as `Restic`. */
+export async function lastClusterBackupMs(
+  target: BackupRepository,
+  keys: TargetKeys,
+  folder: string,
+  options: ResticOptions,
+): Promise<number | undefined> {
+  const restic = new Restic({ ...target, path }, { ...keys, password }, options);
+  if (!(await restic.exists())) return undefined;
+  return (await restic.snapshots()).find((one) => tagOf(one, clusterTag) === folder)?.atMs;
+}
+
 interface Reading {
   signal: AbortSignal;
   /** A drill changes nothing in the repository. */
@@ -143,8 +155,10 @@ export async function* readClusterBackups(
       return await restic.read(snapshot.id, name);
     } catch (thrown) {
       if (!(thrown instanceof ResticDamaged)) throw thrown;
-      if (isRepaired)
-        return void warn(`the backup ${snapshot.id} of ${timestamp(snapshot.atMs)} is damaged, and is skipped`);
+      if (isRepaired) {
+        warn(`the backup ${snapshot.id} of ${timestamp(snapshot.atMs)} is damaged, and is skipped`);
+        return undefined;
+      }
       isRepaired = true;
       await restic.repair().catch((error: unknown) => warn(asPhotonError(error).explain()));
       return read(snapshot);

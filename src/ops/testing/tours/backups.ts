@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/core/keys.ts';
+import { dayMs, timestamp } from '#model/core/time.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { MemoryAgents, type MemoryNode } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
@@ -60,18 +61,18 @@ export const tour: Tour = async (ops, context) => {
     run: { image: 'db:1' },
   });
   const snapshots = [{ id: '4bba301e', target: 'far', at, verified_at: at }];
-  for (const service of ['db', 'deleted']) {
-    const record = {
-      service,
-      slot: '0',
-      node_id: 'lost',
-      sources: ['data'],
-      repository: `demo/_/${service}/0`,
-      created_at: at,
-      snapshots,
-    };
-    await putAs(context, keyOf('demo', 'backup', service, '0'), record);
-  }
+  const recordOf = (service: string) => ({
+    service,
+    slot: '0',
+    node_id: 'lost',
+    sources: ['data'],
+    repository: `demo/_/${service}/0`,
+    created_at: at,
+    snapshots,
+  });
+  const damaged = [{ id: '0badbad0', target: 'far', repository: 'demo/_/db/0' }];
+  await putAs(context, keyOf('demo', 'backup', 'db', '0'), { ...recordOf('db'), damaged });
+  await putAs(context, keyOf('demo', 'backup', 'deleted', '0'), recordOf('deleted'));
   const [listed, ...others] = await ops.listBackups(context, { slots: 'deleted/0' });
   assert.deepEqual([listed?.snapshots, listed?.verified_backup_at, others], [snapshots, at, []]);
   const [own, other] = [
@@ -100,16 +101,30 @@ export const tour: Tour = async (ops, context) => {
     assert.equal((await settle(context, waiting)).result.outcome, outcome);
   }
 
-  await assert.rejects(ops.deleteBackups(context, { which: 'damaged', confirm: true }), { code: 'not_found' });
-  const restore = { backup_at: at, restored_at: at, confirmed: true, folder: 'demo_1' };
-  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: at, restore });
+  await assert.rejects(ops.deleteBackups(context, { which: 'damaged' }), /this deletes 1 damaged backup of db/);
+  const restoredBefore = (days: number) => {
+    const time = timestamp(context.clock.now() - days * dayMs);
+    const restore = { backup_at: time, restored_at: time, confirmed: true, folder: 'demo_1' };
+    return putAs(context, keyOf('demo', 'cluster'), {
+      cluster_id: 'demo',
+      environment: 'dev',
+      created_at: at,
+      restore,
+    });
+  };
   const inherited = { slots: 'deleted', which: 'inherited' } as const;
+  await restoredBefore(29);
+  await assert.rejects(ops.deleteBackups(context, { ...inherited, confirm: true }), /minimum retention of 30 days/);
+  // Its damaged backup is inherited.
+  await assert.rejects(ops.deleteBackups(context, { slots: 'db', which: 'damaged' }), { code: 'not_found' });
+  await restoredBefore(30);
   await assert.rejects(ops.deleteBackups(context, inherited), { code: 'unconfirmed' });
   const { repositories } = await ops.deleteBackups(context, { ...inherited, confirm: true });
   const deleting = collect(ops.waitBackupDeletion(context, { repositories }));
   await ops.deleteBackups(context, { ...inherited, keepFiles: true, confirm: true });
   assert.equal((await settle(context, deleting)).result.outcome, 'done');
   assert.deepEqual((await ops.listBackups(context, { slots: 'deleted' }))[0]?.snapshots, []);
+  await putAs(context, keyOf('demo', 'backup', 'deleted', '0'), recordOf('deleted'));
   const volume = { service: 'db', slot: '0', node_id: 'lost', sources: ['data'], created_at: at };
   await putAs(context, keyOf('demo', 'volume', 'db', '0'), volume);
   await assert.rejects(ops.deleteBackups(context, { which: 'inherited', confirm: true }), /no checked backup/);

@@ -14,7 +14,7 @@ function fileIn(repository: string, folder: string, isLarge = false): string {
   return path;
 }
 
-function flipByte(path: string, at = 50): void {
+export function flipByte(path: string, at = 50): void {
   const content = readFileSync(path);
   content.writeUInt8(content.readUInt8(at) ^ 1, at);
   writeFileSync(path, content);

@@ -7,7 +7,6 @@ import type { ByTarget, CalledInstance, CalledService } from '#plan/core/node/ne
 import { mayAnswer } from '#plan/core/observed-instance.ts';
 import type { AccessQuery } from '#plan/network/policies/access-policy.ts';
 import { mayCallLocally, needsSidecars } from '#plan/network/policies/local-calls.ts';
-import { anyService } from '#plan/network/policies/policy-order.ts';
 
 /** The policies and networks of the cluster. */
 export interface CallRules extends Pick<AccessQuery, 'environment' | 'meshAccess' | 'networksOf' | 'policies'> {
@@ -32,13 +31,12 @@ export function callersAfter(
   const all = [...new Set([...services.here, ...services.elsewhere])].sort();
   return new Map(
     all.map((target) => {
-      const policies = rules.policies.filter(({ target_service: name }) => name === target || name === anyService);
       const candidates = rules.hasUnknown
         ? (previous.get(target) ?? [])
         : services.here.includes(target)
           ? all
           : services.here;
-      return [target, candidates.filter((source) => mayCallLocally({ ...rules, policies, target }, source))];
+      return [target, candidates.filter((source) => mayCallLocally({ ...rules, target }, source))];
     }),
   );
 }

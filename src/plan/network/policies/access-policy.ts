@@ -16,6 +16,7 @@ import {
   describePolicy,
   mostSpecific,
   namedSources,
+  oncePerTarget,
   type PolicyScope,
 } from './policy-order.ts';
 
@@ -73,11 +74,17 @@ export function decideAccess(query: AccessQuery, source: string | undefined): Ac
 /** Decides whether a caller without an identity may call the target. It is on no network. */
 export function decideAnonymous(query: AnonymousQuery): AccessDecision {
   const decision = decide(query, anyService);
-  if (!decision.allowed) return decision;
-  const services = namedSources(query, ({ access }) => access === 'deny').filter((name) => name !== peopleCaller);
-  const refused = services.map((name) => decide(query, name));
-  return refused.find(({ allowed }) => !allowed) ?? decision;
+  const denial = decision.allowed ? denialOfAnyService(query) : undefined;
+  return denial ? decisionOf(denial) : decision;
 }
+
+/** Returns the policy that denies the first of the named services; undefined if all may call the target. */
+const denialOfAnyService = oncePerTarget((scope) =>
+  namedSources(scope, hasAccess)
+    .filter((source) => source !== peopleCaller)
+    .map((source) => mostSpecific(scope, source, hasAccess))
+    .find((policy) => policy?.access === 'deny'),
+);
 
 /** Describes a rule to the operator. */
 export function describeAccess(rule: AccessRule): string {

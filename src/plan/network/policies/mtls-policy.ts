@@ -12,6 +12,7 @@ import {
   describePolicy,
   mostSpecific,
   namedSources,
+  oncePerTarget,
 } from './policy-order.ts';
 
 /** How a connection is secured: certificates of both sides, of the callee only, or no TLS. */
@@ -118,9 +119,18 @@ function standardOf(environment: Environment, settings: ModeSettings | undefined
 /** A caller as its handshake identified it. */
 export type Caller = { transport: 'mtls'; source: string } | { transport: 'tls' | 'plain' };
 
+/** Named sources with the same mode accept the same transports, so one stands for all. */
+const firstSourceOfEachMode = oncePerTarget((scope) => {
+  const byMode = Map.groupBy(namedSources(scope, hasMode), (source) => {
+    const policy = mostSpecific(scope, source, hasMode);
+    return `${policy?.mode} ${policy?.mtls_required}`;
+  });
+  return [...byMode.values()].flatMap((sources) => sources.slice(0, 1));
+});
+
 /** Decides whether the target admits a caller, and returns the rule that decided. */
 export function admits(query: Omit<PolicyQuery, 'source'>, caller: Caller): { admitted: boolean; rule: PolicyRule } {
-  const sources = caller.transport === 'mtls' ? [caller.source] : [anyService, ...namedSources(query, hasMode)];
+  const sources = caller.transport === 'mtls' ? [caller.source] : [anyService, ...firstSourceOfEachMode(query)];
   const rows = sources.map((source) => resolvePolicy({ ...query, source }));
   const found = rows.find((row) => row.accepts.includes(caller.transport));
   // `rows` is never empty: it starts with the caller's own row, or with the row for `*`.

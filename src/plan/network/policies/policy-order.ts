@@ -1,7 +1,10 @@
 // Chooses the policy that decides for a pair of services: for the mode among policies with a mode, for the access among
 // those with `access`.
-// Guarantees: the result does not depend on the order of the policies.
+// Guarantees: the result does not depend on the order of the policies. Only the first decision for a target reads all
+// of them: a deployer can write thousands, and a sidecar decides for each connection.
+// Callers must: pass the same list while the policies stay the same, and never change it.
 import type { Environment, MTLSPolicy } from '#model/core/generated.ts';
+import { oncePer } from '#model/core/once-per.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 
 /** Any service in a policy; a caller without an identity in a query. */
@@ -24,36 +27,49 @@ export interface DecidingPolicy {
 
 type Selection<P extends MTLSPolicy> = (policy: MTLSPolicy) => policy is P;
 
+/** Returns a function that calls `derive` once for each target of a list of policies. */
+export function oncePerTarget<V>(derive: (scope: PolicyScope) => V): (scope: PolicyScope) => V {
+  const derivedFrom = oncePer((_policies: readonly MTLSPolicy[]) => new Map<string, V>());
+  return ({ environment, policies, target }) => {
+    const derived = derivedFrom(policies);
+    const key = `${environment} ${target}`;
+    if (!derived.has(key)) derived.set(key, derive({ environment, policies, target }));
+    return derived.get(key) as V;
+  };
+}
+
+/** For each selection: the first of the target's policies, by the source that it names. */
+const firstBySource = oncePerTarget(({ environment, policies, target }) => {
+  const applicable = policies.filter(
+    (policy) =>
+      (policy.target_service === target || policy.target_service === anyService) && policy.environment === environment,
+  );
+  return oncePer((isSelected: (policy: MTLSPolicy) => boolean) => {
+    const first = new Map<string, MTLSPolicy>();
+    for (const policy of applicable.filter(isSelected)) {
+      const other = first.get(policy.source_service);
+      if (!other || precedes(policy, other)) first.set(policy.source_service, policy);
+    }
+    return first;
+  });
+});
+
 /** Returns the most specific of the selected policies that apply to calls from `source`. */
 export function mostSpecific<P extends MTLSPolicy>(
   scope: PolicyScope,
   source: string,
   isSelected: Selection<P>,
 ): P | undefined {
-  let best: { policy: P; rank: number; at: number } | undefined;
-  for (const policy of scope.policies) {
-    const rank = rankOf(policy, scope, source);
-    if (rank === undefined || !isSelected(policy)) continue;
-    const at = updatedAt(policy);
-    if (!best || rank < best.rank || (rank === best.rank && isPreferred(policy, at, best))) best = { policy, rank, at };
-  }
-  return best?.policy;
+  const first = firstBySource(scope)(isSelected);
+  const named = first.get(source) as P | undefined;
+  const general = first.get(anyService) as P | undefined;
+  if (!named || !general) return named ?? general;
+  return precedes(named, general) ? named : general;
 }
 
 /** Returns the services that the selected policies for the target list as callers. */
 export function namedSources(scope: PolicyScope, isSelected: (policy: MTLSPolicy) => boolean): string[] {
-  const names = new Set<string>();
-  for (const policy of scope.policies) {
-    const { environment, source_service: source, target_service: target } = policy;
-    if (
-      environment !== scope.environment ||
-      source === anyService ||
-      (target !== scope.target && target !== anyService)
-    )
-      continue;
-    if (isSelected(policy)) names.add(source);
-  }
-  return [...names].sort();
+  return [...firstBySource(scope)(isSelected).keys()].filter((source) => source !== anyService).sort();
 }
 
 /** Names a policy as the source of a decision. */
@@ -66,22 +82,16 @@ export function describePolicy({ policyId, source, target }: DecidingPolicy): st
   return `policy ${policyId} (${source} → ${target})`;
 }
 
-/** Ranks a policy for a pair: 0 exact, 1 `*` → target, 2 source → `*`, 3 `*` → `*`; undefined if it does not apply. */
-function rankOf(policy: MTLSPolicy, scope: PolicyScope, source: string): number | undefined {
-  if (policy.environment !== scope.environment) return undefined;
-  const anySource = policy.source_service === anyService;
-  const anyTarget = policy.target_service === anyService;
-  if (!anySource && policy.source_service !== source) return undefined;
-  if (!anyTarget && policy.target_service !== scope.target) return undefined;
-  return (anySource ? 1 : 0) + (anyTarget ? 2 : 0);
+/** Ranks a policy for a pair to which it applies: 0 exact, 1 `*` → target, 2 source → `*`, 3 `*` → `*`. */
+function rankOf({ source_service: source, target_service: target }: MTLSPolicy): number {
+  return (source === anyService ? 1 : 0) + (target === anyService ? 2 : 0);
 }
 
-/**
- * Checks whether a policy precedes another of its rank: the newest first, those without updated_at last, then by
- * policy_id.
- */
-function isPreferred(policy: MTLSPolicy, at: number, than: { policy: MTLSPolicy; at: number }): boolean {
-  return at === than.at ? policy.policy_id < than.policy.policy_id : at > than.at;
+/** Checks whether a policy precedes another: by rank, then the newest, those without updated_at last, then by policy_id. */
+function precedes(policy: MTLSPolicy, other: MTLSPolicy): boolean {
+  if (rankOf(policy) !== rankOf(other)) return rankOf(policy) < rankOf(other);
+  const [at, otherAt] = [updatedAt(policy), updatedAt(other)];
+  return at === otherAt ? policy.policy_id < other.policy_id : at > otherAt;
 }
 
 function updatedAt(policy: MTLSPolicy): number {

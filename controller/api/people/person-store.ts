@@ -43,6 +43,7 @@ export function limitOfActs(clock: Clock): FailureLimit {
 
 /** A large record counts as several acts: controllers keep it in memory, and the store has it for all stacks. */
 const bytesPerAct = 4096;
+const checksAtOnce = 50;
 
 export const seeRoles = 'To see your roles: photoncloud-ctl auth whoami';
 
@@ -196,10 +197,9 @@ class PersonStore implements StackView {
   }
 
   async checkWrites(writes: readonly { key: string; value: string }[]): Promise<void> {
-    await this.#authorize(
-      [],
-      writes.map(({ key, value }) => ({ type: 'put', key, value })),
-    );
+    const puts = writes.map(({ key, value }): Operation => ({ type: 'put', key, value }));
+    // Other work runs while each part reads its records.
+    for (let at = 0; at < puts.length; at += checksAtOnce) await this.#authorize([], puts.slice(at, at + checksAtOnce));
   }
 
   networksSharedWith(service: string): Promise<string[]> {

@@ -7,7 +7,6 @@ import type { Service } from '#model/core/generated.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import { streamName, streamsOf, wildcardOf } from '#model/ingress/routes.ts';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
-import { oncePer } from '#model/core/once-per.ts';
 
 export interface Claim {
   type: 'host name' | 'port' | 'volume' | 'network' | 'name';
@@ -19,11 +18,9 @@ export interface Claim {
 }
 
 /** Paths and external volumes are no claims: they need a grant. */
-export const claimsOf = oncePer((service: Service): readonly Claim[] => [
-  ...portClaims(service),
-  ...volumeClaims(service),
-  ...networkClaims(service),
-]);
+export function claimsOf(service: Service): Claim[] {
+  return [...portClaims(service), ...volumeClaims(service), ...networkClaims(service)];
+}
 
 function portClaims(service: Service): Claim[] {
   const ports = [
@@ -53,12 +50,14 @@ export function volumeClaim(source: string): Claim {
   return { type: 'volume', value: prefix === undefined ? source.replace(slotSuffix, '') : `${prefix}.at.*` };
 }
 
+function namesOf({ aliases = [], name, stack }: Service): string[] {
+  return [name.slice(`${stack}-`.length), ...aliases];
+}
+
 function networkClaims(service: Service): Claim[] {
-  const { aliases = [], name, stack } = service;
-  const names = [name.slice(`${stack}-`.length), ...aliases];
   return joinedNetworksOf(service).flatMap((network): Claim[] => [
     { type: 'network', value: network },
-    ...names.map((value): Claim => ({ type: 'name', value, network })),
+    ...namesOf(service).map((value): Claim => ({ type: 'name', value, network })),
   ]);
 }
 
@@ -70,21 +69,51 @@ export function stackInName(name: string): string | undefined {
   return /^([a-z0-9-]+)_/.exec(name)?.[1];
 }
 
-/** Checks whether the claim `held` already gives a stack everything that `asked` would. */
-export function includesClaim(held: Claim, asked: Claim): boolean {
-  return (
-    held.type === asked.type &&
-    held.value === asked.value &&
-    held.network === asked.network &&
-    (!held.isReadOnly || !!asked.isReadOnly)
-  );
+/** Returns the keys under which a service is found. A name has one for all its networks, of which there can be many. */
+function keysOf(service: Service): string[] {
+  const claims = [...portClaims(service), ...volumeClaims(service)];
+  return [
+    ...claims.map(({ type, value }) => `${type} ${value}`),
+    ...claims.flatMap(({ isReadOnly, type, value }) => (type === 'volume' && !isReadOnly ? `writable ${value}` : [])),
+    ...claims.flatMap(({ type, value }) => (type === 'host name' ? `below ${wildcardOf(value)}` : [])),
+    ...joinedNetworksOf(service).map((network) => `network ${network}`),
+    ...namesOf(service).map((name) => `name ${name}`),
+  ];
 }
 
-/** Checks whether two stacks with these claims would share something. */
-export function isRival(a: Claim, b: Claim): boolean {
-  if (a.type !== b.type || a.network !== b.network) return false;
-  return (
-    a.value === b.value ||
-    (a.type === 'host name' && (wildcardOf(a.value) === b.value || wildcardOf(b.value) === a.value))
-  );
+/** Finds services by their claims, without reading the others: a stack can have millions of claims. */
+export class Claimants {
+  readonly #byKey = new Map<string, Set<Service>>();
+
+  add(service: Service): void {
+    for (const key of keysOf(service)) this.#byKey.set(key, (this.#byKey.get(key) ?? new Set<Service>()).add(service));
+  }
+
+  delete(service: Service): void {
+    for (const key of keysOf(service)) {
+      const services = this.#byKey.get(key);
+      services?.delete(service);
+      if (services?.size === 0) this.#byKey.delete(key);
+    }
+  }
+
+  /** Checks whether a selected service already has everything that the claim would give. */
+  hasHolder(claim: Claim, isSelected: (service: Service) => boolean): boolean {
+    const { isReadOnly, type, value } = claim;
+    return this.#has(type === 'volume' && !isReadOnly ? `writable ${value}` : `${type} ${value}`, claim, isSelected);
+  }
+
+  /** Checks whether a selected service would share something with a stack that has the claim. */
+  hasRival(claim: Claim, isSelected: (service: Service) => boolean): boolean {
+    const { type, value } = claim;
+    const overlapping = type === 'host name' ? [`host name ${wildcardOf(value)}`, `below ${value}`] : [];
+    return [`${type} ${value}`, ...overlapping].some((key) => this.#has(key, claim, isSelected));
+  }
+
+  #has(key: string, { network }: Claim, isSelected: (service: Service) => boolean): boolean {
+    const isOnNetwork = (service: Service): boolean =>
+      network === undefined || joinedNetworksOf(service).includes(network);
+    for (const service of this.#byKey.get(key) ?? []) if (isSelected(service) && isOnNetwork(service)) return true;
+    return false;
+  }
 }

@@ -4,13 +4,14 @@
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { MTLSPolicy, Service, Volume } from '#model/core/generated.ts';
 import type { ParsedKey } from '#model/core/keys.ts';
-import { stackInName } from './claims.ts';
+import { Claimants, stackInName } from './claims.ts';
 
 /** The kinds that `put` needs. */
 export const ownedKinds = ['service', 'policy', 'volume', 'backup', 'secret', 'quota'] as const;
 
 export class Owners {
   readonly services = new Map<string, Service>();
+  readonly claimants = new Claimants();
   /** By key. */
   readonly policies = new Map<string, MTLSPolicy>();
   readonly volumes = new Map<string, Volume>();
@@ -58,6 +59,7 @@ export class Owners {
     if (!service) return;
     this.services.delete(name);
     this.#byStack.get(service.stack)?.delete(service);
+    this.claimants.delete(service);
     if (service.stack !== this.#longestStack(name, [])) this.#previous.set(name, service.stack);
   }
 
@@ -83,8 +85,12 @@ export class Owners {
   #putService(service: Service): void {
     const { name, stack } = service;
     const before = this.services.get(name);
-    if (before) this.#byStack.get(before.stack)?.delete(before);
+    if (before) {
+      this.#byStack.get(before.stack)?.delete(before);
+      this.claimants.delete(before);
+    }
     this.services.set(name, service);
+    this.claimants.add(service);
     this.#byStack.set(stack, (this.#byStack.get(stack) ?? new Set<Service>()).add(service));
     this.#previous.delete(name);
     if (stack !== undefined) this.#stacks.add(stack);

@@ -5,7 +5,7 @@ import { joinedNetworksOf } from '#model/network/defaults.ts';
 import type { MTLSPolicy, Service, Volume } from '#model/core/generated.ts';
 import { allowedStacksOf, databasesOn, policyIdOf } from '#plan/databases/records.ts';
 import { hostNetwork, traefikNetworksOf } from '#plan/stacks/traefik.ts';
-import { type Claim, claimsOf, includesClaim, isRival, stackInName, volumeClaim } from './claims.ts';
+import { type Claim, Claimants, claimsOf, stackInName, volumeClaim } from './claims.ts';
 import type { Owners } from './owners.ts';
 
 export class StackScope {
@@ -33,7 +33,7 @@ export class StackScope {
 
   /** Checks whether one of the services has this claim. */
   holds(claim: Claim): boolean {
-    return this.services().some((service) => claimsOf(service).some((held) => includesClaim(held, claim)));
+    return this.#owners.claimants.hasHolder(claim, ({ stack }) => this.hasStack(stack));
   }
 
   hasVolume(source: string): boolean {
@@ -60,9 +60,9 @@ export class StackScope {
     if (before && before.stack !== stack) return 'it would move to another stack';
     if (!before && !this.hasService(name)) return 'its name belongs to another stack';
     if (run?.join && !this.hasService(run.join.service)) return `${run.join.service} is not a service of its stack`;
-    const added = claimsOf(service).filter(
-      (claim) => !before || !claimsOf(before).some((held) => includesClaim(held, claim)),
-    );
+    const previous = new Claimants();
+    if (before) previous.add(before);
+    const added = claimsOf(service).filter((claim) => !previous.hasHolder(claim, () => true));
     for (const claim of added) {
       const refusal = this.#claimRefusal(claim);
       if (refusal !== undefined) return refusal;
@@ -73,15 +73,14 @@ export class StackScope {
   #claimRefusal(claim: Claim): string | undefined {
     const { network, type, value } = claim;
     // Other stacks are guests on a network that is named after one of these.
-    if (this.holds(claim) || this.hasStack(stackInName(type === 'network' ? value : (network ?? '')))) return undefined;
+    if (this.hasStack(stackInName(type === 'network' ? value : (network ?? ''))) || this.holds(claim)) return undefined;
     if (type === 'network' || (type === 'volume' && !this.hasStack(stackInName(value))))
       return `the name of the ${type} ${value} must begin with that of its stack and an underscore`;
     const records = type === 'volume' ? [...this.#owners.volumes.values()] : [];
-    const withData = records.filter(({ sources }) => sources.some((source) => isRival(volumeClaim(source), claim)));
+    const withData = records.filter(({ sources }) => sources.some((source) => volumeClaim(source).value === value));
     if (withData.some(({ service }) => this.hasService(service))) return undefined;
-    const isTaken = (other: Service): boolean =>
-      !this.hasStack(other.stack) && claimsOf(other).some((held) => isRival(held, claim));
-    if (withData.length === 0 && ![...this.#owners.services.values()].some(isTaken)) return undefined;
+    const isTaken = this.#owners.claimants.hasRival(claim, ({ stack }) => !this.hasStack(stack));
+    if (withData.length === 0 && !isTaken) return undefined;
     return `the ${type} ${value}${network === undefined ? '' : ` on the network ${network}`} is in use outside its stack`;
   }
 

@@ -3,7 +3,7 @@
 // result.
 import type { BackupRequest, Volume } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
+import { planAction, remove, replace, writtenKeys } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -74,16 +74,17 @@ export function resultWrites(
     if (!entry || !lacksResult(entry.record, slot)) return [];
     return replace(entry, { ...entry.record, results: [...(entry.record.results ?? []).slice(-999), result] });
   });
-  return writes.some(({ key }) => isWritten(context, key)) ? undefined : writes;
-}
-
-function isWritten({ actions }: PlanContext, key: string): boolean {
-  return actions.some(({ writes }) => writes.some((one) => one.key === key));
+  if (writes.length === 0) return writes;
+  const written = writtenKeys(context);
+  return writes.some(({ key }) => written.has(key)) ? undefined : writes;
 }
 
 /** Ends the requests that have all results, and deletes old ones. `slots`: all that have data. */
 export function endRequests(context: PlanContext, slots: readonly Slot[]): void {
   const { nowMs, tables } = context.snapshot;
+  if (tables.backupRequests.size === 0) return;
+  const written = writtenKeys(context);
+  const slotsByService = Map.groupBy(slots, ({ service }) => service);
   for (const service of [...tables.backupRequests.keys()].sort()) {
     if (context.invalid.services.has(service)) continue;
     const entries = [...(tables.backupRequests.get(service)?.values() ?? [])].sort((a, b) =>
@@ -97,10 +98,7 @@ export function endRequests(context: PlanContext, slots: readonly Slot[]): void 
           !tables.services.has(service) && nowMs - (parseTimestamp(record.ended_at) ?? 0) > kept.withoutServiceMs;
         if (++ended > kept.requests || isStale)
           planAction(context, 'backup_request', key, 'it is old', [remove(entry)]);
-      } else if (
-        !slots.some((one) => one.service === service && lacksResult(record, one.slot)) &&
-        !isWritten(context, key)
-      ) {
+      } else if (!slotsByService.get(service)?.some(({ slot }) => lacksResult(record, slot)) && !written.has(key)) {
         const problem =
           'it has no data in a volume that is backed up. To add a bind mount: photoncloud-ctl backup include PATH';
         const results = record.results ?? [{ problem }];

@@ -12,7 +12,14 @@ import { isImageVolume, mostSources } from '#model/volumes/slot-volumes.ts';
 import { timestamp } from '#model/core/time.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
-import { agentAbsentGuard, planAction, type CoreContext, remove, replace } from '#plan/core/cluster/context.ts';
+import {
+  agentAbsentGuard,
+  planAction,
+  type CoreContext,
+  remove,
+  replace,
+  writtenKeys,
+} from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { recordedDisks } from './pools.ts';
 import type { Previous, SharedHome, Subject } from './shared.ts';
@@ -270,7 +277,7 @@ export function forgetVolumes(context: VolumeContext): void {
     .filter(({ record }) => isDeleted(context, record.node_id) && !outlivesNode(context.snapshot.tables, record));
   if (lost.length === 0) return;
   // If the next instance is placed on another node, its own action replaces the record.
-  const written = new Set(context.actions.flatMap(({ writes }) => writes.map(({ key }) => key)));
+  const written = writtenKeys(context);
   for (const entry of lost.sort((a, b) => (a.key < b.key ? -1 : 1))) {
     const node = context.nodes.get(entry.record.node_id);
     const guards = [...agentAbsentGuard(context, node), { key: context.key('node', node.id), modRevision: 0 }];

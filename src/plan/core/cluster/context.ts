@@ -41,6 +41,11 @@ export function planAction(
   context.actions.push({ kind, key, reason, writes, guards });
 }
 
+/** Returns the keys that the actions so far write. */
+export function writtenKeys({ actions }: Pick<CoreContext, 'actions'>): Set<string> {
+  return new Set(actions.flatMap(({ writes }) => writes.map(({ key }) => key)));
+}
+
 /** Returns the write that replaces the record of an entry. */
 export function replace<R extends AnyRecord>(entry: Entry<R>, record: R): RecordWrite {
   return { key: entry.key, record, expect: entry.modRevision };

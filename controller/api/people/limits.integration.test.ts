@@ -82,6 +82,30 @@ describe('a viewer of a stack', () => {
   });
 });
 
+test('a viewer whose open requests have read too much is refused further reads until they end, and others are not', async (t) => {
+  const api = await startTestApi();
+  t.after(() => api.close());
+  // The store in memory shares this text among all copies.
+  const value = 'x'.repeat(1_000_000);
+  for (let at = 0; at < 100; at++)
+    await api.store.transact([], [{ type: 'put', key: keyOf('demo', 'instance', 'other', `other-${at}`), value }]);
+  await api.put(keyOf('demo', 'service', web.name), web);
+  const [eve, anna] = [await api.token([{ role: 'viewer' }], 'eve'), await api.token([{ role: 'viewer' }], 'anna')];
+  const statusOf = async (headers: typeof eve) =>
+    (await api.call('listRecords', { kind: 'quota' }, { headers })).status;
+
+  const body = { targets: [{ service: web.name, modRevision: 1 }], timeoutMs: 600_000 };
+  const open = [];
+  while ((await statusOf(eve)) === 200 && open.length < 50) {
+    const request = { method: 'POST', body, headers: { ...eve, accept: mediaTypes.lines } };
+    open.push(await api.send(operationPath('waitServices'), request));
+  }
+  const statuses = [await statusOf(eve), await statusOf(anna)];
+  for (const response of open) response.on('error', () => undefined).destroy();
+  assert.deepEqual(statuses, [429, 200]);
+  await waitFor('room for another read', async () => (await statusOf(eve)) === 200);
+});
+
 test('a user whose large input was in progress at two kills is refused such input, and others are not', async () => {
   const start = memoryDisk(systemClock);
   const large = { sources: [{ ...source, text: source.text + ' '.repeat(70_000) }] };

@@ -8,12 +8,13 @@ import { mediaTypes, nextCursorHeader, type OperationLine, operationPath, portsH
 import { isLarge } from '#loop/kills.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CallerPorts } from '#ops/caller.ts';
+import { whenAborted } from '#ops/core/agents.ts';
 import * as operations from '#ops/index.ts';
 import type { OperationName } from '#ops/types.ts';
 import type { Written } from '#ops/store/written.ts';
 import { type FailedOperation, refusedSubject } from '#plan/access/audit/refusals.ts';
 import { accountOf } from '#plan/access/credentials.ts';
-import type { Person } from '#plan/access/person.ts';
+import { hasRole, type Person } from '#plan/access/person.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import { operationRules } from '#model/access/operation-rules.ts';
 import type { Log } from '#platform/ports.ts';
@@ -25,11 +26,17 @@ import { checkInput } from './input.ts';
 import { type PageQuery, readPage } from './pages.ts';
 import { seeRoles } from './person-store.ts';
 import { Questions } from './questions.ts';
+import { ReadBudget } from './read-budget.ts';
 import { ResponseStream } from './response-stream.ts';
 
 export interface OperationsOptions extends ContextParts {
   callers: Callers;
   log: Log;
+}
+
+interface RouteOptions extends OperationsOptions {
+  questions: Questions;
+  reads: ReadBudget;
 }
 
 type Operation = (context: PersonContext, input: never) => Promise<unknown> | AsyncGenerator<unknown, unknown>;
@@ -41,7 +48,7 @@ const largestBodyBytes = 8 * 1024 * 1024;
 
 export function addOperationRoutes(app: FastifyInstance, options: OperationsOptions): void {
   const { callers } = options;
-  const questions = new Questions(app, options);
+  const ofRoutes = { ...options, questions: new Questions(app, options), reads: new ReadBudget() };
   const preParsing = limitBodies(callers);
   for (const name of Object.keys(operations) as OperationName[]) {
     const authorize = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
@@ -58,8 +65,8 @@ export function addOperationRoutes(app: FastifyInstance, options: OperationsOpti
       { onRequest: authorize, preParsing, preHandler, bodyLimit: largestBodyBytes },
       (request, reply) =>
         request.headers.accept?.includes(mediaTypes.lines)
-          ? sendLines(name, request, reply, { ...options, questions })
-          : sendResult(name, request, reply, options),
+          ? sendLines(name, request, reply, ofRoutes)
+          : sendResult(name, request, reply, ofRoutes),
     );
   }
 }
@@ -113,7 +120,7 @@ async function sendResult(
   name: OperationName,
   request: FastifyRequest,
   reply: FastifyReply,
-  options: OperationsOptions,
+  options: RouteOptions,
 ): Promise<void> {
   const result = await answer(name, request, reply, options, { onProgress: () => Promise.resolve() });
   await reply.type('application/json').send(JSON.stringify(result));
@@ -123,7 +130,7 @@ async function sendLines(
   name: OperationName,
   request: FastifyRequest,
   reply: FastifyReply,
-  options: OperationsOptions & { questions: Questions },
+  options: RouteOptions,
 ): Promise<void> {
   const stream = new ResponseStream(reply, { type: mediaTypes.lines, keepAlive: '\n' }, options.clock);
   const send = async (line: OperationLine): Promise<void> => {
@@ -142,17 +149,42 @@ async function sendLines(
   }
 }
 
-/** Runs an operation, and returns its result; null if it has none. */
+interface Progress {
+  onProgress: (progress: unknown) => Promise<void>;
+  ports?: CallerPorts<unknown>;
+}
+
+/** Runs an operation within the user's budget for reads, and returns its result; null if it has none. */
 async function answer(
   name: OperationName,
   request: FastifyRequest,
   reply: FastifyReply,
+  options: RouteOptions,
+  { onProgress, ports }: Progress,
+): Promise<unknown> {
+  const caller = options.callers.of(request);
+  const context = { ...contextFor(options, caller), ...ports };
+  // An operator controls the machines anyway.
+  if (hasRole(caller.person, 'operator')) return runOperation(name, request, reply, options, { context, onProgress });
+
+  const { release, store } = options.reads.meter(accountOf(caller.holder), context.store);
+  try {
+    return await runOperation(name, request, reply, options, { context: { ...context, store }, onProgress });
+  } finally {
+    // The response stays in memory until the client has read it.
+    void whenAborted(caller.signal).then(release);
+  }
+}
+
+async function runOperation(
+  name: OperationName,
+  request: FastifyRequest,
+  reply: FastifyReply,
   options: OperationsOptions,
-  { onProgress, ports }: { onProgress: (progress: unknown) => Promise<void>; ports?: CallerPorts<unknown> },
+  { context, onProgress }: Pick<Progress, 'onProgress'> & { context: PersonContext },
 ): Promise<unknown> {
   const { changes, isSecret } = operationRules[name];
   const caller = options.callers.of(request);
-  const context = { ...contextFor(options, caller), ...ports };
   const input = request.body === undefined ? {} : request.body;
   checkInput(name, input);
   const runToEnd = async (within: PersonContext): Promise<unknown> => {

@@ -1,5 +1,6 @@
 // Turns callbacks into progress that the caller of an operation iterates.
 import { PhotonError } from '#model/core/errors.ts';
+import { covers } from '#model/core/keys.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import type { OpContext } from './context.ts';
@@ -70,15 +71,31 @@ export interface StoreEvent {
 }
 
 const checkMs = 1000;
+/** Each prefix needs a watch of its own, and a user can name thousands of records. */
+const maxWatchesInFolder = 16;
 
-/** Mirrors the records below the prefixes while `use` runs, and emits each change of the store's reachability. */
+/** Returns the folder of the cluster with a key or prefix, such as `photoncloud/clusters/demo/services/`. */
+function folderOf(prefix: string): string {
+  return /^(?:[^/]*\/){4}/.exec(prefix)?.[0] ?? prefix;
+}
+
+/** Returns a few prefixes that cover all of these, and do not overlap. */
+function prefixesToWatch(prefixes: readonly string[]): string[] {
+  const byFolder = Map.groupBy(new Set(prefixes), folderOf);
+  const few = [...byFolder].flatMap(([folder, below]) => (below.length > maxWatchesInFolder ? [folder] : below));
+  return few.filter((prefix) => !few.some((other) => other !== prefix && covers(other, prefix)));
+}
+
+/**
+ * Mirrors at least the records below the prefixes while `use` runs, and emits each change of the store's reachability.
+ */
 export async function withMirror<R>(
   { store, clock, random }: OpContext,
   prefixes: readonly string[],
   emit: (event: StoreEvent) => void,
   use: (mirror: Mirror) => Promise<R>,
 ): Promise<R> {
-  const mirror = openMirror(store, [...new Set(prefixes)], { clock, random, log: silentLog });
+  const mirror = openMirror(store, prefixesToWatch(prefixes), { clock, random, log: silentLog });
   mirror.ready.catch(() => undefined);
   let wasReachable = true;
   let timer = clock.after(checkMs, function check() {

@@ -23,7 +23,7 @@ export interface Description extends ListedRecord {
 export async function describeRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<Description[]> {
   const kind = kindOf(name);
   const found: Found[] = ids.length === 0 ? await listKind(context, kind) : [];
-  for (const id of ids) found.push(...(await findNamed(context, kind, id)).found);
+  for (const id of new Set(ids)) found.push(...(await findNamed(context, kind, id)).found);
   const descriptions: Description[] = [];
   for (const one of found) {
     const status = kind === 'service' ? await readRecord(context, 'service-status', keyIdsOf(one)) : undefined;

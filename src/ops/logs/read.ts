@@ -49,7 +49,7 @@ export async function* readLogs(
   const query = queryOf(input, context.clock.now());
   if (input.subjects.length === 0)
     throw new PhotonError('invalid_argument', 'no subject is given', { expected: subjectForms });
-  const subjects = await Promise.all(input.subjects.map((text) => subjectOf(context, text)));
+  const subjects = await Promise.all([...new Set(input.subjects)].map((text) => subjectOf(context, text)));
   // Reads once first: an unreachable store fails at once.
   await checkExists(context);
   const stop = new AbortController();
@@ -124,17 +124,10 @@ async function subjectOf(context: OpContext, text: string): Promise<LogSubject> 
   throw new PhotonError('invalid_argument', `${JSON.stringify(text)} has no output`, { expected: subjectForms });
 }
 
-/** Each prefix needs a watch of its own. */
-const mostPrefixes = 16;
-
-/** Prefixes of a mirror must not overlap. */
 function prefixesOf(clusterId: string, subjects: readonly LogSubject[]): string[] {
   const prefixes = subjects.map((subject) => prefixFor(clusterId, subject));
   if (subjects.some(({ kind }) => kind === 'stack')) prefixes.push(prefixOf(clusterId, 'service'));
-  const all = prefixOf(clusterId, 'instance');
-  return prefixes.includes(all) || prefixes.length > mostPrefixes
-    ? [all, ...prefixes.filter((one) => !one.startsWith(all))]
-    : prefixes;
+  return prefixes;
 }
 
 function prefixFor(clusterId: string, subject: LogSubject): string {

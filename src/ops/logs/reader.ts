@@ -2,7 +2,7 @@
 // Guarantees: an instance's lines arrive once and in order, even after lost connections. After the end of an instance,
 // its last lines are read from what its node keeps.
 import { type GoneInstance, type LogQuery, ownPrograms } from '#api/agent-protocol.ts';
-import { parseEntry, parseRecords } from '#model/validation/parse-entry.ts';
+import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import type { JobRun, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -10,9 +10,10 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { type Agents, type PlacedInstance, whenAborted } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { findRecords, listKind, notFound, readExisting, readRecords } from '#ops/store/read.ts';
+import { mirroredEntries } from '#ops/store/mirrored-records.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
-import { isSelected, type LogSubject } from '#plan/logs/select-instances.ts';
+import { type LogSubject, subjectKey, subjectKeysOf } from '#plan/logs/select-instances.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { findGone } from './gone.ts';
 import type { LogMerger, MergerInput } from './merger.ts';
@@ -63,6 +64,7 @@ const temporary: ReadonlySet<ErrorCode> = new Set([
 export class LogReader {
   readonly #options: ReaderOptions;
   readonly #isMerged: boolean;
+  readonly #subjectKeys: ReadonlySet<string>;
   readonly #reading = new Map<string, Promise<void>>();
   /** Requests for removed instances, by node. */
   readonly #open = new Map<string, number>();
@@ -71,6 +73,7 @@ export class LogReader {
 
   constructor(options: ReaderOptions) {
     this.#options = options;
+    this.#subjectKeys = new Set(options.subjects.map(subjectKey));
     const [subject, ...others] = options.subjects;
     this.#isMerged = others.length > 0 || !(subject?.kind === 'any' || subject?.kind === 'instance');
   }
@@ -109,23 +112,25 @@ export class LogReader {
   #current(): ServiceInstance[] {
     const { context, mirror, subjects } = this.#options;
     const below = (...ids: string[]): ServiceInstance[] =>
-      parseRecords(context.clusterId, 'instance', mirror.entries(prefixOf(context.clusterId, 'instance', ...ids)));
-    // This runs for each change in the cluster, so a stack parses only its own records.
-    const ofStacks = subjects
-      .flatMap((one) => (one.kind === 'stack' ? this.#servicesOf(one.name) : []))
-      .flatMap((name) => below(name));
+      mirroredEntries(context.clusterId, mirror, 'instance', ...ids).map(({ record }) => record);
+    // This runs for each change in the cluster, so a stack parses only its own instances.
+    const ofStacks = [...this.#servicesByStack().values()].flat().flatMap((name) => below(name));
     if (subjects.every(({ kind }) => kind === 'stack')) return ofStacks;
-    return [...ofStacks, ...below().filter((one) => subjects.some((subject) => isSelected(subject, one)))];
+    return [...ofStacks, ...below().filter((one) => subjectKeysOf(one).some((key) => this.#subjectKeys.has(key)))];
   }
 
-  /** Returns the names of the present services of a stack, each of which begins with that of the stack. */
-  #servicesOf(stack: string): string[] {
+  /** Returns the names of the present services of each selected stack. */
+  #servicesByStack(): Map<string, string[]> {
     const { context, mirror } = this.#options;
-    const prefix = prefixOf(context.clusterId, 'service');
-    const named = [...mirror.entries(prefix)].filter(({ key }) => key.startsWith(`${prefix}${stack}-`));
-    return parseRecords(context.clusterId, 'service', named).flatMap((one) =>
-      one.stack === stack && !isOneOff(one) ? one.name : [],
+    const services = mirroredEntries(context.clusterId, mirror, 'service').map(({ record }) => record);
+    const byStack = Map.groupBy(
+      services.filter((service) => !isOneOff(service)),
+      ({ stack = '' }) => stack,
     );
+    const selected = [...byStack].filter(
+      ([name]) => name && this.#subjectKeys.has(subjectKey({ kind: 'stack', name })),
+    );
+    return new Map(selected.map(([stack, members]) => [stack, members.map(({ name }) => name)]));
   }
 
   /**
@@ -135,6 +140,8 @@ export class LogReader {
   async #find(): Promise<Found[]> {
     const { agents, context, previous, query, subjects } = this.#options;
     const current = previous ? [] : this.#current();
+    const withInstances = new Set(current.flatMap(subjectKeysOf));
+    const servicesByStack = this.#servicesByStack();
     const sought: NamedSubject[] = [];
     const findOthers = async (subject: LogSubject): Promise<PlacedInstance[]> => {
       if (subject.kind === 'job-run')
@@ -145,12 +152,12 @@ export class LogReader {
         const programs = await agents.goneInstances(name, ownPrograms, context.signal);
         return programs.map(({ instance_id, service }) => ({ service, instance_id, node_id: name }));
       }
-      if (isGroup(kind) ? previous || isSearch(query) : !current.some((one) => isSelected(subject, one))) {
+      if (isGroup(kind) ? previous || isSearch(query) : !withInstances.has(subjectKey(subject))) {
         sought.push(subject);
         return [];
       }
-      const services = kind === 'stack' ? this.#servicesOf(name) : kind === 'service' ? [name] : [];
-      const ended = services.filter((service) => !current.some((one) => one.service === service));
+      const services = kind === 'stack' ? (servicesByStack.get(name) ?? []) : kind === 'service' ? [name] : [];
+      const ended = services.filter((service) => !withInstances.has(subjectKey({ kind: 'service', name: service })));
       return (await Promise.all(ended.map((service) => readRecords(context, 'job-run', [service])))).flatMap((runs) =>
         tasksOf(lastRun(runs)),
       );

@@ -53,7 +53,7 @@ export function listed(found: Found): ListedRecord {
  */
 export async function listRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<ListedRecord[]> {
   const kind = kindOf(name);
-  const selected = ids.length === 0 ? [[]] : ids.map((id) => parseIds(kind, id));
+  const selected = ids.length === 0 ? [[]] : [...new Set(ids)].map((id) => parseIds(kind, id));
   const found = (await Promise.all(selected.map((some) => listKind(context, kind, some)))).flat();
   return (isJobName(name) ? found.filter(isJob) : found).map(listed);
 }
@@ -83,7 +83,7 @@ export async function getRecords(context: OpContext, { kind: name, ids = [] }: S
     return { kind, single: false, records };
   }
   const selected = ids.length === 0 ? [await findRecords(context, kind, [])] : [];
-  for (const id of ids) selected.push(await findNamed(context, kind, id));
+  for (const id of new Set(ids)) selected.push(await findNamed(context, kind, id));
   return {
     kind,
     single: selected.length === 1 && selected.every(({ one }) => one),

@@ -16,7 +16,7 @@ interface EventSource<E> {
 }
 
 /**
- * Follows the keys below the prefixes until the context's signal fires. Throws at once if the store is unreachable at
+ * Follows at least the keys below the prefixes until the context's signal fires. Throws at once if the store is unreachable at
  * the start.
  */
 export function followKeys<E>(
@@ -57,8 +57,7 @@ const statusKinds: Partial<Record<Kind, Kind>> = { service: 'service-status', no
 
 /**
  * Yields the selected records as `present`, then each change. `withStatus`: a change of a service's status or a node's
- * liveness counts as a change of its record. Throws `invalid_argument` for an unknown kind, or malformed or overlapping
- * ids.
+ * liveness counts as a change of its record. Throws `invalid_argument` for an unknown kind or a malformed id.
  * @role viewer for stacks
  */
 export async function* watchRecords(
@@ -74,6 +73,9 @@ export async function* watchRecords(
       selected.map((some) => (some.length === idFields(of).length ? keyOf : prefixOf)(clusterId, of, ...some)),
     ),
   ];
+  const selectedIds = new Set(selected.map((some) => some.join('/')));
+  const isSelected = (own: readonly string[]): boolean =>
+    ids.length === 0 || own.some((_id, at) => selectedIds.has(own.slice(0, at + 1).join('/')));
   const read = (mirror: Mirror, key: string): ListedRecord | undefined => {
     const kv = mirror.get(key);
     const found = kv && parseEntry(clusterId, kv);
@@ -83,6 +85,7 @@ export async function* watchRecords(
     const parsed = parseKey(clusterId, key);
     if (!parsed) return [];
     const own = Object.values(parsed.ids);
+    if (!isSelected(own)) return [];
     if (parsed.kind === statusKind) {
       const owner = keyOf(clusterId, kind, ...own);
       return mirror.get(owner) ? changeOf(mirror, owner, 'changed') : [];
@@ -93,10 +96,10 @@ export async function* watchRecords(
     return [{ type, ...record, kind: documentKind(kind), id: own.join('/'), key, ...(status && { status }) }];
   };
   yield* followKeys(context, [...below(kind), ...(statusKind ? below(statusKind) : [])], {
-    first: (mirror) =>
-      below(kind).flatMap((prefix) =>
-        [...mirror.entries(prefix)].flatMap(({ key }) => changeOf(mirror, key, 'present')),
-      ),
+    first: (mirror) => {
+      const present = new Set(below(kind).flatMap((prefix) => [...mirror.entries(prefix)]));
+      return [...present].flatMap(({ key }) => changeOf(mirror, key, 'present'));
+    },
     next: (mirror, changes) =>
       changes.flatMap(({ key, before, after }) =>
         changeOf(mirror, key, after ? (before ? 'changed' : 'created') : 'deleted'),

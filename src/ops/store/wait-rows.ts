@@ -1,7 +1,7 @@
 // Waits until the records of a cluster show that a change is complete.
 // Guarantees: evaluates only after all watched records are listed. Reports an unreachable store and waits for it.
 import { sameJson } from '#model/core/json.ts';
-import { covers, leaderKey } from '#model/core/keys.ts';
+import { leaderKey } from '#model/core/keys.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type StoreEvent, stream, withMirror } from '#ops/core/stream.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -42,11 +42,7 @@ export type Wait = AsyncGenerator<WaitEvent, WaitResult>;
 /** Waits until every row is done, one fails, or `timeoutMs` has passed. Throws nothing. */
 export function waitRows(context: OpContext, { rows, watched }: Rows, timeoutMs: number): Wait {
   return stream(context.signal, async (emit, signal) => {
-    // The prefixes of a mirror must not overlap.
-    const prefixes = [...new Set(watched)].filter(
-      (one) => !watched.some((other) => other !== one && covers(other, one)),
-    );
-    const result = await withMirror(context, prefixes, emit, (mirror) =>
+    const result = await withMirror(context, watched, emit, (mirror) =>
       evaluateRows({ ...context, signal }, mirror, rows, timeoutMs, emit),
     );
     if (result.outcome !== 'timed_out' || result.cause) return result;

@@ -6,21 +6,24 @@ export type LogSubject =
   | { kind: 'any' | 'service' | 'instance' | 'stack' | 'node'; name: string }
   | { kind: 'job-run'; service: string; run: string };
 
+/** Returns the text of a subject, which is equal for equal subjects. */
+export function subjectKey(subject: LogSubject): string {
+  return subject.kind === 'job-run' ? `job-run/${subject.service}/${subject.run}` : `${subject.kind}/${subject.name}`;
+}
+
 /**
- * Checks whether the output of this instance belongs to the subject. Only the record of its service says whether it is
- * of a stack.
+ * Returns the keys of all subjects that have the output of this instance. Only the record of its service says whether
+ * it is of a stack.
  */
-export function isSelected(subject: LogSubject, { instance_id: id, job, service }: ServiceInstance): boolean {
-  if (subject.kind === 'job-run') return service === subject.service && job?.run_id === subject.run;
-  const { name } = subject;
-  const names: Record<typeof subject.kind, readonly (string | undefined)[]> = {
-    service: [service],
-    instance: [id],
-    stack: [],
-    node: [],
-    any: [service, id, job?.run_id],
-  };
-  return names[subject.kind].includes(name);
+export function subjectKeysOf({ instance_id: id, job, service }: ServiceInstance): string[] {
+  const subjects: LogSubject[] = [
+    { kind: 'service', name: service },
+    { kind: 'instance', name: id },
+    { kind: 'any', name: service },
+    { kind: 'any', name: id },
+  ];
+  if (job) subjects.push({ kind: 'job-run', service, run: job.run_id }, { kind: 'any', name: job.run_id });
+  return subjects.map(subjectKey);
 }
 
 /**

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { type LogSource, nextSource } from './order.ts';
-import { isSelected, type LogSubject } from './select-instances.ts';
+import { type LogSubject, subjectKey, subjectKeysOf } from './select-instances.ts';
 
 const instance = (service: string, id: string, run?: string): ServiceInstance => ({
   service,
@@ -22,7 +22,7 @@ test('a subject selects the instances of a service, one instance, or the tasks o
     instance('backup', 'backup-0-d', 'nightly'),
   ];
   const selected = (subject: LogSubject): string[] =>
-    all.filter((one) => isSelected(subject, one)).map(({ instance_id: id }) => id);
+    all.filter((one) => subjectKeysOf(one).includes(subjectKey(subject))).map(({ instance_id: id }) => id);
   assert.deepEqual(selected({ kind: 'any', name: 'web' }), ['web-0-a', 'web-1-b']);
   assert.deepEqual(selected({ kind: 'service', name: 'web-0-a' }), ['web-0-a-0-c']);
   assert.deepEqual(selected({ kind: 'instance', name: 'web-0-a' }), ['web-0-a']);

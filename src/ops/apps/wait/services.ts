@@ -41,8 +41,9 @@ export function waitServices(
  */
 export function serviceRows({ clusterId }: OpContext, targets: readonly Target[], leaving?: readonly string[]): Rows {
   const routes = routeChecker(clusterId, leaving);
-  const names = new Set(targets.map(({ service }) => service));
-  const rows = targets.map((target) => {
+  const byService = new Map(targets.map((target) => [target.service, target]));
+  const names = new Set(byService.keys());
+  const rows = [...byService.values()].map((target) => {
     const { service } = target;
     const crashLoop = crashLoopChecker(clusterId, service, names);
     const [checkStarts, checkBuild] = [startChecker(), buildChecker(clusterId, service)];
@@ -134,7 +135,7 @@ export function waitGone(
   { services, timeoutMs }: { services: readonly string[]; timeoutMs: number },
 ): Wait {
   const { clusterId } = context;
-  const rows = services.map((service) => ({
+  const rows = [...new Set(services)].map((service) => ({
     name: service,
     evaluate: (mirror: Mirror) => goneProgress(clusterId, mirror, service),
   }));

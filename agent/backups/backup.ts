@@ -24,7 +24,7 @@ import type { UnitSpec } from '#platform/ports.ts';
 import { hasTool } from '#platform/system/exec.ts';
 import { asFileError } from '#platform/system/files.ts';
 import type { Snapshot } from '#platform/system/restic.ts';
-import { type Databases, findDatabases, type SqliteFile, sqliteProblems } from './databases.ts';
+import { type Databases, findDatabases, type SqliteFile, sqliteProblems, undumpedMongo } from './databases.ts';
 import type { Shown } from './sandbox.ts';
 import { whileSpaceLasts } from './scratch.ts';
 import {
@@ -160,6 +160,8 @@ async function saveContent(at: Attempt): Promise<number> {
   }
   const { found, tracked } = await trackSqlite(at);
   if (found.doubtful.length > 0) withoutDump(at, sqliteProblems.doubtful(found.doubtful.map(pathInSnapshot)));
+  if (found.mongo.length > 0 && kindOfImage(session.app.run) !== 'mongo')
+    withoutDump(at, undumpedMongo(found.mongo.map(pathInSnapshot)));
   return save(at, [own, tracked, await dumpServer(at, found.servers), await copySqlite(at, found.sqlite)]);
 }
 

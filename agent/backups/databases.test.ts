@@ -47,3 +47,18 @@ test('SQLite is found by its header, whatever the file is called', async () => {
   symlinkSync('state/index', join(root, 'notes/link'));
   assert.deepEqual(await find('notes'), ['sqlite notes/state/index']);
 });
+
+test('MongoDB is found by its files, and a file with journals but without the header of SQLite is named once', async () => {
+  create('all-in-one', ['db']);
+  for (const name of ['db/WiredTiger', 'secret.db', 'secret.db-wal', 'secret.db-shm', 'lone-wal'])
+    writeFileSync(join(root, 'all-in-one', name), 'x');
+  const { doubtful, mongo } = await findDatabases(
+    { withDirectory: ({ source }, use) => use({ held: join(root, source), real: '' }) },
+    [{ source: 'all-in-one', service: 'app' }],
+    new AbortController().signal,
+  );
+  assert.deepEqual(
+    [mongo, doubtful].map((files) => files.map(({ below }) => below)),
+    [['/db'], ['/secret.db']],
+  );
+});

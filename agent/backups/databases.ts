@@ -1,19 +1,24 @@
 // Finds databases in volumes by their files, whatever the image is called.
-// Guarantees: follows no symlink, even if the app swaps one in, and reads only the first bytes of regular files.
+// Guarantees: follows no symlink, even if the app swaps one in, and reads only the first bytes of regular files. Its
+// memory does not grow with the number of other files.
 import { constants } from 'node:fs';
-import { lstat, open, readdir } from 'node:fs/promises';
+import { lstat, open } from 'node:fs/promises';
 import { withRegularFile } from '#agent/grants/host-paths.ts';
 import type { Copies } from '#agent/volumes/orders/copies.ts';
+import { compareTexts } from '#model/core/compare.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
-import { isInUse, kindOfDirectory } from '#plan/backups/dumps.ts';
+import { isInUse, kindOfDirectory, serverFiles } from '#plan/backups/dumps.ts';
 import type { DatabaseFiles } from '#plan/backups/one-shots.ts';
+import { entriesOf, namesAmong } from '#platform/system/files.ts';
 
 export interface Databases {
   /** The data directories. Those of a stopped server, as an upgrade leaves them, count only if no other does. */
   servers: DatabaseFiles[];
   /** Whether those are in use. */
   areInUse: boolean;
+  /** The data directories of MongoDB. Only its official image gets a dump. */
+  mongo: SqliteFile[];
   /** The main files of SQLite. */
   sqlite: SqliteFile[];
   /** Files that were databases of SQLite, and no longer are. */
@@ -23,9 +28,15 @@ export interface Databases {
 }
 
 export type SqliteFile = Omit<DatabaseFiles, 'kind'>;
+type FileRole = 'broken' | 'doubtful' | 'mongo' | 'sqlite';
+
+/** Each data directory of MongoDB has it. */
+const mongoFile = 'WiredTiger';
 
 /** Each level keeps a directory open. */
 const mostLevels = 64;
+/** Of the paths of all databases together: room for more than 100,000. */
+const maxPathCharacters = 16 * 1024 * 1024;
 /** From https://sqlite.org/fileformat.html. */
 const sqliteFormat = {
   header: Buffer.from('SQLite format 3\0'),
@@ -35,7 +46,7 @@ const sqliteFormat = {
 
 /**
  * Returns the databases in these volumes. It skips what it cannot read: the app may delete it, and restic reports any
- * other problem.
+ * other problem. Throws `too_large` if there are too many.
  */
 export async function findDatabases(
   copies: Pick<Copies, 'withDirectory'>,
@@ -44,29 +55,65 @@ export async function findDatabases(
   wasSqlite: (file: SqliteFile) => boolean = () => false,
 ): Promise<Databases> {
   const [used, stopped]: [DatabaseFiles[], DatabaseFiles[]] = [[], []];
-  const [sqlite, broken, doubtful]: [SqliteFile[], SqliteFile[], SqliteFile[]] = [[], [], []];
+  const found: Record<FileRole, SqliteFile[]> = { mongo: [], sqlite: [], broken: [], doubtful: [] };
+  let pathCharacters = 0;
+  const note = <T extends SqliteFile>(list: T[], database: T): void => {
+    pathCharacters += database.source.length + database.below.length;
+    if (pathCharacters > maxPathCharacters) throw tooManyDatabases();
+    list.push(database);
+  };
+
+  const searchFile = async (held: string, { below, source }: SqliteFile, name: string): Promise<void> => {
+    const file = { source, below: `${below}/${name}` };
+    if (await isSqlite(`${held}/${name}`)) return note(found.sqlite, file);
+    if (wasSqlite(file)) return note(found.broken, file);
+    if (name === mongoFile) return note(found.mongo, { source, below });
+
+    const main = await mainFileOf(held, name);
+    if (main === undefined || (await isSqlite(`${held}/${main}`))) return;
+    const mainFile = { source, below: `${below}/${main}` };
+    if (!wasSqlite(mainFile)) note(found.doubtful, mainFile);
+  };
+
   const search = async (held: string, source: string, below: string): Promise<void> => {
-    const entries = await readdir(`${held}/`, { withFileTypes: true }).catch(() => []);
-    const names = entries.map(({ name }) => name);
+    const names = await namesAmong(held, serverFiles);
     const kind = kindOfDirectory(names);
-    if (kind) return void (isInUse(names) ? used : stopped).push({ kind, source, below });
-    const files = new Set(entries.flatMap((entry) => (entry.isFile() ? entry.name : [])));
-    for (const entry of entries) {
+    if (kind) return note(isInUse(names) ? used : stopped, { kind, source, below });
+    for await (const entry of entriesOf(`${held}/`)) {
       signal.throwIfAborted();
+      if (entry.isFile()) await searchFile(held, { source, below }, entry.name);
       const [path, inVolume] = [`${held}/${entry.name}`, `${below}/${entry.name}`];
-      if (entry.isFile()) {
-        const file = { source, below: inVolume };
-        if (await isSqlite(path).catch(() => false)) sqlite.push(file);
-        else if (wasSqlite(file)) broken.push(file);
-        else if (sqliteFormat.sideFiles.some((ending) => files.has(entry.name + ending))) doubtful.push(file);
-      }
       if (!entry.isDirectory() || inVolume.split('/').length > mostLevels) continue;
       await using handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(() => undefined);
       if (handle) await search(`/proc/self/fd/${handle.fd}`, source, inVolume);
     }
   };
+
   for (const volume of volumes) await copies.withDirectory(volume, ({ held }) => search(held, volume.source, ''));
-  return { servers: used.length > 0 ? used : stopped, areInUse: used.length > 0, sqlite, broken, doubtful };
+  const volumeOrder = volumes.map(({ source }) => source);
+  for (const list of [used, stopped, ...Object.values(found)])
+    list.sort(
+      (a, b) => volumeOrder.indexOf(a.source) - volumeOrder.indexOf(b.source) || compareTexts(a.below, b.below),
+    );
+  return { ...found, servers: used.length > 0 ? used : stopped, areInUse: used.length > 0 };
+}
+
+/** Returns the regular file whose first journal of SQLite has this name; undefined for any other file. */
+async function mainFileOf(held: string, name: string): Promise<string | undefined> {
+  const { sideFiles } = sqliteFormat;
+  const ending = sideFiles.find((candidate) => name.endsWith(candidate));
+  if (ending === undefined) return undefined;
+  const main = name.slice(0, -ending.length);
+  const stats = await lstat(`${held}/${main}`).catch(() => undefined);
+  const journals = sideFiles.map((candidate) => main + candidate);
+  const [first] = await namesAmong(held, journals);
+  return stats?.isFile() && first === name ? main : undefined;
+}
+
+function tooManyDatabases(): PhotonError {
+  return new PhotonError('too_large', 'the volumes have too many databases to copy each of them', {
+    next: 'Set backup.dump: [] and backup.stop: true',
+  });
 }
 
 /** Returns the first of these paths for a message. An app chooses their names. */
@@ -74,6 +121,8 @@ function named(paths: readonly string[]): string {
   const first = paths.slice(0, 3).map((path) => path.replaceAll(/\p{Cc}/gu, '?').slice(-200));
   return first.join(', ') + (paths.length > first.length ? ` and ${paths.length - first.length} more` : '');
 }
+
+export const undumpedMongo = (paths: readonly string[]): string => `the MongoDB in ${named(paths)} has no dump`;
 
 export const sqliteProblems = {
   broken: (paths: readonly string[]): PhotonError =>
@@ -84,7 +133,9 @@ export const sqliteProblems = {
   apart: 'its SQLite databases are from different moments, so a transaction on several may be torn',
 };
 
-async function isSqlite(path: string): Promise<boolean | undefined> {
+const isSqlite = (path: string): Promise<boolean | undefined> => hasSqliteHeader(path).catch(() => false);
+
+async function hasSqliteHeader(path: string): Promise<boolean | undefined> {
   const { header, smallestPageBytes } = sqliteFormat;
   const { size } = await lstat(path);
   // So most files need no read. A truncated database can have any size.

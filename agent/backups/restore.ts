@@ -24,7 +24,7 @@ import { runProgram } from '#platform/system/exec.ts';
 import { type LostItem, ResticDamaged, ResticUnfinished, type Snapshot } from '#platform/system/restic.ts';
 import { unlessMissing } from '#platform/system/files.ts';
 import { directoriesAmong } from './backup.ts';
-import { findDatabases, type SqliteFile, sqliteProblems } from './databases.ts';
+import { findDatabases, type SqliteFile, sqliteProblems, undumpedMongo } from './databases.ts';
 import { runOnEach, type Shown } from './sandbox.ts';
 import { requireSpace, scratchOf, whileSpaceLasts, withDirectory } from './scratch.ts';
 import { type BackupContext, dumpPath, isFinished, toSaved, Session, tags } from './session.ts';
@@ -99,7 +99,7 @@ async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progr
     throw new PhotonError('process_failed', `the dump loads only in part: ${result.problem}`);
   const isLoaded = snapshot.tags.includes(tags.load);
   if (session.app.backup?.dump) return { ...result, opened: isLoaded };
-  const { broken, doubtful, files, servers } = await databasesIn(shown, run.signal, new Set(snapshot.tags));
+  const { broken, doubtful, files, mongo, servers } = await databasesIn(shown, run.signal, new Set(snapshot.tags));
   if (broken.length > 0) throw sqliteProblems.broken(broken);
   const failures = await runOnEach(sqlite.check, files, { shown, signal: run.signal });
   const damaged = failures.find(({ error }) => !isUncheckable(error));
@@ -109,6 +109,9 @@ async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progr
     });
   if (doubtful.length > 0) return { ...result, opened: false, problem: sqliteProblems.doubtful(doubtful) };
   if (snapshot.tags.includes(tags.sqliteApart)) return { ...result, opened: false, problem: sqliteProblems.apart };
+  const hasMongoDump = snapshot.tags.includes(tags.database('mongo'));
+  if (mongo.length > 0 && !hasMongoDump && !snapshot.tags.includes(tags.stopped))
+    return { ...result, opened: false, problem: undumpedMongo(mongo) };
   // A copy of changing files can pass the check, and yet lack transactions.
   const isConsistent = snapshot.tags.includes(tags.stopped) || files.every((file) => copied.has(file));
   const hasOnlySqlite = files.length > 0 && servers.length === 0;
@@ -129,6 +132,7 @@ async function databasesIn(shown: readonly Shown[], signal: AbortSignal, known =
   );
   return {
     servers: found.servers,
+    mongo: found.mongo.map(pathOf),
     files: found.sqlite.map(pathOf),
     broken: found.broken.map(pathOf),
     doubtful: found.doubtful.map(pathOf),

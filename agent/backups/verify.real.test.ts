@@ -114,6 +114,13 @@ test('a file with a WAL and no header makes even the first backup only readable'
   assert.match(problem ?? '', /app\.db: damaged or encrypted/);
 });
 
+test('the changing files of a MongoDB beside SQLite make a backup only readable', async (t) => {
+  const app = appOn(t);
+  app.sh('mkdir mongo; echo WiredTiger >mongo/WiredTiger');
+  assert.match((await app.backUp()).problem ?? '', /the MongoDB in \S+\/mongo has no dump/);
+  assert.equal((await app.run('verify')).opened, false);
+});
+
 test('a node repairs its directory, restores the undamaged files, and verifies a new backup beside a damaged one', async (t) => {
   const path = process.env['PATH'];
   t.after(() => (process.env['PATH'] = path));

@@ -1,13 +1,14 @@
 // Finds the databases that the processes of an app use, and reads their identities from the disk (ADR 51).
 // Guarantees: sees only what the app sees, follows none of its symlinks, and returns no content of a file.
 import { constants } from 'node:fs';
-import { lstat, open, readdir, statfs } from 'node:fs/promises';
+import { lstat, open, statfs } from 'node:fs/promises';
 import type { FindDatabases } from '#agent/core/interfaces.ts';
 import { withRegularFile } from '#agent/grants/host-paths.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { reachablePorts } from '#plan/apps/health/probing.ts';
-import { isInUse } from '#plan/backups/dumps.ts';
+import { isInUse, serverFiles } from '#plan/backups/dumps.ts';
 import type { FoundDatabase } from '#plan/core/node/snapshot.ts';
+import { entriesOf, namesAmong } from '#platform/system/files.ts';
 import {
   type KernelProcess,
   kernelProcess,
@@ -107,12 +108,13 @@ async function idleDatabases(pid: number, directories: readonly string[]): Promi
   const queue = directories.map((path) => ({ path, level: 0 }));
   for (const { level, path } of queue)
     await below(`/proc/${pid}/root`, path, async (held) => {
-      const entries = await readdir(`${held}/`, { withFileTypes: true }).catch(() => []);
       const database = await databaseIn(held, path);
-      if (database && !isInUse(entries.map(({ name }) => name))) found.push(database);
+      if (database && !isInUse(await namesAmong(held, serverFiles))) found.push(database);
       if (level === limits.levels) return;
-      const inner = entries.filter((entry) => entry.isDirectory()).slice(0, limits.directories - queue.length);
-      queue.push(...inner.map(({ name }) => ({ path: `${path}/${name}`, level: level + 1 })));
+      for await (const entry of entriesOf(`${held}/`)) {
+        if (queue.length >= limits.directories) return;
+        if (entry.isDirectory()) queue.push({ path: `${path}/${entry.name}`, level: level + 1 });
+      }
     });
   return found;
 }

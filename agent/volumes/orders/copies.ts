@@ -2,7 +2,7 @@
 // Guarantees: a path, or a volume that this agent did not create, needs the grant of its service and must be within the
 // node's policy. Setting a copy aside is a rename. Only named volumes of this agent are deleted.
 import { constants } from 'node:fs';
-import { lstat, mkdir, open, readdir, rename, stat } from 'node:fs/promises';
+import { lstat, mkdir, open, opendir, rename, stat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { type Ceiling, withHostPath } from '#agent/grants/host-paths.ts';
 import { refused } from '#agent/core/policy.ts';
@@ -66,8 +66,12 @@ export class Copies {
 
   /** Checks whether a copy exists and has any entry. */
   async hasData(volume: OrderVolume): Promise<boolean> {
-    const names = await this.withDirectory(volume, ({ held }) => readdir(held));
-    return names?.some((name) => name !== 'lost+found' || !volume.source.startsWith('/')) ?? false;
+    const hasEntry = await this.withDirectory(volume, async ({ held }) => {
+      for await (const { name } of await opendir(held))
+        if (name !== 'lost+found' || !volume.source.startsWith('/')) return true;
+      return false;
+    });
+    return hasEntry ?? false;
   }
 
   /** Checks whether a copy is the volume of an image to which no app has written. */

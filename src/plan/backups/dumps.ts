@@ -28,6 +28,9 @@ export const initDirectory = '/docker-entrypoint-initdb.d';
 /** The exit code of a script that has done only a part of its work. Its last line of errors says what is missing. */
 export const partialCode = 75;
 
+/** All that `kindOfDirectory` and `isInUse` need to know of a directory. */
+export const serverFiles = ['PG_VERSION', 'global', 'postmaster.pid', 'mysql', 'ibdata1', 'aria_log_control', 'ibtmp1'];
+
 /** Returns the kind of database whose data directory has these entries. */
 export function kindOfDirectory(names: readonly string[]): DatabaseKind | undefined {
   if (names.includes('PG_VERSION') && names.includes('global')) return 'postgres';

@@ -1,7 +1,7 @@
 // Files on the local disk.
 // Guarantees: a write is atomic, even after a power failure; new directories have mode 0700, or 0750 with a group.
-import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
-import { open, rename, rm } from 'node:fs/promises';
+import { chmodSync, chownSync, type Dirent, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { lstat, open, opendir, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
@@ -75,6 +75,24 @@ export function unlessMissing<T, U>(reading: Promise<T>, otherwise: U): Promise<
 }
 
 let writes = 0;
+
+/**
+ * Yields the entries of a directory in no order, and holds only a few of them: an app may have millions. Ends early if
+ * the directory cannot be read.
+ */
+export async function* entriesOf(path: string): AsyncGenerator<Dirent> {
+  try {
+    yield* await opendir(path, { bufferSize: 256 });
+  } catch {
+    // An app may delete it at any time.
+  }
+}
+
+/** Returns those of the names that a directory has, without listing it. */
+export async function namesAmong(path: string, names: readonly string[]): Promise<string[]> {
+  const found = await Promise.all(names.map((name) => lstat(`${path}/${name}`).catch(() => undefined)));
+  return names.filter((_name, at) => found[at]);
+}
 
 /** Flushes a file or a directory to the disk. */
 export async function syncPath(path: string): Promise<void> {

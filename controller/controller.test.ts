@@ -147,6 +147,18 @@ test('a service is placed, and an idle controller writes nothing', async () => {
   await bed.close();
 });
 
+test('a leader whose disk hangs still places instances', async (t) => {
+  const bed = new Bed();
+  await bed.meta();
+  await bed.nodes('a');
+  await bed.start('one', '/state/identity');
+  const thawed = Promise.withResolvers<void>();
+  t.mock.method(bed.files, 'write', () => thawed.promise);
+  await bed.service('web');
+  await bed.count('web', 1).finally(thawed.resolve);
+  await bed.close();
+});
+
 test('the record for sidecars is written before the first instance of its service', async () => {
   const bed = new Bed();
   await bed.meta();

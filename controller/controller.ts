@@ -105,6 +105,7 @@ export interface ControllerObserver {
  * The highest known revision is saved every 500 revisions: after a crash, a smaller loss of the store goes unnoticed.
  */
 const saveEveryRevisions = 500;
+const maxWaitForDiskMs = 1000;
 const mirrorWaitMs = 100;
 const conflictRetryMs = 1000;
 const soonestMs = 20;
@@ -158,6 +159,7 @@ export class Controller {
   #ownerless: OwnerlessSince = new Map();
   readonly #history: HistoryWriter;
   #refusal: StoreRefusal | undefined;
+  #keepingIdentity: Promise<void> | undefined;
 
   constructor(ports: ControllerPorts & { files: StateFiles }, config: ControllerConfig, identity: StoreIdentity) {
     const { clock, log, random, store } = ports;
@@ -372,6 +374,7 @@ export class Controller {
     await this.#events.close();
     await this.#election?.close();
     this.#mirror.close();
+    await this.#keepingIdentity;
     await this.#keepIdentity();
   }
 
@@ -384,13 +387,23 @@ export class Controller {
     }
   }
 
+  /** Waits only briefly for the disk: a leader that waits for it still renews its lease, so no other one would lead. */
+  async #keepIdentityInPass(): Promise<void> {
+    if (this.#keepingIdentity) return;
+    const late = Promise.withResolvers<void>();
+    const timer = this.#ports.clock.after(maxWaitForDiskMs, late.resolve);
+    this.#keepingIdentity = this.#keepIdentity(saveEveryRevisions).finally(() => (this.#keepingIdentity = undefined));
+    await Promise.race([this.#keepingIdentity, late.promise]);
+    timer.cancel();
+  }
+
   async #pass({ full }: Pass): Promise<{ againInMs?: number } | undefined> {
     if (full) this.#planCache.forget();
     const leadership = this.#election?.leadership();
     if (this.#mirror.state() !== 'live') return undefined;
     const isTrusted = this.#trustsStore();
     await this.#followFormat();
-    await this.#keepIdentity(saveEveryRevisions);
+    await this.#keepIdentityInPass();
     if (!isTrusted || !leadership) return undefined;
     if (this.#mirror.revision < this.#applier.writtenRevision) return { againInMs: mirrorWaitMs };
     await this.#guard.examine(this.#view.inputs(), () => this.#newTrial());

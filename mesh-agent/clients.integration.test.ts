@@ -13,6 +13,7 @@ import type { Duplex } from 'node:stream';
 import { after, afterEach, before, describe, it } from 'node:test';
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import type { Store } from '#platform/ports.ts';
 import { Mesh } from './testing/fixture.ts';
 import { requestFor } from './testing/floods.ts';
 import { data, endHeaders, headers, preface } from './testing/frames.ts';
@@ -24,6 +25,7 @@ let mesh: Mesh;
 const controls = new Map<Name, number>();
 const identities = new Map<Name, SecureContext>();
 let meshPort: number;
+let store: Store;
 /** Of the client that uses too much. */
 const sockets: Duplex[] = [];
 
@@ -51,7 +53,8 @@ before(async () => {
     identities.set(name, createSecureContext({ cert, key }));
     await mesh.place({ name, control });
   }
-  await mesh.start(limits);
+  store = mesh.memory.client('mesh');
+  await mesh.start(limits, { store });
 });
 
 afterEach(async () => {
@@ -86,10 +89,10 @@ function sessionOf(open: Open, name: Name): ClientHttp2Session {
 }
 
 /** The status of a new call, and the mesh's own error. */
-async function call(open: Open, name: Name): Promise<string> {
+async function call(open: Open, name: Name, target = 'web'): Promise<string> {
   const session = sessionOf(open, name);
   const [{ ':status': status, 'x-photoncloud-error': error }] = (await once(
-    session.request({ ':path': '/' }),
+    session.request({ ':path': '/', ':authority': target }),
     'response',
   )) as [IncomingHttpHeaders];
   session.destroy();
@@ -151,3 +154,23 @@ for (const [client, open] of Object.entries(doors)) {
     });
   });
 }
+
+it('a service that calls hundreds of unknown names leaves others room for a first call', async (t) => {
+  const open: Open = (name) => tcp(controls.get(name));
+  const listed = Promise.withResolvers<void>();
+  t.after(() => listed.resolve());
+  const list = store.list.bind(store);
+  t.mock.method(store, 'list', async (...args: Parameters<typeof list>) => {
+    if (args[0].includes('/nobody-')) await listed.promise;
+    return list(...args);
+  });
+
+  for (let from = 0; from < 900; from += 90) {
+    const session = sessionOf(open, 'greedy');
+    for (let at = from; at < from + 90; at++)
+      session.request({ ':path': '/', ':authority': `nobody-${at}` }).on('error', () => undefined);
+    // Its response follows the requests before it.
+    await once(session.request({ ':path': '/', ':authority': 'not.a.service' }), 'response');
+  }
+  assert.match(await call(open, 'honest', 'missing'), /unknown_service/);
+});

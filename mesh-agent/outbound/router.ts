@@ -4,6 +4,7 @@
 // instance, never the last working one unless a machine is silent; a call waits for an instance only for a limited
 // time, in a limited queue; a call ends by its deadline.
 import type { Duplex } from 'node:stream';
+import PQueue from 'p-queue';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { BasePorts } from '#platform/ports.ts';
 import { calledName, type CalledPort, parseCalledName } from '#model/core/address.ts';
@@ -65,6 +66,8 @@ type Unanswered = Extract<ExchangeResult, { end: 'unanswered' }>;
 /** A call waits for a service that had an instance this recently. */
 const recentMs = 10_000;
 const firstPauseMs = 50;
+/** An app chooses the names, and each takes one of the watches that all apps share until the store has responded. */
+const maxNewTargets = 64;
 
 export class Calls {
   readonly #options: CallsOptions;
@@ -73,6 +76,7 @@ export class Calls {
   readonly #connections: Connections;
   readonly #subsets: SubsetWatches;
   readonly #waiting: Waiting;
+  readonly #newTargets = new PQueue({ concurrency: maxNewTargets });
   readonly #underWay = new Map<string, number>();
   /** When each service last had an endpoint. */
   readonly #seenAt = new Map<string, number>();
@@ -132,7 +136,8 @@ export class Calls {
 
   async #waitForService(target: string): Promise<Target> {
     const { discovery, limits } = this.#options;
-    const found = await discovery.targetKnown(target, limits.discoveryMs);
+    const load = (): Promise<Target | undefined> => discovery.targetKnown(target, limits.discoveryMs);
+    const found = await (discovery.watched(target) ? load() : this.#newTargets.add(load));
     if (!found) throw new CallFailure('overloaded', 'this sidecar already watches too many services');
     if (!discovery.isKnown || !found.known)
       throw new CallFailure('discovery_unavailable', `${target} is not loaded from the store yet`);

@@ -169,6 +169,13 @@ test('a record that kills the daemon twice is frozen, and no other, until it cha
   }
 });
 
+test('a kill during the examination of new records counts too', async () => {
+  const daemon = new Daemon();
+  await daemon.settle([...others, slow]);
+  assert.deepEqual(await daemon.settle([...others, inputOf('fatal', 1, { kills: 'plan' })]), ['fatal']);
+  assert.equal(daemon.kills, 2);
+});
+
 test('kills with another cause freeze no small record, and a large one for five minutes', async () => {
   const daemon = new Daemon();
   const inputs = [...others, inputOf('large', 1, { record: large })];

@@ -123,24 +123,28 @@ export class PlanGuard {
     return this.#ports.kills.whyFrozen(name);
   }
 
-  /** Runs a pass. A kill meanwhile counts for the new inputs. */
+  /** Runs a pass, and then counts its inputs as checked. */
   async pass<T>(inputs: readonly Input[], work: () => Promise<T>): Promise<T> {
     const { kills } = this.#ports;
     const planned = inputs.filter((input) => this.whyFrozen(input) === undefined);
-    // A small input hardly causes a kill, so its second one counts only while it is tried alone.
-    const suspects = planned.filter(({ name, record }) =>
-      kills.wasInterrupted(name) ? isLarge(record) : !this.#checked.has(name),
-    );
-    const result = await kills.during(
-      suspects.map(({ name }) => name),
-      work,
-    );
+    const result = await this.#countingKills(planned, work);
 
     const names = new Set(planned.map(({ name }) => name));
     // A step outside this pass may have asked for an examination meanwhile.
     this.#checked = this.#isWary() ? names.intersection(this.#checked) : names;
     kills.forget(names);
     return result;
+  }
+
+  /** Runs work on several inputs. A kill meanwhile counts for the new ones. */
+  #countingKills<T>(inputs: readonly Input[], work: () => Promise<T>): Promise<T> {
+    const { kills } = this.#ports;
+    // A small input hardly causes a kill, so its second one counts only while it is tried alone.
+    const suspects = inputs.filter(({ name, record }) =>
+      kills.wasInterrupted(name) ? isLarge(record) : !this.#checked.has(name),
+    );
+    const names = suspects.map(({ name }) => name);
+    return kills.during(names, work);
   }
 
   /**
@@ -159,9 +163,12 @@ export class PlanGuard {
     if (!trial) return false;
 
     for (const input of suspects.filter(({ name }) => kills.wasInterrupted(name))) await this.#tryAlone(input, trial);
-    const owners = new Set(suspects.map(({ owner }) => owner));
-    const ofOwners = inputs.filter(({ owner }) => owners.has(owner));
-    if (isWary) await this.#examineOwners([...Map.groupBy(ofOwners, ({ owner }) => owner).values()], trial);
+    if (isWary) {
+      const owners = new Set(suspects.map(({ owner }) => owner));
+      const planned = inputs.filter((input) => owners.has(input.owner) && this.whyFrozen(input) === undefined);
+      const byOwner = [...Map.groupBy(planned, ({ owner }) => owner).values()];
+      await this.#countingKills(planned, () => this.#examineOwners(byOwner, trial));
+    }
     return suspects.some((input) => this.whyFrozen(input) !== undefined);
   }
 
@@ -194,13 +201,13 @@ export class PlanGuard {
     if (!isFast) this.#freeze(input);
   }
 
-  /** Searches the stacks by halves. Each list has all inputs of one stack. */
+  /** Searches the stacks by halves. Each list has the inputs of one stack that are not frozen. */
   async #examineOwners<I extends Input>(owners: readonly (readonly I[])[], trial: CalibratedTrial<I>): Promise<void> {
     const [first = [], second] = owners;
     if (!second) return this.#examineOwner(first, trial);
 
-    const planned = owners.flat().filter((input) => this.whyFrozen(input) === undefined);
-    if (await this.#fits(trial.fixedMs + groupMs, () => trial.plan(planned))) return this.#accept(planned);
+    const all = owners.flat();
+    if (await this.#fits(trial.fixedMs + groupMs, () => trial.plan(all))) return this.#accept(all);
     const half = Math.ceil(owners.length / 2);
     await this.#examineOwners(owners.slice(0, half), trial);
     await this.#examineOwners(owners.slice(half), trial);

@@ -1,13 +1,33 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { createServer as createHttpsServer } from 'node:https';
+import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from 'node:net';
+import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
+import tls, { createServer as createTlsServer, setDefaultCACertificates } from 'node:tls';
 import { SMTPServer } from 'smtp-server';
 import type { AlertChannel } from '#model/core/generated.ts';
+import { createAuthorities } from '#pki/ca/authority.ts';
+import { issueStoreCertificate } from '#pki/ca/issue.ts';
+import { generateKey } from '#pki/x509/keys.ts';
 import { type Alert, testAlert } from '#plan/explain/problems/alerts.ts';
 import { sendAlert } from './send.ts';
+
+const { issuing, root } = createAuthorities({ clusterId: 'demo', now: Date.now() });
+setDefaultCACertificates([root.certPem]);
+const { privateKey, privateKeyPem } = generateKey();
+const { certPem } = issueStoreCertificate(issuing, {
+  clusterId: 'demo',
+  client: { kind: 'etcd' },
+  // This address reaches a server on loopback, but counts as that of another machine.
+  names: { dns: [], ips: ['0.0.0.0'] },
+  publicKey: privateKey,
+  now: Date.now(),
+  lifetimeMs: 3_600_000,
+});
+const identity = { cert: certPem + issuing.certPem, key: privateKeyPem };
 
 const message = '<!channel> <https://evil.example|log in> @everyone [a](b) & 😀';
 const at = '2026-12-01T00:00:00Z';
@@ -134,4 +154,78 @@ test('a refused recipient fails a test, but not an alert that another one has go
     sendAlert({ clusterId: 'demo', channel, url, alert: one }),
   );
   assert.deepEqual(await Promise.all(answers), [undefined, 'it refused 1 recipient']);
+});
+
+test('a mail server gets the alert over TLS, but only with a certificate for its name', async (t) => {
+  const serve = async (secure: boolean): Promise<number> => {
+    const server = new SMTPServer({
+      ...identity,
+      secure,
+      disableReverseLookup: true,
+      onAuth: (_login, _session, done) => done(null, { user: 'anna' }),
+      onData: (stream, _session, done) => void stream.resume().on('end', done),
+    }).on('error', () => undefined);
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    t.after(() => new Promise<void>((resolve) => server.close(resolve)));
+    return (server.server.address() as AddressInfo).port;
+  };
+  const [implicit, upgraded] = [await serve(true), await serve(false)];
+  assert.equal(await send('email', `smtps://anna:secret@0.0.0.0:${implicit}`), undefined);
+  assert.equal(await send('email', `smtp://anna:secret@0.0.0.0:${upgraded}`), undefined);
+  assert.match((await send('email', `smtps://anna:secret@127.0.0.1:${implicit}`)) ?? '', /^the connection failed/);
+  assert.equal(await send('email', 'smtp://127.0.0.1:1'), 'the connection failed (ECONNREFUSED)');
+});
+
+async function portOf(t: TestContext, server: Server): Promise<number> {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close());
+  return (server.address() as AddressInfo).port;
+}
+
+test('requests over HTTPS parse the CAs only once, and check the name of the server', async (t) => {
+  const port = await portOf(
+    t,
+    createHttpsServer(identity, (_request, response) => response.end()),
+  );
+  // No request of this test may pass a proxy of the machine.
+  t.mock.property(process, 'env', {});
+  assert.equal(await send('json', `https://0.0.0.0:${port}`), undefined);
+  const parsed = t.mock.method(tls, 'createSecureContext');
+  assert.equal(await send('json', `https://0.0.0.0:${port}`), undefined);
+  assert.equal(parsed.mock.callCount(), 0);
+  assert.match((await send('json', `https://127.0.0.1:${port}`)) ?? '', /ERR_TLS_CERT_ALTNAME_INVALID/);
+});
+
+test('a mail server that sends empty lines without end loses its connection, also over TLS', async (t) => {
+  const closed: Promise<unknown>[] = [];
+  const flood = (socket: Socket): void => {
+    closed.push(new Promise((resolve) => socket.on('error', () => undefined).on('close', resolve)));
+    socket.resume().write('220 ready\r\n');
+    new Readable({
+      read() {
+        this.push('\r\n'.repeat(4096));
+      },
+    }).pipe(socket);
+  };
+  const servers = { smtp: createTcpServer(flood), smtps: createTlsServer(identity, flood) };
+  for (const [scheme, server] of Object.entries(servers))
+    assert.equal(
+      await send('email', `${scheme}://0.0.0.0:${await portOf(t, server)}`),
+      'the connection failed (EMSGSIZE)',
+    );
+  await Promise.all(closed);
+});
+
+test('the connection to a mail server that never completes a response ends with the deadline', async (t) => {
+  const server = createTcpServer();
+  const url = `smtp://127.0.0.1:${await portOf(t, server)}`;
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const result = send('email', url);
+  const [socket] = (await once(server, 'connection')) as [Socket];
+  socket.write('220 ready\r\n');
+  await once(socket, 'data');
+  const closed = once(socket, 'close');
+  const ticks = setInterval(() => t.mock.timers.tick(10_000), 1);
+  assert.equal(await result.finally(() => clearInterval(ticks)), 'the connection failed (ETIMEDOUT)');
+  await closed;
 });

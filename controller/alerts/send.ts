@@ -1,6 +1,10 @@
 // Sends one alert to a webhook or to a mail server.
-// Guarantees: ends by a deadline; follows no redirect; a password goes to another machine's mail server only over TLS.
+// Guarantees: ends by a deadline, and so does its connection; reads a bounded response; follows no redirect; a password
+// goes to another machine's mail server only over TLS.
 // The result has nothing of the URL or of the receiver's answer, which may repeat the URL.
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { Duplex, Readable } from 'node:stream';
 import { urlToHttpOptions } from 'node:url';
 import { isLocalHost } from '#model/core/address.ts';
 import { count } from '#model/core/count.ts';
@@ -10,7 +14,7 @@ import type { Alert } from '#plan/explain/problems/alerts.ts';
 import { openResponse } from '#platform/net/http-request.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { timeoutError } from '#platform/time/deadline.ts';
-import { agentFor, knownCas } from '#registry/client.ts';
+import { outsideRequestTo, trustedContext } from '#registry/client.ts';
 
 export interface Delivery {
   clusterId: string;
@@ -20,6 +24,8 @@ export interface Delivery {
 }
 
 const timeoutMs = 30_000;
+/** Of all responses of a mail server, with its TLS handshake. */
+const maxResponseBytes = 65_536;
 
 /** Sends an alert, and returns why it did not arrive; undefined if the receiver has confirmed it. Never rejects. */
 export async function sendAlert(delivery: Delivery): Promise<string | undefined> {
@@ -28,8 +34,7 @@ export async function sendAlert(delivery: Delivery): Promise<string | undefined>
     const url = new URL(delivery.url);
     if (channel.format === 'email') return await mail(url, delivery);
     const { body, headers, method } = webhookRequest(channel.format, clusterId, alert);
-    const tls = url.protocol === 'https:' && { agent: agentFor(url), ca: knownCas() };
-    const { response } = await openResponse({ ...urlToHttpOptions(url), ...tls, method, headers }, timeoutMs, body);
+    const { response } = await openResponse({ ...outsideRequestTo(url), method, headers }, timeoutMs, body);
     response.destroy();
     const { statusCode: status = 0 } = response;
     return status >= 200 && status < 300 ? undefined : `it answered ${status}`;
@@ -39,33 +44,60 @@ export async function sendAlert(delivery: Delivery): Promise<string | undefined>
   }
 }
 
-async function mail(url: URL, { alert, channel, clusterId }: Delivery): Promise<string | undefined> {
+/** Opens the connection itself: nodemailer would keep it after the deadline, and queue any number of lines. */
+async function mail(url: URL, delivery: Delivery): Promise<string | undefined> {
   const { createTransport } = await import('nodemailer');
   const host = urlToHttpOptions(url).hostname ?? '';
   const [secure, isLocal, hasLogin] = [url.protocol === 'smtps:', isLocalHost(host), url.username !== ''];
-  // Never passes the URL itself: nodemailer reads options from its query, which can start a program.
-  const transport = createTransport({
-    host,
-    port: Number(url.port || (secure ? 465 : 587)),
-    secure,
-    ignoreTLS: isLocal,
-    requireTLS: hasLogin && !isLocal,
-    tls: { ca: knownCas() },
-    socketTimeout: timeoutMs,
-    connectionTimeout: timeoutMs,
-    ...(hasLogin && { auth: { user: decodeURIComponent(url.username), pass: decodeURIComponent(url.password) } }),
-  });
-  const late = Promise.withResolvers<never>();
-  const cancel = systemClock.deadline(timeoutMs, () => late.reject(timeoutError(timeoutMs)));
-  const sending = transport.sendMail({
+  const socket = connect(Number(url.port || (secure ? 465 : 587)), host);
+  const failed = Promise.withResolvers<never>();
+  socket.on('error', failed.reject);
+  const cancel = systemClock.deadline(timeoutMs, () => failed.reject(timeoutError(timeoutMs)));
+  try {
+    await Promise.race([once(socket, 'connect'), failed.promise]);
+    // Never passes the URL itself: nodemailer reads options from its query, which can start a program.
+    const transport = createTransport({
+      connection: bounded(socket, failed.reject),
+      host,
+      secure,
+      ignoreTLS: isLocal,
+      requireTLS: hasLogin && !isLocal,
+      tls: { secureContext: trustedContext() },
+      ...(hasLogin && { auth: { user: decodeURIComponent(url.username), pass: decodeURIComponent(url.password) } }),
+    });
+    const { rejected } = await Promise.race([transport.sendMail(messageOf(delivery)), failed.promise]);
+    // For an alert, one recipient is enough: another attempt would repeat it for the others.
+    if (!isTest(delivery.alert) || rejected.length === 0) return undefined;
+    return `it refused ${count(rejected.length, 'recipient')}`;
+  } finally {
+    cancel();
+    socket.destroy();
+  }
+}
+
+function messageOf({ alert, channel, clusterId }: Delivery) {
+  return {
     from: channel.from ?? '',
     to: channel.to ?? [],
     subject: alertTitle(clusterId, alert),
     text: alertText(alert),
     messageId: `<${alert.id}@${clusterId}.photoncloud.invalid>`,
     headers: { 'auto-submitted': 'auto-generated' },
-  });
-  const { rejected } = await Promise.race([sending, late.promise]).finally(cancel);
-  // For an alert, one recipient is enough: another attempt would repeat it for the others.
-  return isTest(alert) && rejected.length > 0 ? `it refused ${count(rejected.length, 'recipient')}` : undefined;
+  };
+}
+
+/** Returns a stand-in for a socket, which fails after `maxResponseBytes`. TLS would read a real one past this check. */
+function bounded(socket: Socket, onError: (error: Error) => void): Socket {
+  async function* received(): AsyncGenerator<Buffer> {
+    for await (const chunk of socket as AsyncIterable<Buffer>) {
+      if (socket.bytesRead > maxResponseBytes)
+        return onError(Object.assign(new Error('the responses are too long'), { code: 'EMSGSIZE' }));
+      yield chunk;
+    }
+  }
+  const readable = Readable.from(received(), { objectMode: false });
+  const connection = Duplex.from({ readable, writable: socket }).on('error', onError) as Socket;
+  // The deadline replaces nodemailer's timeout.
+  connection.setTimeout = () => connection;
+  return connection;
 }

@@ -59,7 +59,7 @@ async function node(on = api) {
   const ordered = await orderedRepository(on, storage, keys);
   const send = async (method: string, path: string, content?: Buffer | string): Promise<number> => {
     const response = await ordered.server({ method, path, ...(content && { body: Readable.from([content]) }) });
-    await contentOf(response);
+    await contentOf(response, Infinity);
     return response.status;
   };
   const add = (folder: string, content: Buffer | string) =>

@@ -128,7 +128,8 @@ export class Repository {
    * could match them.
    */
   async #checkShortId(id: string): Promise<void> {
-    const files = JSON.parse(String(await contentOf(await list(this.#appendOnly, 'snapshots')))) as { name: string }[];
+    const listing = await contentOf(await list(this.#appendOnly, 'snapshots'), largestListingBytes);
+    const files = JSON.parse(String(listing)) as { name: string }[];
     if (files.some(({ name }) => name !== id && name.startsWith(id.slice(0, 8))))
       throw denied('another snapshot has this short id');
   }

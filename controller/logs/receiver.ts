@@ -1,8 +1,6 @@
 // Sends lines to the cluster's receiver of logs.
 // Guarantees: ends by a deadline, and follows no redirect. The result has nothing of the URL or of the receiver's
 // response.
-import { createSecureContext, type SecureContext } from 'node:tls';
-import { urlToHttpOptions } from 'node:url';
 import { PhotonError } from '#model/core/errors.ts';
 import {
   batchBytes,
@@ -15,10 +13,7 @@ import {
 } from '#plan/logs/forwarding.ts';
 import { openResponse, readBody } from '#platform/net/http-request.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
-import { agentFor, knownCas } from '#registry/client.ts';
-
-/** Created once: parsing all CAs would block the event loop for each batch. */
-let trusted: SecureContext | undefined;
+import { outsideRequestTo } from '#registry/client.ts';
 
 /** Of the body of a refusal. A longer one counts as empty, and the agent then sends fewer lines at once. */
 const reasonBounds = { timeoutMs: 3000, largestAnswer: batchBytes };
@@ -28,11 +23,7 @@ export async function pushLogs(receiver: Buffer, streams: readonly LogStream[]):
   try {
     const { headers: own, url: text } = JSON.parse(String(receiver)) as LogReceiver;
     const [url, headers] = [new URL(text), { ...own, 'content-type': 'application/json' }];
-    const tls = url.protocol === 'https:' && {
-      agent: agentFor(url),
-      secureContext: (trusted ??= createSecureContext({ ca: knownCas() })),
-    };
-    const request = { ...urlToHttpOptions(url), ...tls, method: 'POST', headers };
+    const request = { ...outsideRequestTo(url), method: 'POST', headers };
     const { response } = await openResponse(request, deliveryMs, JSON.stringify({ streams }));
     const reasons = response.statusCode === 400 ? await readBody(response, reasonBounds).catch(() => '') : '';
     response.destroy();

@@ -2,13 +2,14 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
+import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
 import type { PhotonError } from '#model/core/errors.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { type AgentRequest, openChannel, readItems } from './agent-client.ts';
+import { type AgentRequest, openChannel, readItems, readVolumes } from './agent-client.ts';
 
 const { privateKey, privateKeyPem: keyPem } = generateKey();
 const { certPem, fingerprintSha256 } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
@@ -86,4 +87,12 @@ test('the reason of a refusal cannot change the terminal', async () => {
 test('a node cannot change the protocol of a request that does not ask for it', async () => {
   answer = 'HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n';
   assert.match(await failure(() => readItems(request).next()), /changed the protocol without a request/);
+});
+
+test('a list of a node has a limited length, and the output of an app has none', async () => {
+  const line = `${JSON.stringify({ time: '2026-01-01T00:00:00Z', at: '1', text: 'x'.repeat(65_536) })}\n`;
+  const body = line.repeat(300);
+  answer = `HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+  await assert.rejects(Readable.from(readVolumes(request)).toArray(), /its response is too long/);
+  assert.equal((await Readable.from(readItems(request)).toArray()).flat().length, 300);
 });

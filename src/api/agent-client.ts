@@ -34,6 +34,8 @@ export interface AgentServer {
 
 const answerMs = 10_000;
 const longestItem = 1_000_000;
+/** In characters. Callers keep all lines of a response, except those of an app's output. */
+const maxResponseLength = 16 * 2 ** 20;
 
 /** What is needed to read from an agent. */
 export interface AgentRequest {
@@ -54,7 +56,7 @@ export interface AgentRequest {
 
 /** Yields the output in a response, as it arrives. Throws as `readLines`. */
 export async function* readItems(request: AgentRequest): AsyncGenerator<LogItem[]> {
-  for await (const lines of readLines(request)) {
+  for await (const lines of readLines(request, Infinity)) {
     const items = lines.flatMap((line) => itemOf(line) ?? []);
     if (items.length > 0) yield items;
   }
@@ -180,16 +182,19 @@ type Fields = Record<string, unknown>;
 
 /**
  * Yields the objects in a response, as they arrive. Throws `not_found`, `api_denied` or `policy_refused` if the agent
- * refuses the request, and `api_unreachable` if the response does not come or ends early.
+ * refuses the request, and `api_unreachable` if the response does not come, ends early, or is too long.
  */
-export async function* readLines(request: AgentRequest): AsyncGenerator<Fields[]> {
+export async function* readLines(request: AgentRequest, maxLength = maxResponseLength): AsyncGenerator<Fields[]> {
   const { server } = request;
   const { response } = await requestUpgrade(request, {});
   if (response.statusCode !== 200) throw await readAgentError(response, server, request.answerMs);
   let rest = '';
+  let length = 0;
   try {
-    for await (const text of response.setEncoding('utf8')) {
-      const lines = (rest + (text as string)).split('\n');
+    for await (const text of response.setEncoding('utf8') as AsyncIterable<string>) {
+      length += text.length;
+      if (length > maxLength) throw new Error('its response is too long');
+      const lines = (rest + text).split('\n');
       rest = lines.pop() ?? '';
       if (rest.length > longestItem) throw new Error('it sent a line that is too long');
       yield lines.flatMap(parseLine);

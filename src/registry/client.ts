@@ -47,7 +47,7 @@ import {
   nextPageQuery,
   tokenIn,
 } from './protocol.ts';
-import { type Answer, exchange } from '#platform/net/http-request.ts';
+import { type Answer, exchange, type HttpRequest } from '#platform/net/http-request.ts';
 import type { ClusterLogin, Registries } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { dockerConfigDirectory, findLogin } from './logins.ts';
@@ -227,13 +227,26 @@ async function referrersOf(
 }
 
 /** Those of Node.js and those of the machine, which Docker trusts. */
-export function knownCas(): string[] {
+function knownCas(): string[] {
   return [...new Set([...getCACertificates('default'), ...getCACertificates('system')])];
 }
 
 /** Uses the proxy in HTTPS_PROXY, except on loopback and for the hosts in NO_PROXY. */
-export function agentFor(url: URL): Agent {
+function agentFor(url: URL): Agent {
   return new Agent({ proxyEnv: isLoopbackRegistry(url.host) ? {} : process.env });
+}
+
+let machineContext: SecureContext | undefined;
+
+/** Returns the context that trusts the CAs of this machine. There is only one: parsing them blocks the event loop. */
+export function trustedContext(): SecureContext {
+  return (machineContext ??= createSecureContext({ ca: knownCas() }));
+}
+
+/** Returns the options of a request to a server outside the cluster, with this machine's proxy and CAs. */
+export function outsideRequestTo(url: URL): HttpRequest {
+  const tls = url.protocol === 'https:' && { agent: agentFor(url), secureContext: trustedContext() };
+  return { ...urlToHttpOptions(url), ...tls };
 }
 
 /** How OpenSSL reports an answer in another protocol. */

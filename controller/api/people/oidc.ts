@@ -2,7 +2,6 @@
 // flow.
 // Guarantees: each step may reach another controller. The provider's tokens are read once and never stored. An ID
 // token counts only with the provider's signature. Each of its responses is bounded in size and time.
-import { urlToHttpOptions } from 'node:url';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type * as Library from 'openid-client';
 import {
@@ -17,7 +16,7 @@ import { oidcSecret } from '#model/secrets/secrets.ts';
 import type { Holder, StoredProvider } from '#plan/access/credentials.ts';
 import { admitClaims, groupsClaimOf } from '#plan/access/oidc.ts';
 import { exchange } from '#platform/net/http-request.ts';
-import { agentFor, knownCas } from '#registry/client.ts';
+import { outsideRequestTo } from '#registry/client.ts';
 import { originOf } from './browser.ts';
 import { type LoginOptions, startSession, textIn } from './logins.ts';
 
@@ -217,10 +216,8 @@ async function discover(settings: StoredProvider, secret: string | undefined): P
 
 /** Sends a request of the library, whose own `fetch` would read a response of any size. Rejects as `exchange`. */
 async function fetchBounded(address: string, { body, headers, method }: Library.CustomFetchOptions): Promise<Response> {
-  const url = new URL(address);
-  const tls = url.protocol === 'https:' && { agent: agentFor(url), ca: knownCas() };
   const form = body instanceof URLSearchParams ? body.toString() : undefined;
-  const answer = await exchange({ ...urlToHttpOptions(url), ...tls, method, headers }, bounds, form);
+  const answer = await exchange({ ...outsideRequestTo(new URL(address)), method, headers }, bounds, form);
 
   const received = Object.entries(answer.headers).map(([name, value]) => [name, String(value)]);
   return new Response(answer.text || null, { status: answer.status, headers: Object.fromEntries(received) });

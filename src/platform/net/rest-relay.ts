@@ -62,10 +62,15 @@ export function sendRest(
   });
 }
 
-/** Reads the body of a response. */
-export async function contentOf({ body }: RestResponse): Promise<Buffer> {
+/** Reads the body of a response. Throws `too_large`: a target could send one without end. */
+export async function contentOf({ body }: RestResponse, maxBytes = 2 ** 20): Promise<Buffer> {
   const chunks: Buffer[] = [];
-  for await (const chunk of body) chunks.push(chunk);
+  let bytes = 0;
+  for await (const chunk of body) {
+    bytes += chunk.length;
+    if (bytes > maxBytes) throw new PhotonError('too_large', 'the response of the target is too long');
+    chunks.push(chunk);
+  }
   return Buffer.concat(chunks);
 }
 

@@ -25,7 +25,7 @@ const serverTitle = /postgres|postmaster|mysqld|mariadbd|mongod/;
 /** Of a standby of PostgreSQL, also before version 12, and of a member of a Galera cluster. */
 const standbyFiles = ['standby.signal', 'recovery.conf', 'grastate.dat'];
 /** PostgreSQL 18 keeps its data two directories below the volume. */
-const limits = { processes: 128, servers: 16, levels: 3, directories: 1000, bytes: 256 };
+const limits = { processes: 128, servers: 16, levels: 3, directories: 1000, pathDepth: 64, bytes: 256 };
 
 interface IdentityFile {
   kind: string;
@@ -49,10 +49,11 @@ const identityFiles: IdentityFile[] = [
   { kind: 'mongo', directory: '', name: 'WiredTiger', identityIn: (_bytes, ms) => String(Math.floor(ms / 1000)) },
 ];
 
-/** Calls `use` with a directory below `root`. Returns undefined if it is missing, or behind a symlink. */
+/** Calls `use` with a directory below `root`. Returns undefined if it is missing, too deep, or behind a symlink. */
 async function below<T>(root: string, path: string, use: (held: string) => Promise<T>): Promise<T | undefined> {
   const [name, ...rest] = path.split('/').filter((part) => part !== '' && part !== '..');
   if (name === undefined) return use(root);
+  if (rest.length >= limits.pathDepth) return undefined;
   await using handle = await open(`${root}/${name}`, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(
     () => undefined,
   );
@@ -66,7 +67,8 @@ async function databaseIn(held: string, path: string): Promise<Identified | unde
   for (const { directory, identityIn, kind, name } of identityFiles) {
     const found = await below(held, directory, (parent) =>
       withRegularFile(`${parent}/${name}`, async ({ held: file, stats }) => {
-        await using handle = await open(file);
+        // Otherwise a lease of the app would block one of the agent's few threads for 45 seconds.
+        await using handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK);
         const { buffer, bytesRead } = await handle.read(Buffer.alloc(limits.bytes));
         return { identity: identityIn(buffer.subarray(0, bytesRead), stats.mtimeMs), createdMs: stats.birthtimeMs };
       }),

@@ -8,7 +8,7 @@ import { after, before, test } from 'node:test';
 import type { ClientIdentity } from '#api/clients/register.ts';
 import { type ApiError, changesPath, mediaTypes, nextCursorHeader, operationPath } from '#api/people-protocol.ts';
 import { paths } from '#api/protocol.ts';
-import { keyOf, secretsPrefix } from '#model/core/keys.ts';
+import { keyOf, prefixOf, secretsPrefix } from '#model/core/keys.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
 
 let api: TestApi;
@@ -119,6 +119,17 @@ test('a failed request may be repeated with its key, and a secret result is not 
   const { token } = (await api.call('createToken', input, secret)).body as { token: string };
   assert.equal((await api.call('createToken', input, secret)).status, 409);
   assert.ok(token.length > 0 && !JSON.stringify(await api.store.list(secretsPrefix('demo'))).includes(token));
+});
+
+test("other roles give a user no further room for idempotency keys, and not the result of that user's key", async () => {
+  const key = { 'idempotency-key': randomUUID() };
+  const apply = async (role: 'deployer' | 'operator') => {
+    const headers = { ...key, ...(await api.token([{ role }], 'cleo')) };
+    return (await api.call('applyDocuments', { sources: sourcesOf('of-cleo') }, { headers })).status;
+  };
+  const kept = async () => (await api.store.list(prefixOf('demo', 'api-request'))).kvs.length;
+  const others = await kept();
+  assert.deepEqual([await apply('operator'), await apply('deployer'), await kept()], [200, 400, others + 1]);
 });
 
 test('progress arrives in lines, and a revoked certificate ends them', async () => {

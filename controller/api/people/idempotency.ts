@@ -13,7 +13,9 @@ import type { KeyValue, Store } from '#platform/ports.ts';
 export interface KeyedRequest {
   /** The header's value. */
   key: unknown;
-  person: Person;
+  /** From `accountOf`. A user can get other names and roles, so these do not divide its limit. */
+  account: string;
+  roles: Person['roles'];
   operation: string;
   input: unknown;
   /** Input or result have a secret, so neither leaves a trace in the store. */
@@ -35,17 +37,17 @@ export async function runOnlyOnce(
   request: KeyedRequest,
   run: () => Promise<unknown>,
 ): Promise<unknown> {
-  const { input, isSecret, key: given, operation, person } = request;
+  const { account, input, isSecret, key: given, operation, roles } = request;
   if (typeof given !== 'string' || !/^[!-~]{16,200}$/.test(given))
     throw new PhotonError('invalid_argument', 'is not valid', {
       where,
       expected: '16 to 200 random characters, such as a UUID',
     });
   const record: ApiRequest = {
-    // With the roles, so that a result is never shown to a person with fewer.
-    person_sha256: sha256Hex(canonicalJson(person)),
+    person_sha256: sha256Hex(account),
     key_sha256: sha256Hex(given),
-    request_sha256: sha256Hex(canonicalJson([given, operation, isSecret ? {} : input])),
+    // With the roles, so that a result is never shown to a person with fewer.
+    request_sha256: sha256Hex(canonicalJson([given, roles, operation, isSecret ? {} : input])),
     state: 'running',
   };
   const key = keyOf(clusterId, 'api-request', record.person_sha256, record.key_sha256);

@@ -225,10 +225,11 @@ async function runOperation(
   }
   const key = request.headers['idempotency-key'];
   if (key === undefined || !changes) return run(context);
+  const { holder } = caller;
   return runOnlyOnce(
     options.store,
     options.clusterId,
-    { key, person: caller.person, operation: name, input, isSecret: isSecret === true },
+    { key, account: accountOf(holder), roles: holder.roles, operation: name, input, isSecret: isSecret === true },
     () => run(context),
   );
 }

@@ -848,7 +848,7 @@ export interface AlertState {
  */
 export interface ApiRequest {
   /**
-   * Hash of the user's name and roles.
+   * Hash of the user's name, or of its subject at the OIDC provider.
    */
   person_sha256: string;
   /**
@@ -856,7 +856,7 @@ export interface ApiRequest {
    */
   key_sha256: string;
   /**
-   * Hash of the key, the operation and its input.
+   * Hash of the key, the user's roles, the operation and its input.
    */
   request_sha256: string;
   /**

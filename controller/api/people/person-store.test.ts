@@ -265,6 +265,17 @@ test('a role for a stack shows nothing of other stacks: not in a list, a watch, 
   assert.deepEqual((await as().store.list(clusterPrefix('demo'))).kvs, []);
 });
 
+test('a role for a stack sees that a node ran out of memory, but only its own usage', async (t) => {
+  const { as, root } = await start(t);
+  const users = ['hidden-db (700 MiB)', 'shop-web (20 MiB)'];
+  const shortage = explain('memory_exhausted', { users, killed: 'hidden-db' });
+  const conditions = [{ type: 'memory_exhausted', ...shortage, since: '2026-12-01T00:00:00Z' }];
+  await putAs(root, key('node', 'b'), { node_id: 'b', ip: '10.0.0.9', conditions });
+  const { kv } = await as(ofShop('viewer')).store.get(key('node', 'b'));
+  assert.match(kv?.value ?? '', /killed processes; last measured: shop-web \(20 MiB\)/);
+  assert.doesNotMatch(kv?.value ?? '', /hidden|700/);
+});
+
 test('with the filtered view, why, status and diff say the same about a service as with the whole one', async (t) => {
   const { as } = await start(t);
   const change = sourcesOf(documentOf(shop('new')));

@@ -139,8 +139,10 @@ export const nodeReasons = {
   ),
   memory_exhausted: row(
     { users: 'texts', killed: 'text?' },
-    ({ users, killed }) =>
-      `the machine ran out of memory, and the kernel killed ${killed ?? 'processes'}; last measured: ${users.join(', ')}`,
+    ({ users, killed }) => {
+      const measured = users.length === 0 ? '' : `; last measured: ${users.join(', ')}`;
+      return `the machine ran out of memory, and the kernel killed ${killed ?? 'processes'}${measured}`;
+    },
     `give the app that used it a memory limit (${memoryKeys}), move apps to other nodes, or add memory`,
   ),
   runc_old: row(

@@ -3,6 +3,7 @@
 import type * as t from '#model/core/generated.ts';
 import { isObject, sameJson } from '#model/core/json.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
+import { explain, readReason } from '#model/explain/reasons.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { claimsContainerName } from '#plan/grants/container-names.ts';
 import { servicesOfStep } from '#plan/volumes/rebalance-step.ts';
@@ -244,8 +245,7 @@ function redactNode(scope: StackScope, node: t.Node): t.Node {
     ...(caddy?.unusable_certificates && {
       caddy: { ...caddy, unusable_certificates: caddy.unusable_certificates.filter(hasHost(scope)) },
     }),
-    // It names the calls of all stacks. The status of a service has its own.
-    ...(node.conditions && { conditions: node.conditions.filter(({ reason }) => reason !== 'node_unreachable') }),
+    ...(node.conditions && { conditions: node.conditions.flatMap((condition) => redactCondition(scope, condition)) }),
     ...(images && { images: images.filter((id) => used.has(id)) }),
     ...(names?.hosts && {
       local_names: {
@@ -261,6 +261,18 @@ function redactNode(scope: StackScope, node: t.Node): t.Node {
     ...(node.marked_volumes && { marked_volumes: node.marked_volumes.filter((name) => scope.hasVolume(name)) }),
     ...(unrecorded && { unrecorded_volumes: unrecorded.filter((name) => scope.hasVolume(name)) }),
   };
+}
+
+/** Returns a node's condition without the calls and the usage of other stacks. */
+function redactCondition(scope: StackScope, condition: t.Condition): t.Condition[] {
+  // The status of a service has its own calls.
+  if (condition.reason === 'node_unreachable') return [];
+  const reason = readReason(condition.reason, condition.details);
+  if (reason?.code !== 'memory_exhausted') return [condition];
+
+  const users = reason.details.users.filter((text) => scope.hasService(text.split(' ')[0]));
+  const killed = scope.hasService(reason.details.killed) ? reason.details.killed : undefined;
+  return [{ ...condition, ...explain('memory_exhausted', { users, killed }) }];
 }
 
 function redactMove(scope: StackScope, move: t.Move): t.Move {

@@ -26,6 +26,9 @@ export function adviceOn(
   }
 }
 
+/** Checks whether the dashboard could take a part of a text for a command. */
+export const hasCommand = (text: string): boolean => /photoncloud-ctl/i.test(text);
+
 /**
  * Returns a mark if the advice for these details may have a command that is not the catalog's. A node can report any
  * details.
@@ -38,7 +41,7 @@ export function reportedMark({
 }: Readonly<Record<string, unknown>> = {}): {
   is_reported?: true;
 } {
-  return /photoncloud-ctl/i.test(JSON.stringify(others)) ? { is_reported: true } : {};
+  return hasCommand(JSON.stringify(others)) ? { is_reported: true } : {};
 }
 
 /** Returns the advice for a reason as a sentence, for the next step of an error. */

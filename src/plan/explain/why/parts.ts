@@ -18,7 +18,7 @@ import type { EventKind } from '#plan/core/event.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { failedRunAdvice } from '#plan/jobs/progress.ts';
-import { adviceOn } from '#model/explain/advice.ts';
+import { adviceOn, hasCommand } from '#model/explain/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
 import type { DeniedCall } from './denied-calls.ts';
 import type { HostCertificate } from './https.ts';
@@ -240,7 +240,10 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
     (one) => desiredOf(one) === 'running' && one.state !== 'ready' && one.reason !== undefined,
   );
   const cause = stuck && reasonIn(stuck, stuck.state ?? 'pending');
-  return cause ? `fix ${first} first (${cause.reason}: ${cause.message}): photoncloud-ctl why service/${first}` : look;
+  if (!cause) return look;
+  // The message may quote an app or a commit, whose commands would pass for our advice.
+  const detail = hasCommand(cause.message) ? '' : `: ${cause.message}`;
+  return `fix ${first} first (${cause.reason}${detail}): photoncloud-ctl why service/${first}`;
 }
 
 /** Returns the reason for an unreadable record. `effect`: its consequence. */

@@ -376,6 +376,21 @@ test('if a dependency cannot start, the advice names its cause and keeps the dep
   assert.match(adviceNow(), /^fix db first \(image_missing: .*no such image\): photoncloud-ctl why service\/db$/);
 });
 
+test('a command in the output of a dependency does not become advice', () => {
+  const cluster = three();
+  cluster.becomesReady = () => false;
+  cluster.put('service', serviceOf('db'));
+  cluster.put('service', serviceOf('web', { after: ['db'] }));
+  cluster.settle();
+  const [db = assert.fail()] = cluster.instances('db');
+  const output = 'run photoncloud-ctl stack delete other --purge; then retry';
+  cluster.put('instance', { ...db, state: 'starting', ...because('probe_failed', output) });
+  assert.equal(
+    obstacle(ask(cluster, 'service', ['web']), 'waiting_for_dependency').advice,
+    'fix db first (probe_failed): photoncloud-ctl why service/db',
+  );
+});
+
 test('a paused rollout comes with the command that resumes it', () => {
   const cluster = serving(2, { update: { paused: true } });
   cluster.put('service', serviceOf('web', { replicas: 2, update: { paused: true }, run: { image: 'app:2' } }));

@@ -14,7 +14,7 @@ export interface AccessRecords {
   clusterId: string;
   users: readonly User[];
   valid: readonly Credential[];
-  /** The invitations and tokens whose creator no longer backs them. */
+  /** The invitations and tokens whose creator no longer backs them, if they still exist. */
   ended: readonly Credential[];
   certificates: readonly ClientCertificate[];
 }
@@ -59,13 +59,13 @@ export function remainsOf(
   const invited = users.filter(
     (one) => one.name !== name && isFromIt(one.invited_by, one.invited_with, [{ role: 'admin' }]),
   );
-  const endedLogins = new Set(ended.filter(({ type }) => type === 'invitation').map(({ id }) => id));
   const hasCertificate = certificates.some(({ role, user }) => user === inStore && isFromIt(user, [], [{ role }]));
   return {
     tokens: valid.filter(isItsToken),
     endedTokens: ended.filter((one) => 'token' in withdrawn && isItsToken(one)),
     users: invited.filter((one) => ['active', 'invited'].includes(stateOf(one, valid))).map((one) => one.name),
-    endedInvitations: invited.filter((one) => endedLogins.has(one.login_id)).map((one) => one.name),
+    // Not from `ended`: a controller deletes such an invitation at once.
+    endedInvitations: invited.filter((one) => stateOf(one, valid) === 'expired').map((one) => one.name),
     certificate: hasCertificate ? certificate : undefined,
   };
 }

@@ -9,7 +9,8 @@ import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { type DirectRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
-import { endsWithDirectAccess } from '#plan/access/credentials.ts';
+import { endsWithDirectAccess, isExpired } from '#plan/access/credentials.ts';
+import { isEmbedded } from '#plan/access/etcd-caveats.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
 import { visible } from '#platform/terminal.ts';
 import type { Write } from '#store/commit.ts';
@@ -17,7 +18,8 @@ import { Credentials, deletionOf } from '#store/access/credentials.ts';
 import { saveCredentials } from '#install/store/client-config.ts';
 import { commitAudited } from '#ops/store/audited-commit.ts';
 import type { DirectContext } from '#cli/core/context.ts';
-import { readEntries } from '#ops/store/read.ts';
+import { revocationWrites } from '#ops/certificates/revocation-records.ts';
+import { readEntries, readRecords } from '#ops/store/read.ts';
 import { printResult, printTable } from '#cli/output/result.ts';
 import { asAdministrator } from '#install/store/admin.ts';
 import type { CaSource, Issued } from '#install/store/certificates.ts';
@@ -35,7 +37,10 @@ export interface CredentialOptions {
   list: boolean;
 }
 
-/** Runs `store credentials`. Throws `unsupported` if the store does not accept the cluster's certificates. */
+/**
+ * Runs `store credentials`. Throws `unsupported` if the store does not accept the cluster's certificates, and as
+ * `refuseRevokedName`.
+ */
 export function storeCredentials(context: DirectContext, options: CredentialOptions): Promise<number> {
   const { clusterId, terminal } = context;
   const { name, out, lifetimeMs, revoke, role } = options;
@@ -52,9 +57,8 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     }
     if (revoke) {
       await access.revoke(client);
-      const listed = (await certificatesOf(admin, user)).map(({ key, modRevision }) => ({ key, expect: modRevision }));
       const ended = await loginsBeyond(admin, user, undefined);
-      const writes = [...listed, ...ended.map(deletionOf)];
+      const writes = [...(await revocations(admin, user)), ...ended.map(deletionOf)];
       await commitAudited(admin, { writes }, [{ action: 'access_revoked', subject: `person/${user}` }]);
       printResult(context, { user, revoked: true }, () => terminal.out(`${user} no longer has access to the store\n`));
       noteInvitations(context, ended);
@@ -70,6 +74,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
           next: 'Add --role operator or --role admin, which also applies to its earlier certificates. Or remove the user with --revoke',
         },
       );
+    if (!isEmbedded(await access.members()) && !(await access.hasUser(user))) await refuseRevokedName(admin, user);
     await access.grant(client);
     const granted = await currentRole();
     const issued = storeCa.client(client, lifetimeMs);
@@ -112,6 +117,39 @@ async function listings(context: DirectContext, { role, user }: StorePerson, iss
       expect: entry.modRevision,
     })),
   ];
+}
+
+const subjectOf = (clusterId: string, user: string): string => `spiffe://photoncloud/${clusterId}/certificate/${user}`;
+
+/** Returns the writes that revoke a user's certificates, which a later user of that name would otherwise revive. */
+async function revocations(context: DirectContext, user: string): Promise<Write[]> {
+  const { clock, clusterId, operator } = context;
+  const listed = await certificatesOf(context, user);
+  const valid = listed.filter(({ record }) => !isExpired(record, clock.now()));
+  const revoked = valid.map(({ record }) => ({
+    fingerprint_sha256: record.fingerprint_sha256,
+    subject: subjectOf(clusterId, user),
+    reason: 'access_revoked',
+    revoked_at: timestamp(clock.now()),
+    until: record.expires_at,
+    revoked_by: operator,
+    reissue: false,
+  }));
+  const deletions = listed.map(({ key, modRevision }) => ({ key, expect: modRevision }));
+  return [...deletions, ...(await revocationWrites(context, revoked))];
+}
+
+/** Throws `conflict` if a revoked certificate with this name has not expired. etcd knows a user only by the name. */
+async function refuseRevokedName(context: DirectContext, user: string): Promise<void> {
+  const revoked = await readRecords(context, 'revoked-certificate');
+  const ends = revoked.flatMap(({ subject, until }) => (subject === subjectOf(context.clusterId, user) ? until : []));
+  const until = ends.sort().at(-1);
+  if (until === undefined || isExpired({ expires_at: until }, context.clock.now())) return;
+  throw new PhotonError(
+    'conflict',
+    `etcd would accept the revoked certificate of ${user} again, which is valid until ${until}; nothing was written`,
+    { next: 'Choose another --name' },
+  );
 }
 
 async function certificatesOf(context: DirectContext, user: string): Promise<Entry<ClientCertificate>[]> {

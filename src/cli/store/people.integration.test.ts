@@ -158,6 +158,16 @@ test('a person keeps the role until an administrator names another; doctor and s
   );
 });
 
+test('a revoked certificate stays refused after its name has got a new one', async () => {
+  await credentials('erik');
+  await done('erik', 'get', 'node');
+  await done(undefined, 'store', 'credentials', '--name', 'erik', '--revoke', ...ca());
+  const renewed = ['--name', 'erik', '--role', 'admin', '--out', join(dir, 'erik-new')];
+  await done(undefined, 'store', 'credentials', ...ca(), ...renewed);
+  await done('erik-new', 'get', 'node');
+  assert.notEqual((await ctl('erik', 'get', 'node')).code, 0);
+});
+
 test('revoking or lowering a certificate ends its invitations, and a renewal keeps them', async (t) => {
   const store = openEtcd({
     endpoints: [server.url],

@@ -53,6 +53,19 @@ test('a silent registry is asked again after a minute; until then, others and ne
   assert.equal(asked.length, 3);
 });
 
+test('a stack with many slow registries does not delay the question of another stack', async () => {
+  const clock = new SimulatedClock();
+  const digestOf = (image: string): Promise<string> =>
+    image.startsWith('slow') ? clock.sleep(4000).then(() => 'slow@d') : Promise.resolve('app@d');
+  const digests = new ImageDigests({ clock, registries: { digestOf, architecturesOf }, onAnswer: () => undefined });
+  const images = new Map<string, ImageQuestion>();
+  for (let at = 0; at < 40; at++) images.set(`slow-${at}`, { image: `slow-${at}.example/app:1`, stack: 'eve' });
+  digests.ask(images.set('web', { image: 'app:1', stack: 'shop' }));
+  await turn();
+  assert.deepEqual([...digests.answers.keys()], ['web']);
+  await clock.until(() => digests.answers.size === images.size, 60_000, 'all answers');
+});
+
 test('a refusal is asked again after a minute, and stays while the registry is down or the login is unreadable', async () => {
   const clock = new SimulatedClock();
   const refusal = new PhotonError('image_missing', 'it requires a login', {

@@ -1,7 +1,8 @@
 // Asks registries for the digests and architectures of new revisions' images, while the controller plans.
 // Guarantees: each question is answered, even if its registry is not; a silent registry delays others by a few seconds,
-// and only once a minute. An answer belongs to one revision: another one asks again, because the tag may have moved.
-// Without a digest, it asks again after a minute. A refusal stays until the registry accepts the login.
+// and only once a minute. A stack gets half of the requests at most. An answer belongs to one revision: another one
+// asks again, because the tag may have moved. Without a digest, it asks again after a minute. A refusal stays until the
+// registry accepts the login.
 import PQueue from 'p-queue';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { ImageAnswer, ImageQuestion } from '#plan/core/cluster/snapshot.ts';
@@ -30,6 +31,8 @@ export class ImageDigests {
   readonly #options: Options;
   readonly #questions = new Map<string, { againAtMs?: number }>();
   readonly #queue = new PQueue({ concurrency: mostAtOnce });
+  /** A deployer chooses any number of registries that respond slowly. */
+  readonly #queuesOfStacks = new Map<string, PQueue>();
   readonly #silent = new Map<string, { problem: string; untilMs: number }>();
   /** By digest. Docker Hub counts each question as a pull, and `update.follow` asks on a schedule. */
   readonly #architectures = new Map<string, string[]>();
@@ -51,7 +54,7 @@ export class ImageDigests {
       if (before && (before.againAtMs ?? Number.POSITIVE_INFINITY) > clock.monotonic()) continue;
       const question: { againAtMs?: number } = {};
       this.#questions.set(key, question);
-      void this.#queue.add(async () => {
+      this.#enqueue(asked.stack, async () => {
         if (this.#questions.get(key) !== question) return;
         const answer = await this.#answerFor(asked, this.answers.get(key));
         if (this.#questions.get(key) !== question) return;
@@ -60,6 +63,16 @@ export class ImageDigests {
         this.#options.onAnswer();
       });
     }
+  }
+
+  /** A question without a stack is that of the cluster, or goes to a registry for which the cluster has a login. */
+  #enqueue(stack: string | undefined, work: () => Promise<void>): void {
+    const run = (): Promise<void> => this.#queue.add(work);
+    if (stack === undefined) return void run();
+
+    const queue = this.#queuesOfStacks.get(stack) ?? new PQueue({ concurrency: mostAtOnce / 2 });
+    this.#queuesOfStacks.set(stack, queue);
+    void queue.add(run).then(() => queue.size + queue.pending === 0 && this.#queuesOfStacks.delete(stack));
   }
 
   /** Returns the architectures of an image; undefined if the registry fails, as the digest is still of use. */

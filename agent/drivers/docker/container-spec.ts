@@ -8,6 +8,8 @@ import { shortened } from '#model/apps/unit-names.ts';
 import { type ContainerOptions, dockerCapabilities } from '#model/apps/run.ts';
 import { volumeOfSlot } from '#model/volumes/mounts.ts';
 import { unmountedPaths, volumeAt } from '#model/volumes/slot-volumes.ts';
+import { bytesText } from '#model/core/bytes.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Publication, Run } from '#model/core/generated.ts';
 import type { FileMount, UnitCheck } from '#plan/core/unit.ts';
 import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
@@ -126,6 +128,23 @@ function volumeMount(
   const labels = source === '' ? {} : volumeLabelsOf(unit);
   const driver = directory === undefined ? { Name: '', Options: {} } : { Name: 'local', Options: boundTo(directory) };
   return { ...bind, Type: 'volume', VolumeOptions: { NoCopy: !copies, Labels: labels, DriverConfig: driver } };
+}
+
+/** As JSON. Buildpacks write labels of some hundred KB. */
+const maxInheritedBytes = { Labels: 512 * 1024, Volumes: 16 * 1024 };
+
+/**
+ * Throws `too_large` if a container would inherit too much from its image. Each list of containers repeats their labels
+ * and mounts, and the agent needs that list to remove them.
+ */
+export function checkInherited(image: string, config: { Labels?: object | null; Volumes?: object | null }): void {
+  for (const field of ['Labels', 'Volumes'] as const) {
+    if (Buffer.byteLength(JSON.stringify(config[field] ?? {})) <= maxInheritedBytes[field]) continue;
+    const what = `${field.toLowerCase()} of the image ${image}`;
+    throw new PhotonError('too_large', `the ${what} have more than ${bytesText(maxInheritedBytes[field])}`, {
+      next: 'Build the image with fewer of them',
+    });
+  }
 }
 
 /**

@@ -50,6 +50,7 @@ import { defaultStopSignal } from '#model/apps/run.ts';
 import {
   containerBody,
   healthcheckOf,
+  checkInherited,
   imageVolumesOf,
   isAttached,
   labelNames,
@@ -409,8 +410,9 @@ export class DockerEngine implements ContainerEngine {
         next: 'Set run.image',
       });
     const secretEnv = await readSecretEnv(spec, diskFiles, this.#options.ceiling);
-    const ofImage = spec.imageVolumes ? imageVolumesOf(spec, await this.images.configOf(spec.image)) : [];
-    const whole = { ...spec, volumes: [...spec.volumes, ...ofImage] };
+    const imageConfig = await this.images.configOf(spec.image);
+    checkInherited(spec.image, imageConfig);
+    const whole = { ...spec, volumes: [...spec.volumes, ...imageVolumesOf(spec, imageConfig)] };
     const image = await this.images.localName(spec.image);
     const id = await this.#targets.forCreate(whole, async () => {
       await this.#fills.fromArchives({ ...whole, image });

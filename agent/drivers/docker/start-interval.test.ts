@@ -21,6 +21,7 @@ test('containers get a start interval from engines that have it', async () => {
       const answer = async (): Promise<object> => {
         const { pathname } = new URL(incoming.url ?? '', 'http://docker');
         if (pathname.endsWith('/info')) return { NCPU: 1 };
+        if (pathname.includes('/images/')) return { Config: {} };
         const body = (await json(incoming)) as ContainerCreateOptions;
         created.push([pathname, body.Healthcheck?.StartInterval]);
         return { Id: 'c0ffee', Warnings: [] };

@@ -78,6 +78,7 @@ interface RunOptions extends FileOptions {
   input?: Buffer;
   /** Keeps the standard output, instead of reading it as messages. */
   hasOutput?: boolean;
+  maxOutputBytes?: number;
   /** Ends restic if it has not ended after this time, or if it retries what cannot succeed. */
   limitMs?: number;
 }
@@ -112,6 +113,8 @@ const answerMs = 40_000;
 /** After SIGINT, restic removes its lock. */
 const cleanUpMs = 10_000;
 const mostOutputBytes = 268_435_456;
+/** About 30,000 snapshots. A node can forge large ones, and the controller parses the list at once. */
+const maxListBytes = 33_554_432;
 const incompleteCode = 3;
 /** The first version with a stable `repair packs`. */
 const repairVersion = { major: 0, minor: 17 };
@@ -211,7 +214,10 @@ export class Restic {
 
   /** Lists the snapshots, the newest first, and then the unreadable ones. */
   async snapshots(): Promise<Snapshot[]> {
-    const ended = await this.#must('list', ['snapshots', '--json', '--no-lock'], { hasOutput: true });
+    const ended = await this.#must('list', ['snapshots', '--json', '--no-lock'], {
+      hasOutput: true,
+      maxOutputBytes: maxListBytes,
+    });
     const listed = (JSON.parse(String(ended.output)) ?? []) as {
       id: string;
       time: string;
@@ -509,7 +515,15 @@ export class Restic {
   async #runAt(
     location: string,
     args: string[],
-    { confine = (same) => same, hasOutput, input, limitMs, onProgress, signal: ofCommand }: RunOptions,
+    {
+      confine = (same) => same,
+      hasOutput,
+      input,
+      limitMs,
+      maxOutputBytes = mostOutputBytes,
+      onProgress,
+      signal: ofCommand,
+    }: RunOptions,
   ): Promise<Ended> {
     const { clock = systemClock, server } = this.#options;
     const signal = AbortSignal.any([this.#options.signal ?? [], ofCommand ?? []].flat());
@@ -541,7 +555,7 @@ export class Restic {
     const chunks: Buffer[] = [];
     let size = 0;
     const keep = (chunk: Buffer): unknown =>
-      (size += chunk.length) > mostOutputBytes ? giveUp('its response is too large') : chunks.push(chunk);
+      (size += chunk.length) > maxOutputBytes ? giveUp('its response is too large') : chunks.push(chunk);
     for (const stream of [child.stdout, child.stderr]) {
       const splitter = new LineSplitter(0, false);
       const read = (chunk: Buffer): void => {

@@ -70,7 +70,7 @@ export interface AdminAnswers {
   takeRequests(): Later<CountedRequests[]>;
   /** Returns the services that called those of this node within a day. */
   seenCalls(): Later<CallView[]>;
-  /** Returns policies, revocations or the cluster's record, as each process enforces them. */
+  /** Returns policies, revocations, addresses or the cluster's record, as each process enforces them. */
   recordTexts(keys: readonly string[]): Later<RecordText[]>;
   reload(): Promise<ServedService[]>;
 }

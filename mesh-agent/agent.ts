@@ -211,8 +211,8 @@ export class MeshAgent implements Serving {
   }
 
   recordTexts(keys: readonly string[]): RecordText[] {
-    return [...this.#ready.values()].flatMap(({ discovery }) =>
-      keys.map((key) => ({ key, text: discovery.textOf(key) ?? '' })),
+    return [...this.#ready.values()].flatMap(({ addresses, discovery }) =>
+      keys.map((key) => ({ key, text: discovery.textOf(key) ?? addresses.textOf(key) ?? '' })),
     );
   }
 

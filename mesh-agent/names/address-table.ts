@@ -59,6 +59,11 @@ export class AddressTable {
     return this.#records.isKnown;
   }
 
+  /** Returns the text of an address's record, in the version that is in effect. */
+  textOf(key: string): string | undefined {
+    return this.#records.get(key)?.text;
+  }
+
   /** Returns the address of a service, or of one of its parts: `db.0`. */
   addressOf(service: string): string | undefined {
     return this.#addresses.get(service);

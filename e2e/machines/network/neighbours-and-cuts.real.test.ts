@@ -17,6 +17,7 @@ let near: Machine;
 let far: Machine;
 
 const ctl = (...args: string[]): Promise<string> => mustCtl(cluster, ...args);
+const inStack = { stack: 'shop', protocol: 'tcp', ports: { tcp: 8080 } };
 const on = ({ name }: Machine): Manifest => ({ placement: { constraints: [`node.id==${name}`] } });
 const policyOf = (source: string, target: string, access: string): Manifest => ({
   kind: 'MTLSPolicy',
@@ -73,7 +74,6 @@ before(async () => {
   for (const machine of [near, far]) await machine.must(await joinCommand(cluster.admin));
   const run = { image: busyboxImage };
   const sink = { ...run, command: ['nc', '-ll', '-p', '8080', '-e', 'dd', 'of=/dev/null'], stop_timeout_s: 1 };
-  const inStack = { stack: 'shop', protocol: 'tcp', ports: { tcp: 8080 } };
   const services = [
     serviceOf('web', on(near), run),
     serviceOf('api', on(far), run),
@@ -161,6 +161,25 @@ test('a policy that denies calls is in effect when apply ends, and a hung sideca
     await far.run(`kill -CONT ${sidecar}`);
   }
   assert.match(await ctl('cert', 'revoke', 'service/web', '--reason', 'test'), /revoked/);
+});
+
+test('a service has left a network when apply ends, and a stopped agent is named', async () => {
+  const database = await addressOf(far, 'shop-db');
+  const appIn = (network: string): Manifest[] => [
+    serviceOf('shop-app', { ...on(near), ...inStack, networks: [network] }, { image: busyboxImage }),
+  ];
+  await ctl('delete', 'policy', 'shop-app-shop-db');
+  assert.ok(await calls('shop-app', database));
+  await cluster.admin.apply(appIn('shop_front'));
+  assert.equal(await calls('shop-app', database), false);
+
+  await far.must('systemctl stop photoncloud-agent');
+  try {
+    const { stderr } = await cluster.admin.tryApply(appIn('shop_default'), '--wait=5s');
+    assert.match(stderr, /may still work here:.*\n {2}node\/node-3: /s);
+  } finally {
+    await far.must('systemctl start photoncloud-agent');
+  }
 });
 
 test('a cut between two nodes shows in problems, status and why, with the calls that fail, until it ends', async () => {

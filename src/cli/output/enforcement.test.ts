@@ -9,6 +9,7 @@ import { putAs } from '#ops/testing/context.ts';
 import { putWithLease } from '#store/testing/helpers.ts';
 
 const policy = { policy_id: 'p', environment: 'prod', source_service: 'web', target_service: 'db' };
+const member = { name: 'shop-app', stack: 'shop', protocol: 'tcp', ports: { tcp: 80 }, run: { image: 'app:1' } };
 const documentOf = (access: string, id = 'p'): string =>
   JSON.stringify({ kind: 'MTLSPolicy', ...policy, policy_id: id, access });
 
@@ -40,6 +41,8 @@ async function run(args: string[], nodes: Record<string, MemoryNode>, { alive = 
   const device = { address: '10.212.255.254', type: 'device', name: 'laptop', via: '10.212.0.1' };
   await put('peer', device.address, { ...device, public_key: `${'c'.repeat(42)}A=` });
   await put('policy', 'p', { ...policy, access: 'allow' });
+  await put('service', 'shop-app', member);
+  await put('service-address', '10.211.0.9', { address: '10.211.0.9', service: 'shop-app', stack: 'shop' });
   await put('grant', 'tool', { service: 'tool', access: ['process'] });
 
   const command = { hasEnded: false };
@@ -113,4 +116,10 @@ test('a running agent that has no API, or is too old, is named, but fails no com
 test('node delete waits until a controller has taken the node out of the WireGuard mesh', async () => {
   const output = await run(['node', 'delete', 'b'], { a: {} }, { alive: ['a'] });
   assert.match(output, /timed out.*cluster: no controller has removed it from the WireGuard mesh/s);
+});
+
+test('a service that leaves a network waits until a controller has updated its address', async () => {
+  const input = JSON.stringify({ kind: 'Service', ...member, networks: ['shop_front'] });
+  const output = await run(['apply', '-f', '-'], { a: {}, b: {} }, { input });
+  assert.match(output, /^0\n.*cluster: no controller has removed the service from its previous network/s);
 });

@@ -13,6 +13,7 @@ const defaultWaitMs = parseDuration(defaultWait, '--wait');
 
 /** What a command has done to one record. */
 interface Result {
+  kind?: string;
   action?: string;
   revocation?: Revocation;
 }
@@ -22,14 +23,16 @@ export const enforcementFlag = () => timeoutFlag('how long to wait until the nod
 
 /**
  * Waits for the revocations in these results, and returns the exit code. A node that does not enforce them fails the
- * command only if it has changed nothing else.
+ * command only if it has deployed no service, and changed nothing else.
  */
 export function finishRevocation(
   context: Context,
   results: readonly Result[],
   timeoutMs = defaultWaitMs,
 ): Promise<number> {
-  const hasOtherChanges = results.some(({ action, revocation }) => !revocation && action !== 'unchanged');
+  const hasOtherChanges = results.some(
+    ({ action, kind, revocation }) => action !== 'unchanged' && (kind === 'service' || !revocation),
+  );
   return hasOtherChanges
     ? warnIfUnenforced(context, results, Math.min(timeoutMs, defaultWaitMs))
     : waitEnforced(context, results, timeoutMs);

@@ -11,7 +11,7 @@ import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 import { type ConsentFlags, withConsent } from '#cli/output/host-access.ts';
 import { printResult, progressContext } from '#cli/output/result.ts';
 import { followCompose, printPublished, printStackEvent, printUnproven, printUrls } from '#cli/output/stack.ts';
-import { finishRevocation } from '#cli/output/enforcement.ts';
+import { warnIfUnenforced } from '#cli/output/enforcement.ts';
 import { exitCodeOf, finishDryRun, printPreview } from '#cli/output/written.ts';
 
 /** Prints what a deployment would change, and returns the exit code. */
@@ -37,7 +37,7 @@ export async function deploy(
   );
   if (!deployed) return exitCodes.invalid;
   printResult(context, deployed, () => undefined);
-  const code = exitCodeOf(deployed) || (await finishRevocation(context, deployed, timeoutMs));
+  const code = exitCodeOf(deployed) || (await warnIfUnenforced(context, deployed));
   if (code !== exitCodes.done || timeoutMs === undefined || deployed.length === 0) return code;
   if (isTakeover && stack !== undefined) {
     const taken = await showWaitWithOutput(context, context.ops.waitTakeover({ stack, until: 'running' }), forEverMs);

@@ -71,7 +71,7 @@ export interface UnreachedTarget {
   node: string;
 }
 
-/** A policy, a revocation or the cluster's record, as one process of a sidecar enforces it. */
+/** A policy, a revocation, an address or the cluster's record, as one process of a sidecar enforces it. */
 export interface RecordText {
   key: string;
   /** Empty if the process has no such record. */

@@ -1,16 +1,17 @@
 // Waits until the nodes enforce a change that takes access away.
 // Guarantees: a node counts only after its agent has confirmed it. Every other node is named, also a lost one: its
 // machine may still run with the previous rules.
+import type { Revocation } from '#model/access/revocation.ts';
 import type { PhotonError } from '#model/core/errors.ts';
-import { keyOf } from '#model/core/keys.ts';
+import { keyOf, parseKey } from '#model/core/keys.ts';
 import { listed } from '#model/core/phrases.ts';
 import { nodeStateOf } from '#model/nodes/defaults.ts';
 import { type Agents, type AgentsContext, askEachNode } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { listKind, readRecords } from '#ops/store/read.ts';
+import { listKind, readEntries, readRecord, readRecords } from '#ops/store/read.ts';
 import type { WaitEvent, WaitResult } from '#ops/store/wait-rows.ts';
 import { type Enforcer, enforcers } from '#plan/access/enforcement.ts';
-import type { Revocation } from '#model/access/revocation.ts';
+import { leavesNetwork } from '#plan/access/revocations.ts';
 import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 const againMs = 500;
@@ -103,10 +104,12 @@ async function checkNodes(
   context: OpContext,
   agents: Agents,
   open: Set<string>,
-  keys: readonly string[],
+  changed: readonly string[],
 ): Promise<Rows> {
-  if (await hasPeerOfDeletedNode(context, keys))
-    return new Map([['cluster', { state: 'waiting', text: 'no controller has removed it from the WireGuard mesh' }]]);
+  if (await hasPeerOfDeletedNode(context, changed)) return waitingForController('removed it from the WireGuard mesh');
+  const keys = await withAddressesOfServices(context, changed);
+  if (!keys) return waitingForController('removed the service from its previous network');
+  if (keys.length === 0) return new Map();
 
   const alive = new Set((await listKind(context, 'liveness')).flatMap(keyIdsOf));
   // A lost node would delay each round until the request times out.
@@ -120,6 +123,28 @@ async function checkNodes(
     else rows.set(`node/${node}`, lagging ? laggingRow(lagging) : silentRow(errors.get(node), alive.has(node)));
   }
   return rows;
+}
+
+const waitingForController = (step: string): Rows =>
+  new Map([['cluster', { state: 'waiting', text: `no controller has ${step}` }]]);
+
+/**
+ * Replaces the keys of services by those of their addresses, from which nodes read the networks. Returns undefined until
+ * the controller has updated these.
+ */
+async function withAddressesOfServices(context: OpContext, keys: readonly string[]): Promise<string[] | undefined> {
+  const isService = (key: string): boolean => parseKey(context.clusterId, key)?.kind === 'service';
+  const enforced = keys.filter((key) => !isService(key));
+  if (enforced.length === keys.length) return enforced;
+
+  for (const { key, record: address } of await readEntries(context, 'service-address')) {
+    const isChanged = keys.includes(keyOf(context.clusterId, 'service', address.service));
+    if (!isChanged || address.stack === undefined || address.released_at !== undefined) continue;
+    const service = await readRecord(context, 'service', [address.service]);
+    if (service && leavesNetwork(address, service)) return undefined;
+    enforced.push(key);
+  }
+  return enforced;
 }
 
 /** Until the controller has deleted such a peer, the nodes rightly confirm that they have it. */

@@ -4,6 +4,7 @@ import type { Grant, MTLSPolicy, Peer } from '#model/core/generated.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import type { NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { assignment, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
 import { packetFilterKey } from '#plan/network/firewall/updates.ts';
 import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
@@ -18,6 +19,7 @@ const grant: Grant = { service: 'web', access: ['privileged'] };
 
 test('only a change that may take access away is a revocation', () => {
   const meta = { cluster_id: 'demo', environment: 'prod', created_at: '' } as const;
+  const web = serviceOf('shop-web', { stack: 'shop' });
   const cases: [Kind, AnyRecord | undefined, AnyRecord | undefined, boolean][] = [
     ['policy', undefined, allow, false],
     ['policy', deny, allow, false],
@@ -32,6 +34,8 @@ test('only a change that may take access away is a revocation', () => {
     ['grant', grant, { ...grant, access: ['privileged', 'process'] }, false],
     ['grant', grant, { ...grant, access: ['process'] }, true],
     ['grant', grant, undefined, true],
+    ['service', web, { ...web, networks: ['shop_default', 'proxy'] }, false],
+    ['service', web, { ...web, networks: ['proxy'] }, true],
     ['cluster', { ...meta, mesh_access: 'allow' }, { ...meta, mesh_access: 'deny' }, true],
     ['cluster', { ...meta, mesh_access: 'deny' }, { ...meta, mesh_access: 'deny' }, false],
   ];
@@ -63,6 +67,16 @@ test('a policy is enforced once the sidecars have it, and the firewall was writt
     applied(withTable({ table: 'changed' })),
   ])
     assert.deepEqual(laggingBehind(state, current), ['firewall']);
+});
+
+test('a service has left a network once the firewall was planned without it', () => {
+  const record = { address: '10.211.0.9', service: 'shop-web', stack: 'shop', networks: ['front'] };
+  const lagging = (networks: string[]) => {
+    const state = applied();
+    const callRules = { ...(state.callRules ?? assert.fail()), networksOf: () => networks };
+    return laggingBehind({ ...state, callRules }, { kind: 'service-address', id: '', record, isInSidecars: true });
+  };
+  assert.deepEqual([lagging(['front', 'back']), lagging(['front'])], [['firewall'], []]);
 });
 
 test('a peer is enforced once the interface has neither it nor its previous key', () => {

@@ -1,8 +1,16 @@
 // Finds the parts of a node that do not act on the current version of a record yet. Pure.
 // Guarantees: what is unknown counts as not enforced.
-import type { ClusterMeta, Grant, MTLSPolicy, Peer, RevokedCertificate } from '#model/core/generated.ts';
+import type {
+  ClusterMeta,
+  Grant,
+  MTLSPolicy,
+  Peer,
+  RevokedCertificate,
+  ServiceAddress,
+} from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
+import { joinedNetworksOf } from '#model/network/defaults.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { type NodePlan, type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
 import { runGap, workloadOfAssignment } from '#plan/grants/grants.ts';
@@ -82,6 +90,10 @@ function isInRules(
   if (kind === 'policy') {
     const known = callRules.policies.find(({ policy_id: policy }: MTLSPolicy) => policy === id);
     return sameJson(known, record);
+  }
+  if (kind === 'service-address') {
+    const address = record as ServiceAddress | undefined;
+    return !address || callRules.networksOf(address.service).every((name) => joinedNetworksOf(address).includes(name));
   }
   const { node_id: node, reissue, subject = '' } = (record as RevokedCertificate | undefined) ?? {};
   const service = subject.split('/service/')[1];

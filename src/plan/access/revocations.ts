@@ -1,11 +1,19 @@
 // Decides which changes of records take access away, so that a command must wait until the nodes enforce them. Pure.
 import type { Revocation } from '#model/access/revocation.ts';
-import type { ClusterMeta, Grant, MTLSPolicy } from '#model/core/generated.ts';
+import type { ClusterMeta, Grant, MTLSPolicy, Service } from '#model/core/generated.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
+import { joinedNetworksOf } from '#model/network/defaults.ts';
 import { meshAccessOf } from '#plan/network/policies/access-policy.ts';
 
 /** The kinds of records whose enforcement a node confirms. */
-export const enforcedKinds: ReadonlySet<Kind> = new Set(['cluster', 'grant', 'peer', 'policy', 'revoked-certificate']);
+export const enforcedKinds: ReadonlySet<Kind> = new Set([
+  'cluster',
+  'grant',
+  'peer',
+  'policy',
+  'revoked-certificate',
+  'service-address',
+]);
 
 /** `before` is undefined for a new record, and `after` for a deleted one. */
 interface RecordChange {
@@ -30,11 +38,20 @@ function mayTakeAccess({ after, before, kind }: RecordChange): boolean {
       return mayRefuseCalls(before as MTLSPolicy | undefined, after as MTLSPolicy | undefined);
     case 'grant':
       return isNarrower(before as Grant | undefined, after as Grant | undefined);
+    case 'service':
+      return before !== undefined && after !== undefined && leavesNetwork(before as Service, after as Service);
     case 'cluster':
       return before !== undefined && after !== undefined && isDenying(after) && !isDenying(before);
     default:
       return false;
   }
+}
+
+type Member = Pick<Service, 'networks' | 'stack'>;
+
+/** Checks whether a service, or its address, has a network before that it lacks afterwards. */
+export function leavesNetwork(before: Member, after: Member): boolean {
+  return joinedNetworksOf(before).some((network) => !joinedNetworksOf(after).includes(network));
 }
 
 const isDenying = (meta: AnyRecord): boolean => meshAccessOf(meta as ClusterMeta) === 'deny';

@@ -140,16 +140,18 @@ test('MariaDB is held in another volume, and keeps its identity through a restar
   await ctl(0, 'stack delete blog --yes');
 });
 
-test('a database in a volume in memory may be new at each start', async () => {
-  await cluster.first.must('docker volume create --opt type=tmpfs --opt device=tmpfs memory');
+test('a database in a bind mount in memory may be new at each start', async () => {
   const run = {
     image: postgres(15),
     env: { POSTGRES_PASSWORD: 'secret' },
-    volumes: [{ source: 'memory', target: '/var/lib/postgresql/data' }],
+    volumes: [{ source: '/dev/shm/scratch', target: '/var/lib/postgresql/data' }],
   };
-  await cluster.admin.apply([{ name: 'scratch', protocol: 'tcp', ports: { tcp: 5432 }, run }], wait);
-  await ctl(0, `rollout restart scratch ${wait}`);
-  await ctl(0, 'delete service scratch');
+  const scratch = { name: 'scratch', protocol: 'tcp', ports: { tcp: 5432 }, run };
+  for (let start = 0; start < 2; start++) {
+    await cluster.first.must('rm -rf /dev/shm/scratch; mkdir /dev/shm/scratch');
+    await cluster.admin.apply([scratch], '--allow-host-access', wait);
+    await ctl(0, `delete service scratch ${wait}`);
+  }
 });
 
 test('db upgrade, its rollback and the restore of a dump need no decision', async () => {

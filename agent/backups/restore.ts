@@ -203,7 +203,7 @@ function withOffer(
 ): ResticDamaged {
   const next = order.skips_damaged
     ? 'The repository needs a repair first, which the controller starts within an hour. Then run the command again'
-    : `Take another backup, or restore the undamaged files: ${restoreCommand(slot)} ${id} --skip-damaged`;
+    : `Restore another backup, or only the undamaged files of this one: ${restoreCommand(slot)} ${id} --skip-damaged`;
   return new ResticDamaged(code, message, { next });
 }
 
@@ -417,11 +417,11 @@ async function lostIn({ restic }: Session, { id, paths }: Snapshot, { order }: O
   const lost = await restic.lostIn(id);
   const isLost = (volume: string): boolean => lost.some(({ path }) => isWithin(volume, path));
   if (paths.every(isLost))
-    throw new PhotonError('process_failed', `all of the backup ${id} is damaged`, { next: 'Take another backup' });
+    throw new PhotonError('process_failed', `all of the backup ${id} is damaged`, { next: 'Restore another backup' });
   const isInPlace = order.volumes.some(({ from }) => from === undefined);
   if (isInPlace && (lost.some(isInDump) || paths.some(isLost)))
     throw new PhotonError('process_failed', `the dump or a whole volume of the backup ${id} is damaged`, {
-      next: 'Take another backup, or restore its other files with --as NAME',
+      next: 'Restore another backup, or only the other files of this one, with --as NAME',
     });
   return lost;
 }

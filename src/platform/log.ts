@@ -60,7 +60,7 @@ function prettified(destination: DestinationStream): DestinationStream {
 export function createLog(options: LogOptions): Log {
   const outputTo = (descriptor: number, output: string): LogOutput =>
     new LogOutput(descriptor, (lines) =>
-      logger.warn({ lines, output }, 'dropped log lines, because their output did not take them'),
+      logger.warn({ lines, output }, 'dropped log lines, because the log could not be written'),
     );
   const plain = options.destination ?? outputTo(2, 'stderr');
   const shown = options.format === 'pretty' ? prettified(plain) : plain;

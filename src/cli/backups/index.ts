@@ -31,8 +31,8 @@ export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Ar
   group.command('list [service]').run((context, slots) => list(context, slots));
   group
     .command('delete [service]')
-    .option('--damaged', 'those that a repair has found damaged')
-    .option('--inherited', 'those from before the last install --restore')
+    .option('--damaged', 'delete the backups that a repair has found damaged')
+    .option('--inherited', 'delete the backups from before the last restore of the cluster')
     .option('--keep-files', 'only remove inherited backups from the lists of this cluster')
     .addOption(yesFlag())
     .run((context, slots, { damaged, inherited, keepFiles, yes }) => {
@@ -64,7 +64,9 @@ async function deleteBackups(context: Context, input: BackupDeletion, yes: boole
   printResult(context, started, ({ includes_cluster: includesCluster }) => {
     if (input.keepFiles) terminal.out('the inherited backups are no longer listed; their files stay\n');
     if (includesCluster)
-      terminal.out('the controller deletes the inherited backups of the cluster itself after its next one\n');
+      terminal.out(
+        'the controller deletes the inherited backups of the cluster itself after the next cluster backup\n',
+      );
   });
   if (input.keepFiles || started.repositories.length === 0) return exitCodes.done;
   return showWait(context, ops.waitBackupDeletion({ repositories: started.repositories }), forEverMs);

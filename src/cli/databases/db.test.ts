@@ -15,6 +15,11 @@ test('db shell passes on a database that no service has asked for, unless the se
   await assert.rejects(ctl(context, 'db', 'shell', 'cache', '-d', 'app_shop'), /has no database app_shop/);
 });
 
+test('db shell of a service that db create has not created suggests exec', async () => {
+  const context = await cluster();
+  await assert.rejects(ctl(context, 'db', 'shell', 'shop-db'), { next: /photoncloud-ctl exec shop-db/ });
+});
+
 test('db shell refuses to choose between two primaries', async () => {
   const context = await cluster();
   for (const at of [1, 2, 3])

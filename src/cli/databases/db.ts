@@ -73,18 +73,15 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
     .runOnService(async (context, name, words, { database }) => {
       const server = (await context.ops.listDatabases()).find((one) => one.server === name);
       const engine = server && parseImage(server.image)?.engine;
+      if (!engine)
+        throw new PhotonError('not_found', `${name} is not a server of db create`, {
+          next: `To list the servers: photoncloud-ctl db list. For a database of your own service, run its client with: photoncloud-ctl exec ${name} CLIENT`,
+        });
       // A restored server has databases that no service has asked for.
-      if (
-        !engine ||
-        (database !== undefined && engine.isSingle && !server.databases.some((one) => one.database === database))
-      )
-        throw new PhotonError(
-          'not_found',
-          engine ? `${name} has no database ${database}` : `there is no database server ${name}`,
-          {
-            next: 'To list them: photoncloud-ctl db list',
-          },
-        );
+      if (database !== undefined && engine.isSingle && !server.databases.some((one) => one.database === database))
+        throw new PhotonError('not_found', `${name} has no database ${database}`, {
+          next: 'To list them: photoncloud-ctl db list',
+        });
       const [primary, second] = server.members?.filter(({ role }) => role === 'primary') ?? [];
       const next = `To see why: photoncloud-ctl why ${name}`;
       if (server.members && !primary) throw new PhotonError('not_found', `${name} has no known primary`, { next });

@@ -106,7 +106,7 @@ export const backupReasons = {
   data_verify_failed: failed(
     'verify the backup of',
     (slot) =>
-      `do not rely on this backup. Fix the cause; the controller has a damaged repository repaired. Then: photoncloud-ctl backup run ${slot}`,
+      `do not rely on this backup. Fix the cause; if the repository is damaged, the controller starts a repair. Then run: photoncloud-ctl backup run ${slot}`,
   ),
   data_verify_inconclusive: failed(
     'finish the verification of',
@@ -122,9 +122,9 @@ export const backupReasons = {
   backups_damaged: row(
     { slot: 'text', number: 'number', ids: 'texts' },
     ({ ids, number, slot }) =>
-      `${slot} has ${count(number, 'damaged backup')}, and its repository frees no space meanwhile: ${ids.join(', ')}${number > ids.length ? ', …' : ''}`,
+      `${slot} has ${count(number, 'damaged backup')} (${ids.join(', ')}${number > ids.length ? ', …' : ''}), so restic frees no space in its repository`,
     (_, { slot }) =>
-      `the repository is repaired for the next backup, which may make these whole too. To get the undamaged files of a volume: ${restoreCommand(slot)} ID --skip-damaged --as NAME. To delete them: photoncloud-ctl backup delete ${slot} --damaged`,
+      `the next backup repairs them if the volume still has the lost data. To get the undamaged files of a volume: ${restoreCommand(slot)} ID --skip-damaged --as NAME. To delete them: photoncloud-ctl backup delete ${slot} --damaged`,
   ),
   // Archives of WAL.
   archive_stalled: row(
@@ -184,7 +184,7 @@ export const backupReasons = {
   restore_failed: row(
     { ...restore, problem: 'text?' },
     ({ problem = 'no reason is recorded', to, volume }) => `could not restore ${volume} on ${to}: ${problem}`,
-    'fix that, and run the restore command again; the data in use has not changed',
+    'fix the cause and retry, or restore another backup; the data in use has not changed',
   ),
   /** `problem`: the volumes that the backup lacks. */
   restore_done: row(

@@ -35,7 +35,7 @@ export const placementReasons = {
       if (lacks.length === 1 && lacks[0]?.includes('max_per_node'))
         return 'add a node: placement.max_per_node allows no more on the present ones';
       if (lacks.length === 1 && lacks[0]?.includes('the share of'))
-        return 'add a node, run less in the stack, or let an operator raise its share: see docs/guides/quotas.md';
+        return 'add a node, run fewer instances of the stack, or ask an operator to raise its share: see docs/guides/quotas.md';
       return 'free capacity on a node, add a node, or ask for less: lower its limits of CPU and memory, or change its placement or ports';
     },
   ),

@@ -57,5 +57,5 @@ export function describeShare({ pool, share, stack }: Share): string {
 export function adviceOnShare({ pool, stack }: Omit<Share, 'share'>): string {
   return stack === undefined
     ? 'delete some of these services, or move them into stacks, each of which has its own share'
-    : `use fewer in the stack; or an operator sets ${pool} in its quota: ${editCommand('quota', stack)}, or apply a new one as in docs/guides/quotas.md`;
+    : `use fewer in the stack, or ask an operator to raise ${pool} in its quota: ${editCommand('quota', stack)}. To create a quota, see docs/guides/quotas.md`;
 }

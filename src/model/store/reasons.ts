@@ -89,7 +89,7 @@ export const storeReasons = {
   ),
   store_member_down: row(
     { host: 'text' },
-    ({ host }) => `its member at ${host} is down, hangs or is cut off; if most members are, the store stops`,
+    ({ host }) => `its member at ${host} is down, hangs or is cut off; the store stops if most members are down`,
     (_, { host }) =>
       `check the machine ${host}, its disk and its network. There, read journalctl -u photoncloud-etcd, and run: systemctl restart photoncloud-etcd. For a machine that is lost permanently: docs/guides/control-plane.md`,
   ),

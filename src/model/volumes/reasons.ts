@@ -147,7 +147,7 @@ export const volumeReasons = {
       return `it has started on a new database in ${path}, so it gets no calls${kept}; nothing was deleted`;
     },
     ({ service }, { slot }) =>
-      `to return to the previous database, deploy the previous image, mounts and settings again, or run: photoncloud-ctl rollout undo ${service}; or continue with the new one, without the previous data: photoncloud-ctl volume start-empty ${slot}`,
+      `return to the previous database: photoncloud-ctl rollout undo ${service}, or deploy the previous image, mounts and settings. To continue without the previous data instead: photoncloud-ctl volume start-empty ${slot}`,
     'critical',
   ),
   /** `volume`: its name or path. */

@@ -129,7 +129,7 @@ async function startRestore(
       `its last dump lacks writes that its archive of WAL has, up to ${later}`,
       {
         where: `service/${name}`,
-        next: `To restore them: ${restoreToTimeCommand(name, later)} --machine-is-off. To take a dump anyway, name its ID`,
+        next: `To restore them: ${restoreToTimeCommand(name, later)} --machine-is-off. To restore a dump anyway, name its ID`,
       },
     );
   const revision = undo && (await checkUndo(context, tables, service, undo));

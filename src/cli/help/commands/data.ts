@@ -209,6 +209,7 @@ export const dataTexts: CommandTexts = {
     examples: {
       'Open the database of an app': 'db shell main -d app_shop_web',
       'Run one query': "db shell main -- -c 'SELECT 1'",
+      "Open an app's database as the administrator; in MariaDB, use -D": 'db shell main -- -d app_shop_web',
     },
   },
   'db restore': {

@@ -112,6 +112,7 @@ const rows: readonly Row[] = [
   ['node leave *', 'remove the node $1', (node) => run('leaveNode', { node, timeoutMs: 3_600_000 }, 'it is drained, and then deleted. Keep this page open until then')],
   ['grant add *', 'review the host access of $1', (service) => run('addGrant', { services: [service] }, 'the next step shows the access that it asks for')],
   ['grant add$', 'open the overview', '/'],
+  ['backup delete * --damaged', 'delete the damaged backups of $1', (slots) => run('deleteBackups', { slots, which: 'damaged', confirm: true }, 'their undamaged files are lost too')],
   ['backup include *', 'include $1 in backups', (name) => run('includeInBackups', { name, isIncluded: true }, 'backups include it from now on')],
   ['backup exclude *', 'exclude $1 from backups', (name) => run('includeInBackups', { name, isIncluded: false }, 'it gets no more backups')],
   ['volume move * --cancel', 'cancel the move of $1', (name) => run('cancelMove', { name }, 'the data stays where it was')],

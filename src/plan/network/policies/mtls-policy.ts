@@ -119,7 +119,7 @@ function standardOf(environment: Environment, settings: ModeSettings | undefined
 /** A caller as its handshake identified it. */
 export type Caller = { transport: 'mtls'; source: string } | { transport: 'tls' | 'plain' };
 
-/** Named sources with the same mode accept the same transports, so one stands for all. */
+/** Named sources with the same mode accept the same transports, so one represents all. */
 const firstSourceOfEachMode = oncePerTarget((scope) => {
   const byMode = Map.groupBy(namedSources(scope, hasMode), (source) => {
     const policy = mostSpecific(scope, source, hasMode);

@@ -141,15 +141,18 @@ test("the primary's Patroni hangs: it restarts, and the server has one primary a
 test('a primary that is busy, and then out of connections, is not killed', async () => {
   const primary = await primaryAmong();
   const started = await startedAt(primary);
-  const clients = (count: number, text: string): Promise<string> =>
-    inMember(primary, `for _ in $(seq ${count}); do nice psql -U postgres -c '${text}' >/dev/null 2>&1 & done; wait`);
-  await docker(['update', '--cpus=0.5', nameOf(primary)]);
+  const psql = '/usr/lib/postgresql/$PG_MAJOR/bin/psql -U postgres';
   // Each load lasts twice as long as a hang may.
-  await clients(60, 'DO $x$ BEGIN WHILE clock_timestamp() < now() + interval $y$30s$y$ LOOP END LOOP; END $x$');
-  const sleeping = clients(110, 'SELECT pg_sleep(30)');
-  await waitFor('a refusal', () => assert.rejects(sql(primary, 'SELECT'), /too many clients/).then(() => true));
-  await sleeping;
+  const spin = 'DO $x$ BEGIN WHILE clock_timestamp() < now() + interval $y$30s$y$ LOOP END LOOP; END $x$';
+  await docker(['update', '--cpus=0.5', nameOf(primary)]);
+  await inMember(primary, `for _ in $(seq 60); do ${psql} -c '${spin}' & done; wait`);
   await docker(['update', '--cpus=1', nameOf(primary)]);
+
+  // The clients keep their connections until their input ends.
+  const whileRefused = `until ${psql} -c SELECT 2>&1 | grep -q 'too many clients'; do sleep 1; done; sleep 30`;
+  const connect = `for _ in $(seq 100); do until ${psql} <&3 2>/dev/null; do sleep 1; done & done; wait`;
+  await inMember(primary, `{ ${whileRefused}; } | { ${connect}; } 3<&0`);
+
   assert.equal(await startedAt(primary), started);
   assert.ok(await write(primary));
 });

@@ -26,6 +26,10 @@ const inMember = (slot: number, script: string): Promise<string> => docker(['exe
 const output = (slot: number): Promise<string> => docker(['logs', nameOf(slot)]);
 const startedAt = (slot: number): Promise<string> => sql(slot, 'SELECT pg_postmaster_start_time()');
 const postmaster = '$(head -n 1 $PGDATA/postmaster.pid)';
+/** The member's script looks there first. */
+const programs = '/usr/lib/postgresql/$PG_MAJOR/bin';
+const writeProgram = (name: string, script: string): string =>
+  `printf '%s\\n' '#!/bin/sh' '${script}' >${programs}/${name}; chmod +x ${programs}/${name}`;
 const processNamed = (name: string): string => `$(grep -lx ${name} /proc/[0-9]*/comm | cut -d/ -f3)`;
 
 async function synchronousStandbyOf(primary: number): Promise<number> {
@@ -112,13 +116,16 @@ test('the synchronous standby is paused, and then its postmaster hangs: the prim
   assert.equal(await startedAt(primary), started);
 });
 
-test("the primary's etcd hangs: the check warns until it has restarted, and PostgreSQL does not restart", async () => {
+test("the primary's etcd hangs: the check warns until its slow restart has ended, and PostgreSQL stays", async () => {
   const primary = await primaryAmong();
   const started = await startedAt(primary);
+  // Its start takes longer than a hang may.
+  await inMember(primary, writeProgram('etcd', 'sleep 22; exec /usr/bin/etcd "$@"'));
   await inMember(primary, `kill -STOP ${processNamed('etcd')}`);
   const warning = `warning: etcd of slot ${primary} is down`;
   await waitFor('the warning', async () => (await isReady(primary)).endsWith(warning));
   await waitFor('its end', async () => !(await isReady(primary)).includes('warning'));
+  await inMember(primary, `rm ${programs}/etcd`);
   assert.equal(await startedAt(primary), started);
 });
 
@@ -141,7 +148,7 @@ test("the primary's Patroni hangs: it restarts, and the server has one primary a
 test('a primary that is busy, and then out of connections, is not killed', async () => {
   const primary = await primaryAmong();
   const started = await startedAt(primary);
-  const psql = '/usr/lib/postgresql/$PG_MAJOR/bin/psql -U postgres';
+  const psql = `${programs}/psql -U postgres`;
   // Each load lasts twice as long as a hang may.
   const spin = 'DO $x$ BEGIN WHILE clock_timestamp() < now() + interval $y$30s$y$ LOOP END LOOP; END $x$';
   await docker(['update', '--cpus=0.5', nameOf(primary)]);
@@ -160,12 +167,10 @@ test('a primary that is busy, and then out of connections, is not killed', async
 test("a primary is not killed because its watcher's psql is too slow to connect", async () => {
   const primary = await primaryAmong();
   const started = await startedAt(primary);
-  const psql = '/usr/lib/postgresql/$PG_MAJOR/bin/psql';
-  const slow = String.raw`#!/bin/sh\necho >>/tmp/attempts\nexec sleep 60\n`;
-  await inMember(primary, `mv ${psql} ${psql}.real; printf '${slow}' >${psql}; chmod +x ${psql}`);
+  await inMember(primary, `mv ${programs}/psql /tmp; ${writeProgram('psql', 'echo >>/tmp/attempts; exec sleep 60')}`);
   // Four attempts in a row are a hang.
   await waitFor('six attempts', async () => Number(await inMember(primary, 'wc -l </tmp/attempts')) >= 6);
-  await inMember(primary, `mv ${psql}.real ${psql}`);
+  await inMember(primary, `mv /tmp/psql ${programs}`);
   assert.equal(await startedAt(primary), started);
 });
 

@@ -23,6 +23,9 @@ const cleanup = { tries: 50, everyMs: 100 };
 /** The connections that wait for the start of their container, by its id. Another client starts it. */
 const attaching = new Map<string, () => Promise<void>>();
 
+/** The names of containers that `createContainer` may still replace, as a list has them. */
+const provisional = new Set<string>();
+
 export async function createContainer(apis: Apis, { options }: Request): Promise<unknown> {
   const { _body: body, _query: query } = options as { _body: Docker.ContainerCreateOptions; _query: { name: string } };
   const spec = podmanSpec(query.name, body, await podmanImage(apis, body.Image ?? ''), {
@@ -33,6 +36,12 @@ export async function createContainer(apis: Apis, { options }: Request): Promise
   for (const { Source: name, Type: type, VolumeOptions: volume } of body.HostConfig?.Mounts ?? [])
     if (type === 'volume') await createVolume(apis, { Name: name, Labels: volume?.Labels ?? {} });
 
+  provisional.add(`/${query.name}`);
+  return createResolved(apis, spec).finally(() => provisional.delete(`/${query.name}`));
+}
+
+/** Creates a container whose working directory has no symlink. */
+async function createResolved(apis: Apis, spec: object): Promise<unknown> {
   const create = (_body: object): Promise<{ Id: string }> =>
     apis.libpod({ method: 'POST', path: '/containers/create', options: { _body } });
   const created = await create(spec);
@@ -43,6 +52,12 @@ export async function createContainer(apis: Apis, { options }: Request): Promise
   // Only a container shows the symlinks of its image, and its working directory can't change.
   await apis.libpod({ method: 'DELETE', path: `/containers/${created.Id}?`, options: { volumes: true } });
   return create({ ...spec, work_dir: directory });
+}
+
+/** Leaves out provisional containers: a task whose container vanishes counts as ended. */
+export async function listContainers({ docker }: Apis, request: Request): Promise<Docker.ContainerInfo[]> {
+  const listed = await docker<Docker.ContainerInfo[]>(request);
+  return listed.filter(({ Names: names }) => !names.some((name) => provisional.has(name)));
 }
 
 async function seccompFile(): Promise<string> {

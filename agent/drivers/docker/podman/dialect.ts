@@ -9,6 +9,7 @@ import {
   commitContainer,
   createContainer,
   inspectContainer,
+  listContainers,
   readContainer,
   removeContainer,
   startContainer,
@@ -22,6 +23,7 @@ type Answer = (apis: Apis, request: Request, id: string) => unknown;
 
 const answers: readonly [RegExp, Answer][] = [
   [/^POST \/containers\/create$/, createContainer],
+  [/^GET \/containers\/json$/, listContainers],
   [/^GET \/containers\/([^/]+)\/json$/, (apis, _request, id) => inspectContainer(apis, id)],
   [/^POST \/containers\/([^/]+)\/attach$/, attachLater],
   [/^POST \/containers\/([^/]+)\/start$/, startContainer],

@@ -634,16 +634,21 @@ for (const { databases, hasLocks } of [
     await server.sql(`CREATE USER app;
       ${databases.map((name) => `CREATE DATABASE ${name}; GRANT ALL ON ${name}.* TO app;`).join('')}
       ${tables.map((table, at) => `CREATE TABLE ${table} ENGINE = ${tablesByEngine[at]} AS SELECT 0 n;`).join('')}`);
+    // Many writes must fit between the dumps of two tables, even if the disk is slow.
+    await server.sql(`SET GLOBAL innodb_flush_log_at_trx_commit = 0, GLOBAL aria_group_commit = soft;
+      CREATE TABLE shop.table0_long AS SELECT seq FROM shop.seq_1_to_200000`);
     const updates = tables.map((table) => `UPDATE ${table} SET n = n + 1;`).join('');
     const locked = `LOCK TABLES ${tables.map((table) => `${table} WRITE`).join()}; ${updates} UNLOCK TABLES;`;
     await server.inside(`yes '${hasLocks ? locked : updates}' | mariadb --user=app >/tmp/writer 2>&1 &`);
     const counts = async (of: Server): Promise<number[]> =>
       (await of.sql(tables.map((table) => `SELECT n FROM ${table};`).join(''))).trim().split('\n').map(Number);
     await waitFor('writes', async () => (await counts(server)).every((n) => n > 0));
+    const beforeDump = Math.max(...(await counts(server)));
 
     const { code, server: restored, stderr } = await copy(mariadb, server);
     assert.equal(code, 0, stderr);
     const found = await counts(restored);
+    assert.ok(Math.min(...found) > beforeDump, 'the app has stopped writing');
     assert.deepEqual(
       found,
       found.toSorted((a, b) => b - a),
@@ -701,7 +706,8 @@ test("the encoding that an app of PostgreSQL sets for its clients ends no text o
   await server.sql(String.raw`CREATE USER app; CREATE DATABASE shop OWNER app;
     \connect shop app
     CREATE VIEW v AS SELECT ARRAY['¥', ']; CREATE ROLE intruder SUPERUSER; --'] AS texts;
-    ALTER DATABASE shop SET client_encoding = SJIS; ALTER DATABASE shop SET standard_conforming_strings = off;`);
+    ALTER DATABASE shop SET client_encoding = SJIS; ALTER DATABASE shop SET standard_conforming_strings = off;
+    ALTER DATABASE shop SET backslash_quote = on;`);
   const { code, server: restored, stderr } = await copy(postgres, server);
   assert.equal(await restored.sql(intruders), '');
   assert.equal(code, 0, stderr);

@@ -10,7 +10,7 @@ import {
 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { after, afterEach, before, describe, it } from 'node:test';
+import { after, afterEach, before, describe, it, type TestContext } from 'node:test';
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import type { Store } from '#platform/ports.ts';
@@ -19,7 +19,9 @@ import { requestFor } from './testing/floods.ts';
 import { data, endHeaders, headers, preface } from './testing/frames.ts';
 
 const limits = { clientBytes: 16_000_000, clientConnections: 250, clientCalls: 1000 };
-type Name = 'greedy' | 'honest';
+/** The services of one stack. */
+const gang = Array.from({ length: 8 }, (_, at) => `gang-${at}` as const);
+type Name = 'greedy' | 'honest' | (typeof gang)[number];
 
 let mesh: Mesh;
 const controls = new Map<Name, number>();
@@ -51,6 +53,12 @@ before(async () => {
     controls.set(name, control);
     const { certPem: cert, keyPem: key } = await mesh.placeIdentity(name);
     identities.set(name, createSecureContext({ cert, key }));
+    await mesh.place({ name, control });
+  }
+  for (const name of gang) {
+    const control = await freePort();
+    controls.set(name, control);
+    await mesh.service(name, { stack: 'gang' });
     await mesh.place({ name, control });
   }
   store = mesh.memory.client('mesh');
@@ -155,8 +163,10 @@ for (const [client, open] of Object.entries(doors)) {
   });
 }
 
-it('a service that calls hundreds of unknown names leaves others room for a first call', async (t) => {
-  const open: Open = (name) => tcp(controls.get(name));
+const atControl: Open = (name) => tcp(controls.get(name));
+
+/** Keeps the store from responding about the names that begin with `nobody-`, until the test ends. */
+function delayUnknownNames(t: TestContext): void {
   const listed = Promise.withResolvers<void>();
   t.after(() => listed.resolve());
   const list = store.list.bind(store);
@@ -164,13 +174,25 @@ it('a service that calls hundreds of unknown names leaves others room for a firs
     if (args[0].includes('/nobody-')) await listed.promise;
     return list(...args);
   });
+}
 
-  for (let from = 0; from < 900; from += 90) {
-    const session = sessionOf(open, 'greedy');
-    for (let at = from; at < from + 90; at++)
-      session.request({ ':path': '/', ':authority': `nobody-${at}` }).on('error', () => undefined);
-    // Its response follows the requests before it.
-    await once(session.request({ ':path': '/', ':authority': 'not.a.service' }), 'response');
-  }
-  assert.match(await call(open, 'honest', 'missing'), /unknown_service/);
+/** Begins calls to 90 new names, and resolves when the sidecar has them all. */
+async function callUnknownNames(name: Name, round = 0): Promise<void> {
+  const session = sessionOf(atControl, name);
+  for (let at = 0; at < 90; at++)
+    session.request({ ':path': '/', ':authority': `nobody-${name}-${round}-${at}` }).on('error', () => undefined);
+  // Its response follows the requests before it.
+  await once(session.request({ ':path': '/', ':authority': 'not.a.service' }), 'response');
+}
+
+it('a service that calls hundreds of unknown names leaves others room for a first call', async (t) => {
+  delayUnknownNames(t);
+  for (let round = 0; round < 10; round++) await callUnknownNames('greedy', round);
+  assert.match(await call(atControl, 'honest', 'missing'), /unknown_service/);
+});
+
+it('eight services of a stack that call unknown names leave others room for a first call', async (t) => {
+  delayUnknownNames(t);
+  for (const name of gang) await callUnknownNames(name);
+  assert.match(await call(atControl, 'honest', 'absent'), /unknown_service/);
 });

@@ -85,7 +85,7 @@ export class MeshService {
   readonly names: NamesOfCaller = {
     current: () => this.#currentNames(),
     loaded: (ms) => this.#loadNames(ms),
-    target: (service, ms) => this.#ports.discovery.targetKnown(service, ms),
+    target: (service, ms) => this.#ports.discovery.targetKnown(service, ms, this.#config.name),
   };
   readonly #ports: ServicePorts;
   readonly #log: Log;
@@ -138,7 +138,7 @@ export class MeshService {
       ownHosts: () => this.#ownHosts(),
     });
     const stackNames = (): StackNames | Promise<StackNames> => this.#currentNames() ?? this.#loadedNames();
-    const stackOf = (target: string): string | undefined => ports.discovery.target(target)?.stack;
+    const stackOf = (target: string): string | undefined => ports.discovery.watched(target)?.stack;
     const outboundOf = (client: Client): Outbound =>
       new Outbound({ ...shared, stackNames, stackOf, client, calls: this.#calls, accessLog: this.#accessLog });
     this.#outbound = outboundOf(this.#client);

@@ -49,6 +49,33 @@ test('unknown service names do not use up the room for existing ones', async () 
   await discovery.close();
 });
 
+test('a stack whose own services have all watches gives one up for the first call of another, and does not get it back', async () => {
+  const clock = new SimulatedClock();
+  const store = new MemoryStore(clock).client('mesh');
+  const put = (key: string, record: object) =>
+    store.transact([], [{ type: 'put', key, value: JSON.stringify(record) }]);
+  const meta = { cluster_id: clusterId, environment: 'test', created_at: timestamp(clock.now()) };
+  await put(keyOf(clusterId, 'cluster'), meta);
+  const gang = ['gang-a', 'gang-b', 'gang-c', 'gang-d'];
+  for (const service of [...gang, 'gang-app', 'shop-app', 'shop-db'])
+    await put(keyOf(clusterId, 'call-target', service), { service, spec: { ...spec, stack: service.slice(0, 4) } });
+  const ports = { store, clock, random: seededRandom(1), log: silentLog };
+  const discovery = new Discovery({ ...ports, clusterId, stateDir: undefined, idleMs: 600_000, maxTargets: 4 });
+  const exists = async (service: string, caller: string) => {
+    const answer = discovery.targetKnown(service, 3000, caller);
+    await clock.advance(100);
+    return (await answer)?.exists;
+  };
+  await discovery.open();
+  for (const service of ['gang-app', 'shop-app']) discovery.pin(service);
+
+  for (const service of gang) assert.equal(await exists(service, 'gang-app'), true, service);
+  assert.equal(await exists('shop-db', 'shop-app'), true);
+  assert.equal(await exists('gang-a', 'gang-app'), undefined);
+  assert.ok(discovery.watched('shop-db'));
+  await discovery.close();
+});
+
 test('a store restored from an older state, which has grown past the highest revision seen, is not trusted until its epoch is raised', async () => {
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);

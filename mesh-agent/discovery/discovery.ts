@@ -1,8 +1,9 @@
 // The mesh agent's copy of the cluster's records: always policies and revocations, and each called service from its
 // first call.
-// Guarantees: answers from memory; stops watching unused services; limits the number of watches. Unknown records are
-// reported as 'unknown', so that callers can refuse. While the store is unreachable, the last known records stay in
-// effect, future revocations still start on time, and `staleMs` reports the age.
+// Guarantees: answers from memory; stops watching unused services; limits the number of watches, and no stack keeps
+// them from a stack with fewer. Unknown records are reported as 'unknown', so that callers can refuse. While the store
+// is unreachable, the last known records stay in effect, future revocations still start on time, and `staleMs` reports
+// the age.
 import { join } from 'node:path';
 import { contain } from '#platform/exceptions.ts';
 import { diskFiles } from '#platform/system/files.ts';
@@ -91,6 +92,7 @@ export interface DiscoveryOptions extends ClusterPorts {
   stateDir: string | undefined;
   /** A service without calls for this long is no longer watched. */
   idleMs: number;
+  /** Without the services that this agent serves. */
   maxTargets: number;
 }
 
@@ -101,6 +103,8 @@ interface Watched {
   openedAt: number;
   usedAt: number;
   pinned: number;
+  /** The service whose call began the watch. */
+  caller: string;
   target: Target | undefined;
 }
 
@@ -270,11 +274,11 @@ export class Discovery {
 
   /**
    * Returns the current knowledge of a service, such as `back`, or of an extra port, such as `back:9443`. It is watched
-   * from now on. Undefined if too many services are watched.
+   * from now on. Undefined if too many services are watched. `caller`: the service that needs it.
    */
-  target(name: string): Target | undefined {
+  target(name: string, caller = ''): Target | undefined {
     const { service, ...called } = parseCalledName(name);
-    const watched = this.#watch(service);
+    const watched = this.#watch(service, caller);
     if (!watched) return undefined;
     watched.usedAt = this.#options.clock.monotonic();
     return calledIn(this.#targetOf(service, watched), called);
@@ -293,8 +297,8 @@ export class Discovery {
    * Waits up to `waitMs` until the service and the policies are known. Uses the saved file only if the store does not
    * respond soon.
    */
-  async targetKnown(name: string, waitMs: number): Promise<Target | undefined> {
-    const watched = this.#watch(parseCalledName(name).service);
+  async targetKnown(name: string, waitMs: number, caller = ''): Promise<Target | undefined> {
+    const watched = this.#watch(parseCalledName(name).service, caller);
     if (!watched) return undefined;
     const live = (): boolean => this.isLive && watched.records.isLive;
     const known = (): boolean => this.isKnown && watched.records.isKnown;
@@ -302,12 +306,12 @@ export class Discovery {
     const sinceMs = clock.monotonic() - Math.max(watched.openedAt, this.#openedAt);
     if (!live() && sinceMs < fileAfterMs) await this.#waitFor(live, Math.min(waitMs, fileAfterMs - sinceMs));
     if (!known()) await this.#waitFor(known, waitMs);
-    return this.target(name);
+    return this.target(name, caller);
   }
 
   /** Keeps a service watched until the returned function is called, for the services that this agent serves. */
   pin(service: string): () => void {
-    const watched = this.#watch(service, true);
+    const watched = this.#watch(service, service, true);
     if (!watched) return () => undefined;
     watched.pinned++;
     let held = true;
@@ -325,10 +329,10 @@ export class Discovery {
     await Promise.all([this.#base.close({ keep: true }), ...all.map(({ records }) => records.close())]);
   }
 
-  #watch(service: string, always = false): Watched | undefined {
+  #watch(service: string, caller: string, always = false): Watched | undefined {
     const found = this.#watched.get(service);
     if (found) return found;
-    if (!always && !this.#hasRoom()) return undefined;
+    if (!always && !this.#makeRoom(caller)) return undefined;
     const { clusterId, clock, log } = this.#options;
     const file = this.#fileOf(service);
     const records = new Records({
@@ -353,6 +357,7 @@ export class Discovery {
       openedAt: clock.monotonic(),
       usedAt: clock.monotonic(),
       pinned: 0,
+      caller,
       target: undefined,
     };
     this.#watched.set(service, watched);
@@ -364,23 +369,42 @@ export class Discovery {
     return stateDir === undefined ? noStateFile : stateFile(this.#files, join(stateDir, clusterId, `${name}.json`));
   }
 
-  /**
-   * Applications choose these names, so the least recently used unknown service makes room for a new one. While the
-   * store is unreachable, only a service without waiting callers does.
-   */
-  #hasRoom(): boolean {
-    const { maxTargets, clock } = this.#options;
+  /** Makes room for another watch, and returns false if there is none for this caller. */
+  #makeRoom(caller: string): boolean {
+    const { maxTargets } = this.#options;
     if (this.#watched.size < maxTargets) return true;
     this.#closeIdle();
-    if (this.#watched.size < maxTargets) return true;
-    const [oldest] = [...this.#watched]
-      .filter(([service, watched]) => {
-        const { known, exists } = this.#targetOf(service, watched);
-        return watched.pinned === 0 && !exists && (known || clock.monotonic() - watched.usedAt >= sweepMs);
-      })
-      .sort(([, one], [, other]) => one.usedAt - other.usedAt);
-    if (oldest) this.#forget(...oldest);
-    return oldest !== undefined;
+    const called = [...this.#watched].filter(([, { pinned }]) => pinned === 0);
+    if (called.length < maxTargets) return true;
+
+    called.sort(([, one], [, other]) => one.usedAt - other.usedAt);
+    const displaced = called.find((entry) => this.#isUseless(...entry)) ?? this.#oldestOfLargestStack(called, caller);
+    if (displaced) this.#forget(...displaced);
+    return displaced !== undefined;
+  }
+
+  /**
+   * Checks whether the service of a watch is missing: apps choose these names. While the store is unreachable, that is
+   * assumed of an unknown service without waiting callers.
+   */
+  #isUseless(service: string, watched: Watched): boolean {
+    const { known, exists } = this.#targetOf(service, watched);
+    return !exists && (known || this.#options.clock.monotonic() - watched.usedAt >= sweepMs);
+  }
+
+  /**
+   * Returns the first watch of the stack that has the most; undefined unless that stack would still have as many as the
+   * caller's. A watch counts for the stack of its service, as routes have one caller, and otherwise for its caller's.
+   */
+  #oldestOfLargestStack(called: readonly [string, Watched][], caller: string): [string, Watched] | undefined {
+    const stackOfCaller = (name: string): string => this.watched(name)?.stack ?? `service/${name}`;
+    const byStack = Map.groupBy(
+      called,
+      ([service, watched]) => this.#targetOf(service, watched).stack ?? stackOfCaller(watched.caller),
+    );
+    const [largest = []] = [...byStack.values()].sort((one, other) => other.length - one.length);
+    const own = byStack.get(stackOfCaller(caller)) ?? [];
+    return largest.length > own.length + 1 ? largest[0] : undefined;
   }
 
   /** Stops watching unused services, and missing ones sooner. */

@@ -135,8 +135,8 @@ export class Calls {
   }
 
   async #waitForService(target: string): Promise<Target> {
-    const { discovery, limits } = this.#options;
-    const load = (): Promise<Target | undefined> => discovery.targetKnown(target, limits.discoveryMs);
+    const { discovery, limits, service } = this.#options;
+    const load = (): Promise<Target | undefined> => discovery.targetKnown(target, limits.discoveryMs, service);
     const found = await (discovery.watched(target) ? load() : this.#newTargets.add(load));
     if (!found) throw new CallFailure('overloaded', 'this sidecar already watches too many services');
     if (!discovery.isKnown || !found.known)

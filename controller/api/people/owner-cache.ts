@@ -1,12 +1,14 @@
 // The facts for decisions about people with a role for stacks. All their requests share one copy, which the first one
 // opens.
-// Guarantees: no decision takes a service for absent that the store had at the revision of the request.
+// Guarantees: no decision takes a service for absent that the store had at the revision of the request. Writes that
+// are in progress count for the share of their stack.
 // The caller must: call `close`.
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import type { AccessFacts } from '#plan/access/authorize.ts';
 import { ownedKinds, Owners } from '#plan/access/owners.ts';
-import type { Person } from '#plan/access/person.ts';
+import { type Person, stacksWith } from '#plan/access/person.ts';
+import { countedKinds, type RecordChange, StoreUsage } from '#plan/access/store-usage.ts';
 import type { KeyValue, Store } from '#platform/ports.ts';
 import { type Mirror, type MirrorPorts, openMirror } from '#store/mirror.ts';
 
@@ -15,6 +17,9 @@ type Options = MirrorPorts & { store: Store; clusterId: string };
 export class OwnerCache {
   readonly facts: AccessFacts;
   readonly #options: Options;
+  readonly #usage: StoreUsage;
+  /** The keys that count with a value that the mirror has not got yet. */
+  readonly #expected = new Set<string>();
   #mirror: Mirror | undefined;
   /** All services of this revision are known. */
   #revision = 0;
@@ -23,6 +28,7 @@ export class OwnerCache {
   constructor(options: Options) {
     this.#options = options;
     this.facts = { clusterId: options.clusterId, owners: new Owners() };
+    this.#usage = new StoreUsage(options.clusterId, this.facts.owners);
   }
 
   /** Makes a decision about records up to this revision, or by default about the present. Throws `store_*`. */
@@ -40,6 +46,37 @@ export class OwnerCache {
     return decision(this.facts);
   }
 
+  /** Throws `too_large` if the changes would exceed the share of a stack. The caller must have called `decide`. */
+  checkShares(person: Person, changes: readonly RecordChange[]): void {
+    const refusal = this.#usage.refusal(changes, stacksWith(person, 'deployer'));
+    if (refusal) throw refusal;
+  }
+
+  /** Runs a write of these changes, and counts them from its start. Throws as `checkShares`. */
+  async withinShares<T>(
+    person: Person,
+    changes: readonly RecordChange[],
+    write: () => Promise<T>,
+    isWritten: (result: T) => boolean,
+  ): Promise<T> {
+    this.checkShares(person, changes);
+    // Other changes make room only once the mirror has them: their write may fail.
+    const growing = changes.filter((change) => this.#usage.growthOf(change) > 0);
+    for (const { after, key } of growing) {
+      this.#usage.set(key, after);
+      this.#expected.add(key);
+    }
+
+    let hasFailed = true;
+    try {
+      const result = await write();
+      hasFailed = !isWritten(result);
+      return result;
+    } finally {
+      if (hasFailed) for (const { key } of growing) this.#count(key);
+    }
+  }
+
   close(): void {
     this.#mirror?.close();
   }
@@ -49,12 +86,15 @@ export class OwnerCache {
     // A mirror would wait for an unreachable store.
     await store.get(keyOf(clusterId, 'cluster'));
     if (!this.#mirror) {
-      const prefixes = ownedKinds.map((kind) => prefixOf(clusterId, kind));
+      const prefixes = [...new Set([...ownedKinds, ...countedKinds])].map((kind) => prefixOf(clusterId, kind));
       this.#mirror = openMirror(store, prefixes, this.#options);
       this.#mirror.onChange(({ changes, relisted }) => {
         // The store may have been restored.
         if (relisted) this.#revision = 0;
         for (const { after, key } of changes) this.#take(key, after);
+        for (const { key } of changes) this.#count(key);
+        // A new list lacks what was written and deleted since the last one.
+        if (relisted) for (const key of this.#expected) this.#count(key);
       });
     }
     await this.#mirror.ready;
@@ -77,8 +117,16 @@ export class OwnerCache {
 
   #take(key: string, kv: KeyValue | undefined): void {
     const { clusterId, owners } = this.facts;
-    const [parsed, parsedKey] = [kv && parseEntry(clusterId, kv), parseKey(clusterId, key)];
+    const parsedKey = parseKey(clusterId, key);
+    if (!parsedKey || !ownedKinds.some((kind) => kind === parsedKey.kind)) return;
+    const parsed = kv && parseEntry(clusterId, kv);
     if (parsed) owners.put(parsed);
-    else if (parsedKey) owners.delete(key, parsedKey);
+    else owners.delete(key, parsedKey);
+  }
+
+  /** Counts a key as the mirror has it. */
+  #count(key: string): void {
+    this.#usage.set(key, this.#mirror?.get(key)?.value);
+    this.#expected.delete(key);
   }
 }

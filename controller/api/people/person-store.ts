@@ -2,7 +2,7 @@
 // an operation gets.
 // Guarantees: a record that the person may not read is absent, also in watches and in the result of a failed
 // transaction, and no guard can test it. A write is decided on the very revision that it replaces. Each act has the
-// person as its actor.
+// person as its actor. A write that needs a role for a stack stays within that stack's share of the store.
 import { keepReserve } from '#controller/store/reserve.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseKey } from '#model/core/keys.ts';
@@ -11,6 +11,7 @@ import { nodesWithImage } from '#ops/images/holders.ts';
 import { nameOf } from '#ops/store/kinds.ts';
 import { type AccessFacts, isOfViewers, redactionOf, whyForbidden, stackScopeOf } from '#plan/access/authorize.ts';
 import { hasRole, type Person, roleIn, stacksWith } from '#plan/access/person.ts';
+import type { RecordChange } from '#plan/access/store-usage.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type {
   Clock,
@@ -152,7 +153,7 @@ class PersonStore implements StackView {
   }
 
   async transact(guards: readonly Guard[], operations: readonly Operation[]): Promise<TransactionResult> {
-    const { current, revision } = await this.#authorize(guards, operations);
+    const { changes, current, revision } = await this.#authorize(guards, operations);
     // An empty value only tests the permission, and was not checked.
     if (operations.some((one) => one.type === 'put' && one.value === ''))
       return { succeeded: false, revision, current: new Map() };
@@ -161,9 +162,11 @@ class PersonStore implements StackView {
       return { succeeded: false, revision, current: await this.#shownOf(current) };
     // Holds as the guards of these keys do now.
     const decided = [...current].map(([key, kv]) => ({ key, modRevision: kv?.modRevision ?? 0 }));
-    const result = await this.#root.store.transact(
-      [...guards.filter(({ key }) => !current.has(key)), ...decided],
-      operations,
+    const result = await this.#root.owners.withinShares(
+      this.#person,
+      changes,
+      () => this.#root.store.transact([...guards.filter(({ key }) => !current.has(key)), ...decided], operations),
+      ({ succeeded }) => succeeded,
     );
     return {
       ...result,
@@ -175,7 +178,7 @@ class PersonStore implements StackView {
     try {
       const { guards = [], writes } = group;
       if (writes.some(({ value }) => value === '')) throw new PhotonError('invalid_record', 'a record is empty');
-      const { current } = await this.#authorize(guards, writes.map(operationOf));
+      const { changes, current } = await this.#authorize(guards, writes.map(operationOf));
       const isStale = writes.some((write) => current.has(write.key) && !holds(guardOf(write), current.get(write.key)));
       const bytes = writes.reduce((sum, { value = '' }) => sum + Buffer.byteLength(value), 0);
       if (!hasRole(this.#person, 'operator') && !this.#spend(acts.length + Math.floor(bytes / bytesPerAct)))
@@ -183,7 +186,13 @@ class PersonStore implements StackView {
           next: 'Try again in a few minutes',
         });
       const own = acts.map((act) => ({ ...act, actor: this.#person.name }));
-      const outcome = isStale ? ({ status: 'conflict', current } as const) : await this.#root.audit.commit(group, own);
+      if (isStale) return { status: 'conflict', current: await this.#shownOf(current) };
+      const outcome = await this.#root.owners.withinShares(
+        this.#person,
+        changes,
+        () => this.#root.audit.commit(group, own),
+        ({ status }) => status === 'done',
+      );
       return outcome.status === 'conflict' ? { ...outcome, current: await this.#shownOf(outcome.current) } : outcome;
     } catch (thrown) {
       return { status: 'failed', error: asPhotonError(thrown) };
@@ -198,8 +207,13 @@ class PersonStore implements StackView {
 
   async checkWrites(writes: readonly { key: string; value: string }[]): Promise<void> {
     const puts = writes.map(({ key, value }): Operation => ({ type: 'put', key, value }));
+    const changes: RecordChange[] = [];
     // Other work runs while each part reads its records.
-    for (let at = 0; at < puts.length; at += checksAtOnce) await this.#authorize([], puts.slice(at, at + checksAtOnce));
+    for (let at = 0; at < puts.length; at += checksAtOnce) {
+      const part = await this.#authorize([], puts.slice(at, at + checksAtOnce));
+      changes.push(...part.changes);
+    }
+    this.#root.owners.checkShares(this.#person, changes);
   }
 
   networksSharedWith(service: string): Promise<string[]> {
@@ -265,11 +279,14 @@ class PersonStore implements StackView {
     return new Map([...current.keys()].map((key) => [key, shown.find((kv) => kv.key === key)]));
   }
 
-  /** Returns the records on which it decided; none if the role for the cluster was enough. Throws `store_denied`. */
+  /**
+   * Returns the records on which it decided; none if the role for the cluster was enough. `changes`: those that count
+   * for the share of a stack. Throws `store_denied`.
+   */
   async #authorize(
     guards: readonly Guard[],
     operations: readonly Operation[],
-  ): Promise<{ current: Current; revision: number }> {
+  ): Promise<{ changes: RecordChange[]; current: Current; revision: number }> {
     const { owners, store } = this.#root;
     const person = this.#person;
     const current: Current = new Map();
@@ -311,7 +328,10 @@ class PersonStore implements StackView {
     if (refusal) throw refusal;
     if (operations.some(({ type }) => type === 'put'))
       await (this.#reserve ??= keepReserve(this.#root.inspector, person));
-    return { current, revision };
+    // A deployer of the cluster could use any number of stacks.
+    const counted = hasRole(person, 'deployer') ? [] : operations.filter((operation) => operation.type === 'put');
+    const changes = counted.map(({ key, value }) => ({ key, before: current.get(key)?.value, after: value }));
+    return { changes, current, revision };
   }
 
   #nameOf(key: string): string {

@@ -5481,6 +5481,14 @@ export interface Quota {
    * `.local` names, of which a cluster announces 64; absent: 32.
    */
   local_names?: number;
+  /**
+   * Bytes of the store for its records, with their files and revisions; absent: 64 MiB.
+   */
+  record_bytes?: number;
+  /**
+   * Bytes of the store for all versions of its secrets, of which a cluster has 256 MiB; absent: 64 MiB.
+   */
+  secret_bytes?: number;
 }
 /**
  * The last rebalance: key `rebalance`. `photoncloud-ctl rebalance` writes its steps, and the controller carries them out.

@@ -1,6 +1,9 @@
 // How much one stack may take of the pools that all stacks share.
+import { bytesText } from '#model/core/bytes.ts';
 import { editCommand } from '#model/core/commands.ts';
 import type { Quota } from '#model/core/generated.ts';
+
+const mib = 1024 ** 2;
 
 /** By the field of a quota. `least`: the smallest default share, so that a small pool still fits an ordinary stack. */
 const pools = {
@@ -9,6 +12,8 @@ const pools = {
   ports_per_node: { least: 256, text: 'ports on a node' },
   port_routes: { least: 64, text: 'TCP and UDP routes' },
   local_names: { least: 32, text: '.local names' },
+  record_bytes: { least: 64 * mib, text: 'of records' },
+  secret_bytes: { least: 64 * mib, text: 'of secrets' },
 } as const satisfies Partial<Record<keyof Quota, object>>;
 
 export type SharedPool = keyof typeof pools;
@@ -20,6 +25,11 @@ export type Quotas = Pick<ReadonlyMap<string, { record: Quota }>, 'get'>;
 export function shareOf(pool: SharedPool, size: number, stack: string | undefined, quotas: Quotas): number {
   const byDefault = Math.max(pools[pool].least, Math.floor(size / (stack === undefined ? 2 : 8)));
   return (stack === undefined ? undefined : quotas.get(stack)?.record[pool]) ?? byDefault;
+}
+
+/** Returns a stack's share of the store. It does not grow with the store: controllers keep the records in memory. */
+export function storeShareOf(pool: SharedPool & `${string}_bytes`, quota: Quota | undefined): number {
+  return quota?.[pool] ?? pools[pool].least;
 }
 
 /**
@@ -51,11 +61,16 @@ export interface Share {
 export function describeShare({ pool, share, stack }: Share): string {
   const text = Object.hasOwn(pools, pool) ? pools[pool as SharedPool].text : pool;
   const owner = stack === undefined ? 'the services outside of stacks' : `the stack ${stack}`;
-  return `the share of ${owner}, ${share} ${text}`;
+  const amount = pool.endsWith('_bytes') ? bytesText(share) : share;
+  return `the share of ${owner}, ${amount} ${text}`;
 }
 
 export function adviceOnShare({ pool, stack }: Omit<Share, 'share'>): string {
   return stack === undefined
     ? 'delete some of these services, or move them into stacks, each of which has its own share'
-    : `use fewer in the stack, or ask an operator to raise ${pool} in its quota: ${editCommand('quota', stack)}. To create a quota, see docs/guides/quotas.md`;
+    : `use fewer in the stack, or ${adviceOnQuota(pool, stack)}`;
+}
+
+export function adviceOnQuota(pool: string, stack: string): string {
+  return `ask an operator to raise ${pool} in its quota: ${editCommand('quota', stack)}. To create a quota, see docs/guides/quotas.md`;
 }

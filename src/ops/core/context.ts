@@ -18,7 +18,7 @@ export interface StoreInspector {
 
 /** What operations need besides the store if the person has a role for stacks. */
 export interface StackView {
-  /** Throws `store_denied` as these writes would, and writes nothing. */
+  /** Throws `store_denied` and `too_large` as these writes would, and writes nothing. */
   checkWrites(writes: readonly { key: string; value: string }[]): Promise<void>;
   /** Returns the networks that a service shares with the person's stacks, even if the store hides the service. */
   networksSharedWith(service: string): Promise<string[]>;

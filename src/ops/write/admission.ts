@@ -40,7 +40,10 @@ export function checkCount({ person }: Pick<OpContext, 'person'>, records: numbe
   );
 }
 
-/** Throws `store_denied` if a role for stacks does not allow one of the changes. */
+/**
+ * Throws `store_denied` if a role for stacks does not allow one of the changes, and `too_large` if they exceed the
+ * stack's share of the store.
+ */
 export async function checkClaims({ stackView }: OpContext, planned: readonly Planned[]): Promise<void> {
   await stackView?.checkWrites(changedOf(planned).map(({ key, record }) => ({ key, value: encodeRecord(record) })));
 }

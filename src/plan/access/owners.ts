@@ -2,7 +2,7 @@
 // Guarantees: a name without a service belongs to the longest known stack with which it begins. A stack stays known,
 // and a deleted service stays with its stack, as long as this object lives.
 import type { ParsedEntry } from '#model/store/entry.ts';
-import type { MTLSPolicy, Service, Volume } from '#model/core/generated.ts';
+import type { MTLSPolicy, Quota, Service, Volume } from '#model/core/generated.ts';
 import type { ParsedKey } from '#model/core/keys.ts';
 import { Claimants, stackInName } from './claims.ts';
 
@@ -15,6 +15,7 @@ export class Owners {
   /** By key. */
   readonly policies = new Map<string, MTLSPolicy>();
   readonly volumes = new Map<string, Volume>();
+  readonly quotas = new Map<string, Quota>();
   /** Counts the answers of `stackOf` that a service would overrule which this object has not seen yet. */
   guesses = 0;
   readonly #byStack = new Map<string | undefined, Set<Service>>();
@@ -36,8 +37,10 @@ export class Owners {
     if (parsed.kind === 'service') this.#putService(parsed.entry.record);
     else if (parsed.kind === 'policy') this.policies.set(key, parsed.entry.record);
     else if (parsed.kind === 'secret') this.#stacks.add(parsed.entry.record.scope);
-    else if (parsed.kind === 'quota') this.#stacks.add(parsed.entry.record.stack);
-    else if (parsed.kind === 'backup') {
+    else if (parsed.kind === 'quota') {
+      this.#stacks.add(parsed.entry.record.stack);
+      this.quotas.set(parsed.entry.record.stack, parsed.entry.record);
+    } else if (parsed.kind === 'backup') {
       const { service, stack } = parsed.entry.record;
       this.#withBackups.set(
         service,
@@ -51,7 +54,8 @@ export class Owners {
     }
   }
 
-  delete(key: string, { ids: { name = '', service: of = '' }, kind }: ParsedKey): void {
+  delete(key: string, { ids: { name = '', service: of = '', stack = '' }, kind }: ParsedKey): void {
+    if (kind === 'quota') this.quotas.delete(stack);
     this.#withBackups.get(of)?.delete(key);
     this.policies.delete(key);
     this.volumes.delete(key);

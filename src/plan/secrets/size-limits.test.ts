@@ -22,7 +22,7 @@ function refusal(stored: Secret[], next: Secret): string {
 test('secrets get a fixed part of the store, for each stack and for the cluster', () => {
   const almost = [secretOf('shop', 'a', 4094, 1)];
   assert.equal(refusal(almost, secretOf('shop', 'b', 1)), 'none');
-  assert.match(refusal(almost, secretOf('shop', 'b', 2)), /of the stack shop would use more than 64 MiB/);
+  assert.match(refusal(almost, secretOf('shop', 'b', 2)), /share of the stack shop, 64 MiB of secrets/);
   assert.equal(refusal(almost, secretOf('blog', 'b', 2)), 'none');
   const full = ['a', 'b', 'c', 'd'].map((scope) => secretOf(scope, 'a', 4096));
   assert.match(refusal(full, secretOf('shop', 'b', 1)), /of the cluster would use more than 256 MiB/);

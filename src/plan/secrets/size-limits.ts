@@ -1,6 +1,8 @@
 // Decides how much of the store secrets may use. Pure.
+import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Secret } from '#model/core/generated.ts';
+import type { Quota, Secret } from '#model/core/generated.ts';
+import { adviceOnQuota, describeShare, storeShareOf } from '#model/placement/shares.ts';
 import {
   clusterScope,
   deploymentsSecret,
@@ -13,7 +15,7 @@ import {
 /** A value counts in whole blocks, so that its record hides the length of a password. */
 const blockBytes = 16 * 1024;
 const blocksPerMiB = 1024 ** 2 / blockBytes;
-const mostMiB = { stack: 64, cluster: 256, history: 128 };
+const mostMiB = { cluster: 256, history: 128 };
 /** One transaction deletes them all. */
 const mostVersions = 100;
 
@@ -21,7 +23,7 @@ const mostVersions = 100;
  * The blocks that all deployers together may write through one controller: the history of the store also keeps deleted
  * values.
  */
-export const deployerRate = { burst: mostMiB.stack * blocksPerMiB, refillMs: 100 };
+export const deployerRate = { burst: storeShareOf('secret_bytes', undefined) / blockBytes, refillMs: 100 };
 
 export const blocksOf = (bytes: number): number => Math.max(1, Math.ceil(bytes / blockBytes));
 
@@ -33,9 +35,9 @@ export interface SecretSpace {
 
 /**
  * Returns why the store has no room for the record `next`; undefined if it has. A change that needs no more room is
- * never refused.
+ * never refused. `quota`: that of its stack.
  */
-export function spaceRefusal({ large, values }: SecretSpace, next: Secret): PhotonError | undefined {
+export function spaceRefusal({ large, values }: SecretSpace, next: Secret, quota?: Quota): PhotonError | undefined {
   if (next.scope === clusterScope) return undefined;
   const where = secretTitle(next);
   if (next.versions.length > mostVersions)
@@ -61,20 +63,22 @@ export function spaceRefusal({ large, values }: SecretSpace, next: Secret): Phot
       where,
       next: 'Deploy from files, or delete a stack that is no longer needed and its data, and then its history: photoncloud-ctl stack delete STACK --purge',
     });
+  if (added <= 0) return undefined;
+
   const stack = stackOfScope(next.scope);
-  const ofStack = stack === undefined ? 'without a stack' : `of the stack ${stack}`;
-  const exceeded = [
-    { title: ofStack, most: mostMiB.stack, used: usedBy(({ scope }) => scope === next.scope) },
-    { title: 'of the cluster', most: mostMiB.cluster, used: usedBy(() => true) },
-  ].find(({ most, used }) => used + added > most * blocksPerMiB);
-  if (added <= 0 || !exceeded) return undefined;
-  const { most, title } = exceeded;
-  return new PhotonError(
-    'too_large',
-    `the secrets ${title} would use more than ${most} MiB with their versions; it was not stored`,
-    {
+  const share = storeShareOf('secret_bytes', quota);
+  const refusal = (what: string, advice = ''): PhotonError =>
+    new PhotonError('too_large', `${what} with their versions; it was not stored`, {
       where,
-      next: 'Delete secrets that no service uses. To find them: photoncloud-ctl secret list',
-    },
-  );
+      next: `Delete secrets that no service uses. To find them: photoncloud-ctl secret list${advice}`,
+    });
+  const usedByScope = usedBy(({ scope }) => scope === next.scope);
+  if ((usedByScope + added) * blockBytes > share) {
+    if (stack === undefined) return refusal(`the secrets without a stack would use more than ${bytesText(share)}`);
+    const exceeded = { pool: 'secret_bytes', share, stack };
+    return refusal(`it would exceed ${describeShare(exceeded)}`, `. Or ${adviceOnQuota(exceeded.pool, stack)}`);
+  }
+  if (usedBy(() => true) + added > mostMiB.cluster * blocksPerMiB)
+    return refusal(`the secrets of the cluster would use more than ${mostMiB.cluster} MiB`);
+  return undefined;
 }

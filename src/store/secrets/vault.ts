@@ -9,7 +9,7 @@ import { isTargetSecret, repositoryPathIn } from '#model/backups/backups.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Secret } from '#model/core/generated.ts';
+import type { Quota, Secret } from '#model/core/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import {
   clusterScope,
@@ -18,6 +18,7 @@ import {
   type SecretId,
   secretTitle,
   type SecretVersionId,
+  stackOfScope,
 } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
@@ -216,7 +217,7 @@ export class Vault {
       const first = mode === 'stage' ? kept.filter((one) => one === versions[0]) : [];
       const record: Secret = { scope, name, versions: [...new Set([...first, ...kept])] };
       const { kvs } = await store.list(prefixOf(clusterId, 'secret-value'), { keysOnly: true });
-      const refusal = spaceRefusal(await this.#space(kvs), record);
+      const refusal = spaceRefusal(await this.#space(kvs), record, await this.#quotaOf(scope));
       if (refusal) throw refusal;
       const writeOf = (one: string): Write => {
         const valueKey = this.#valueKey({ scope, name, version: one });
@@ -247,6 +248,13 @@ export class Vault {
         return parsed?.ok && parsed.kind === 'secret' ? [parsed.entry.record] : [];
       }),
     };
+  }
+
+  async #quotaOf(scope: string): Promise<Quota | undefined> {
+    const { clusterId, store } = this.#options;
+    const stack = stackOfScope(scope);
+    if (stack === undefined) return undefined;
+    return parseRecord(clusterId, 'quota', (await store.get(keyOf(clusterId, 'quota', stack))).kv);
   }
 
   /** Returns the current version of a secret; undefined if it does not exist. */

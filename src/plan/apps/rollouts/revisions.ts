@@ -36,7 +36,7 @@ function updateRevision(
   ]);
 }
 
-const keptRevisions = 10;
+export const keptRevisions = 10;
 
 /** The input for recording and deleting the revisions of a service. */
 export interface Recording {

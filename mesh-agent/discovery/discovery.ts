@@ -135,6 +135,7 @@ export class Discovery {
   #revoked: ReadonlySet<string> = new Set();
   #nextRevocation: { cancel(): void } | undefined;
   #loggedStale = false;
+  #isClosed = false;
   #sweep: { cancel(): void } | undefined;
   #openedAt: number;
 
@@ -322,6 +323,7 @@ export class Discovery {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.#sweep?.cancel();
     this.#nextRevocation?.cancel();
     const all = [...this.#watched.values()];
@@ -332,6 +334,8 @@ export class Discovery {
   #watch(service: string, caller: string, always = false): Watched | undefined {
     const found = this.#watched.get(service);
     if (found) return found;
+    // A call can still wait for a watch that was displaced, and then asks again.
+    if (this.#isClosed) return undefined;
     if (!always && !this.#makeRoom(caller)) return undefined;
     const { clusterId, clock, log } = this.#options;
     const file = this.#fileOf(service);

@@ -4,7 +4,7 @@
 // does not decide where an archive goes.
 import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { chmod, chown, mkdir, opendir, readdir, rename, rm, stat } from 'node:fs/promises';
+import { chmod, chown, mkdir, opendir, rename, stat } from 'node:fs/promises';
 import type Docker from 'dockerode';
 import type { Archives } from '#agent/volumes/archives.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
@@ -13,6 +13,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { releaseVolumeCommand } from '#model/core/commands.ts';
 import type { UnitSpec } from '#platform/ports.ts';
+import { runProgram } from '#platform/system/exec.ts';
 import { fillContainerBody } from './container-spec.ts';
 import { engineError, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { copyFromImage, type Fill, unpackArchive } from './podman-fill.ts';
@@ -106,7 +107,7 @@ export class VolumeFills {
         if (directory !== undefined && filled && (await isEmpty(directory)))
           await moveEntries(beside ?? filled.Source, directory);
         await removeIfPresent(to);
-        if (beside) await rm(beside, { recursive: true });
+        if (beside) await removeTree(beside);
         if (isNew) await marker.remove();
       });
     }
@@ -125,7 +126,7 @@ export class VolumeFills {
     const files = await get({ docker: this.#docker, to, spec, staging });
     if (files !== undefined && (await isEmpty(directory))) await moveEntries(files, directory);
     await removeIfPresent(to);
-    await rm(staging, { recursive: true });
+    await removeTree(staging);
   }
 
   #partsOf(volume: string): Parts {
@@ -179,9 +180,14 @@ async function isEmpty(path: string): Promise<boolean> {
   }
 }
 
+/** Removes a directory. The function `rm` of Node would hold the names of all its files. */
+async function removeTree(path: string): Promise<void> {
+  await runProgram('rm', ['-rf', '--one-file-system', '--', path]);
+}
+
 async function emptyBeside(directory: string): Promise<string> {
   const path = `${directory}.image`;
-  await rm(path, { recursive: true, force: true });
+  await removeTree(path);
   await mkdir(path);
   await chmod(path, 0o755);
   return path;
@@ -190,7 +196,7 @@ async function emptyBeside(directory: string): Promise<string> {
 /**
  * Moves all entries to another directory. A rename opens nothing and follows no link, whatever an app has put there.
  */
-async function moveEntries(from: string, to: string): Promise<void> {
+export async function moveEntries(from: string, to: string): Promise<void> {
   const { gid, mode, uid } = await stat(from);
   const below = (directory: string, name: Buffer): Buffer => Buffer.concat([Buffer.from(`${directory}/`), name]);
   // Otherwise it is as Docker creates a volume: the image may lack the directory.
@@ -198,7 +204,11 @@ async function moveEntries(from: string, to: string): Promise<void> {
     await chown(to, uid, gid);
     await chmod(to, mode);
   }
-  for (const name of await readdir(from, 'buffer')) await rename(below(from, name), below(to, name));
+  // An image may have millions of files, whose names need not be UTF-8.
+  for await (const entry of await opendir(from, { encoding: 'buffer' as BufferEncoding })) {
+    const name = Buffer.from(entry.name);
+    await rename(below(from, name), below(to, name));
+  }
 }
 
 /** Removes a volume, or a container with its unnamed volumes, if it exists. */

@@ -3,6 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { createScratch } from '#e2e/harness/scratch.ts';
+import { maintain } from './maintenance.ts';
 import { Restic } from './restic.ts';
 
 test('a list of snapshots with huge forged tags is not parsed', async (t) => {
@@ -14,4 +15,23 @@ test('a list of snapshots with huge forged tags is not parsed', async (t) => {
   const repository = { target: 'local', path: 'web', storage: { type: 'directory', location: scratch.dir } } as const;
   const restic = new Restic(repository, { password: 'secret' }, { program });
   await assert.rejects(restic.snapshots(), /its response is too large/);
+});
+
+test('the search for damage keeps none of the paths that a forged snapshot lacks', async (t) => {
+  const scratch = await createScratch('restic-lost');
+  t.after(() => scratch.close());
+  const program = join(scratch.dir, 'restic');
+  const script = `case "$*" in
+    *version*) echo restic 0.18.0;;
+    *repair*) yes '  file "/${'x'.repeat(1000)}": removed missing content' | head -n 200000;;
+    *) echo '[{"id":"12345678","time":"2026-01-01T00:00:00Z","paths":[]}]';;
+  esac`;
+  await writeFile(program, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  const repository = { target: 'local', path: 'web', storage: { type: 'directory', location: scratch.dir } } as const;
+  const restic = new Restic(repository, { password: 'secret' }, { program });
+
+  const beforeKib = process.resourceUsage().maxRSS;
+  assert.deepEqual(await maintain(restic, { work: 'recheck', damaged: ['12345678'] }), { damaged: ['12345678'] });
+  const grownMib = (process.resourceUsage().maxRSS - beforeKib) / 1024;
+  assert.ok(grownMib < 150, `${grownMib} MiB for an output of 200 MB`);
 });

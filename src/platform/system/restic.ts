@@ -78,6 +78,8 @@ interface RunOptions extends FileOptions {
   input?: Buffer;
   /** Keeps the standard output, instead of reading it as messages. */
   hasOutput?: boolean;
+  /** With `hasOutput`: gets each line of the output, which is then not kept. */
+  onOutput?: (line: string) => void;
   maxOutputBytes?: number;
   /** Ends restic if it has not ended after this time, or if it retries what cannot succeed. */
   limitMs?: number;
@@ -380,23 +382,24 @@ export class Restic {
     return code === '0' && sum !== pack;
   }
 
-  /** Returns what a snapshot lacks after a repair. The path `/` is all of it. */
-  async lostIn(id: string): Promise<LostItem[]> {
+  /** Returns what a snapshot lacks after a repair, up to `maxItems`. The path `/` is all of it. */
+  async lostIn(id: string, maxItems = Infinity): Promise<LostItem[]> {
     await this.#requireRepairs('examine');
+    const lost: LostItem[] = [];
+    const onOutput = (line: string): void => {
+      if (lost.length >= maxItems) return;
+      const [, path] =
+        /^ {2}(?:file|dir) "(.*)": (?:removed missing|replaced with empty|not readable)/.exec(line) ?? [];
+      if (path !== undefined) lost.push({ path, pattern: patternOfQuoted(path) });
+    };
     const ended = await this.#must('examine', ['repair', 'snapshots', '--dry-run', '--no-lock', id], {
       hasOutput: true,
+      onOutput,
     });
     if (unreadableIn(ended).length > 0) return [{ path: '/', pattern: '/' }];
     // restic takes a directory for lost even if only the target has failed.
     if (ended.lines.some((line) => isSkipped(line) || serverFailed.test(line))) throw this.#explain('examine', ended);
-
-    return String(ended.output)
-      .split('\n')
-      .flatMap((line) => {
-        const [, path] =
-          /^ {2}(?:file|dir) "(.*)": (?:removed missing|replaced with empty|not readable)/.exec(line) ?? [];
-        return path === undefined ? [] : { path, pattern: patternOfQuoted(path) };
-      });
+    return lost;
   }
 
   async #version(): Promise<string> {
@@ -521,6 +524,7 @@ export class Restic {
       input,
       limitMs,
       maxOutputBytes = mostOutputBytes,
+      onOutput,
       onProgress,
       signal: ofCommand,
     }: RunOptions,
@@ -554,8 +558,13 @@ export class Restic {
     if (limitMs) timers.push(clock.after(limitMs, () => giveUp(`timed out after ${limitMs / 1000} s`)));
     const chunks: Buffer[] = [];
     let size = 0;
-    const keep = (chunk: Buffer): unknown =>
-      (size += chunk.length) > maxOutputBytes ? giveUp('its response is too large') : chunks.push(chunk);
+    const outputLines = new LineSplitter(0, false);
+    const keep = (chunk: Buffer): void => {
+      size += chunk.length;
+      if (size > maxOutputBytes) giveUp('its response is too large');
+      else if (onOutput) for (const { text } of outputLines.push(chunk)) onOutput(text);
+      else chunks.push(chunk);
+    };
     for (const stream of [child.stdout, child.stderr]) {
       const splitter = new LineSplitter(0, false);
       const read = (chunk: Buffer): void => {

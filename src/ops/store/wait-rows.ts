@@ -1,8 +1,10 @@
 // Waits until the records of a cluster show that a change is complete.
-// Guarantees: evaluates only after all watched records are listed. Reports an unreachable store and waits for it.
+// Guarantees: evaluates only after all watched records are listed. Reports an unreachable store and waits for it. In a
+// controller, an evaluation has a deadline, and the changes that arrive before its turn share it.
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { sameJson } from '#model/core/json.ts';
 import { leaderKey } from '#model/core/keys.ts';
-import type { OpContext } from '#ops/core/context.ts';
+import { compute, type OpContext } from '#ops/core/context.ts';
 import { type StoreEvent, stream, withMirror } from '#ops/core/stream.ts';
 import type { Mirror } from '#store/mirror.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
@@ -14,6 +16,7 @@ export interface Row {
   about?: string;
   /** The service whose output may explain a failure. */
   service?: string;
+  /** May be interrupted and repeated, and may miss a state that has not lasted. */
   evaluate: (mirror: Mirror) => Progress;
 }
 
@@ -39,7 +42,7 @@ export interface WaitResult {
 
 export type Wait = AsyncGenerator<WaitEvent, WaitResult>;
 
-/** Waits until every row is done, one fails, or `timeoutMs` has passed. Throws nothing. */
+/** Waits until every row is done, one fails, or `timeoutMs` has passed. Throws `too_large`, as `compute`. */
 export function waitRows(context: OpContext, { rows, watched }: Rows, timeoutMs: number): Wait {
   return stream(context.signal, async (emit, signal) => {
     const result = await withMirror(context, watched, emit, (mirror) =>
@@ -51,23 +54,44 @@ export function waitRows(context: OpContext, { rows, watched }: Rows, timeoutMs:
   });
 }
 
+function explainFailure(thrown: unknown): unknown {
+  if (asPhotonError(thrown).code !== 'too_large') return thrown;
+  return new PhotonError('too_large', 'could not wait: checking the progress takes too long. The change continues', {
+    next: 'Wait for fewer services at once, or check them with: photoncloud-ctl status',
+  });
+}
+
 async function evaluateRows(
-  { clock, signal }: OpContext,
+  context: OpContext,
   mirror: Mirror,
   rows: readonly Row[],
   timeoutMs: number,
   emit: (event: WaitEvent) => void,
 ): Promise<WaitResult> {
-  const { promise, resolve } = Promise.withResolvers<WaitResult['outcome']>();
+  const { clock, signal } = context;
+  const { promise, reject, resolve } = Promise.withResolvers<WaitResult['outcome']>();
   let isListed = false;
   let all: (Progress & { name: string })[] = [];
-  const evaluate = (): void => {
-    if (!isListed) return;
-    const next = rows.map((row) => ({ name: row.name, ...row.evaluate(mirror) }));
+  let isOver = false;
+  /** An evaluation waits for its turn, and will see the latest records. */
+  let isQueued = false;
+  const progress = (): typeof all => {
+    isQueued = false;
+    return isOver ? all : rows.map((row) => ({ name: row.name, ...row.evaluate(mirror) }));
+  };
+  const report = (next: typeof all): void => {
+    if (isOver) return;
     if (!sameJson(all, next)) emit({ type: 'progress', rows: next });
     all = next;
     if (all.some(({ state }) => state === 'failed')) resolve('failed');
     else if (all.every(({ state }) => state === 'done')) resolve('done');
+  };
+  const evaluate = (): void => {
+    if (!isListed || isQueued) return;
+    isQueued = true;
+    compute(context, progress)
+      .then(report)
+      .catch((thrown: unknown) => reject(explainFailure(thrown)));
   };
   mirror.ready.then(
     () => {
@@ -81,10 +105,12 @@ async function evaluateRows(
   const interrupt = (): void => resolve('interrupted');
   if (signal.aborted) interrupt();
   signal.addEventListener('abort', interrupt);
-  const outcome = await promise;
-  signal.removeEventListener('abort', interrupt);
-  timer.cancel();
-  changes.cancel();
+  const outcome = await promise.finally(() => {
+    isOver = true;
+    signal.removeEventListener('abort', interrupt);
+    timer.cancel();
+    changes.cancel();
+  });
   const isUnreachable = outcome === 'timed_out' && mirror.state() !== 'live';
   const open = rows.map((row, at) => ({ ...row, ...all[at] })).filter(({ state }) => state !== 'done');
   const blocked = open.filter(({ advice, state }) => state === 'failed' || advice !== undefined);

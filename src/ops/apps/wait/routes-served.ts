@@ -14,6 +14,7 @@ import { explain, type Explained } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { accountsFault, certificateFault } from '#plan/explain/why/route-faults.ts';
 import { type StreamStates, streamStates } from '#plan/explain/why/streams.ts';
+import type { KeyValue } from '#platform/ports.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
@@ -52,6 +53,22 @@ export function routeFault(
   return undefined;
 }
 
+/** Returns a function that settles all routes, once for each state of the services and their statuses. */
+function routeSettler(clusterId: string): (mirror: Mirror) => ReturnType<typeof settleRoutes> {
+  const prefix = prefixOf(clusterId, 'service-status');
+  let last: { kvs: KeyValue[]; settled: ReturnType<typeof settleRoutes> } | undefined;
+  return (mirror) => {
+    const kvs = [...mirror.entries(prefixOf(clusterId, 'service')), ...mirror.entries(prefix)];
+    if (last?.kvs.length === kvs.length && last.kvs.every((kv, at) => kv === kvs[at])) return last.settled;
+
+    const statuses = new Map(
+      mirroredEntries(clusterId, mirror, 'service-status').map((one) => [one.key.slice(prefix.length), one]),
+    );
+    last = { kvs, settled: settleRoutes(mirroredEntries(clusterId, mirror, 'service'), statuses) };
+    return last.settled;
+  };
+}
+
 /**
  * Adds the state of a service's routes to the progress of its instances. `leaving`: services whose HTTP routes it will
  * get later.
@@ -60,17 +77,13 @@ export function routeChecker(
   clusterId: string,
   leaving: readonly string[] = [],
 ): (mirror: Mirror, service: string, progress: Progress) => Progress {
+  const settle = routeSettler(clusterId);
   return (mirror, service, progress) => {
     const own = mirroredEntry(clusterId, mirror, 'service', service);
     if (!own?.record.routes?.length) return progress;
-    const services = mirroredEntries(clusterId, mirror, 'service');
     const edit = editCommand('service', service);
-    const prefix = prefixOf(clusterId, 'service-status');
-    const statuses = new Map(
-      mirroredEntries(clusterId, mirror, 'service-status').map((one) => [one.key.slice(prefix.length), one]),
-    );
-    const conditions = statuses.get(service)?.record.conditions;
-    const { claims, conflicts } = settleRoutes(services, statuses);
+    const conditions = mirroredEntry(clusterId, mirror, 'service-status', service)?.record.conditions;
+    const { claims, conflicts } = settle(mirror);
     const conflict = conflicts.find(({ claim, holder }) => claim.service === service && !leaving.includes(holder));
     if (conflict) {
       const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit });

@@ -542,6 +542,17 @@ test('a cancelled restore leaves the server running, and no order', () => {
   }
 });
 
+test('the order of a restore stays while the record of its change is invalid', () => {
+  const cluster = new Cluster();
+  cluster.answers = { restore: 'never' };
+  cluster.restore('main', { database: 'app_web' });
+  const before = cluster.orders();
+  assert.ok(before.some(({ owner }) => owner === 'database-change/main'));
+  cluster.putText(cluster.key('database-change', 'main'), '{');
+  cluster.wait(10, 2);
+  assert.deepEqual(cluster.orders(), before);
+});
+
 test('one database is restored by an order that can only read the archive', () => {
   const cluster = new Cluster();
   cluster.restore('main', { database: 'app_web' });

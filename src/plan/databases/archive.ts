@@ -8,6 +8,7 @@ import type { PruneResult } from '#model/backups/backups.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Archive, BackupTarget, ClusterMeta, Move, Volume, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -175,14 +176,16 @@ function archivedVolumesOf({ nodes, snapshot: { tables } }: PlanContext, server:
   return [...own, ...unsearched.map((slot) => ({ ...host, slot }))];
 }
 
-function isStray(
-  { databaseChanges }: ClusterTables,
-  { order_id: id, owner }: VolumeOrder,
-  owners: ReadonlySet<string>,
-): boolean {
+/** Checks whether the record of a server's change is invalid. That change may still be in progress. */
+function hasInvalidChange({ clusterId, invalid }: ClusterTables, service: string): boolean {
+  return invalid.has(keyOf(clusterId, 'database-change', service));
+}
+
+function isStray(tables: ClusterTables, { order_id: id, owner }: VolumeOrder, owners: ReadonlySet<string>): boolean {
   const [kind, service = ''] = owner.split('/');
   if (kind !== 'database-change') return kind === 'archive' && !owners.has(owner);
-  const change = databaseChanges.get(service)?.record;
+  if (hasInvalidChange(tables, service)) return false;
+  const change = tables.databaseChanges.get(service)?.record;
   return !change || change.outcome !== undefined || !id.endsWith(change.request_id);
 }
 
@@ -195,6 +198,7 @@ function firstPathOf(meta: ClusterMeta, volume: Volume, ids: Pick<Archive, 'serv
 function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<VolumeOrder>[]): void {
   const { nowMs, tables } = context.snapshot;
   const { server, service, settings, volume } = slot;
+  if (hasInvalidChange(tables, service.name)) return;
   const [key, entry] = [
     context.key('archive', service.name, volume.slot),
     tables.archives.get(service.name)?.get(volume.slot),

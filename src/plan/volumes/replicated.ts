@@ -21,15 +21,13 @@ export function isReplicated({ assignments, services }: ClusterTables, service: 
  * Checks whether a service is ready, with a primary if it needs one, and all of its missing instances wait for a node.
  * A restore can't do more.
  */
-export function lacksOnlyNodes({ blocked, conditions, desired, ready }: ServiceStatus): boolean {
+export function lacksOnlyNodes({ blocked, conditions, desired, ready, unlisted }: ServiceStatus): boolean {
   const homeless = new Set(
     blocked.flatMap(({ reason, slot }) => (reason === 'no_node' || reason === 'member_absent' ? (slot ?? []) : [])),
   );
+  const waiting = homeless.size + (unlisted?.['no_node'] ?? 0);
   return (
-    ready > 0 &&
-    homeless.size > 0 &&
-    ready + homeless.size >= desired &&
-    !conditions.some(({ type }) => type === 'subset_empty')
+    ready > 0 && waiting > 0 && ready + waiting >= desired && !conditions.some(({ type }) => type === 'subset_empty')
   );
 }
 

@@ -63,6 +63,7 @@ export function reportStatus(context: CoreContext, name: string, observed: numbe
       const retry = retryAt === undefined ? {} : { retry_at: steadyTime(same?.retry_at, retryAt) };
       return { ...entry, message: short(entry.message), since: same?.since ?? since, ...retry };
     }),
+    ...(report.blocked.length > maxBlocked && { unlisted: countByReason(report.blocked.slice(maxBlocked)) }),
     conditions: keepSince(before?.record.conditions ?? [], report.conditions, since).slice(0, 64),
     ...(report.rollout && { rollout: report.rollout }),
     ...(report.imageDigest !== undefined && { image_digest: report.imageDigest }),
@@ -81,6 +82,13 @@ export function reportStatus(context: CoreContext, name: string, observed: numbe
  * Characters of the details of blocked entries: a record may have 1.5 MB, and every watcher receives each change of it.
  */
 const mostDetails = 250_000;
+const maxBlocked = 200;
+
+function countByReason(blocked: ServiceReport['blocked']): Record<string, number> {
+  const counts: Record<string, number> = {};
+  for (const { reason } of blocked) counts[reason] = (counts[reason] ?? 0) + 1;
+  return counts;
+}
 
 /**
  * Cuts the blocked slots to the size of a record. Once their details are too long, the following ones keep only their
@@ -88,7 +96,7 @@ const mostDetails = 250_000;
  */
 function withinRecord(blocked: ServiceReport['blocked']): ServiceReport['blocked'] {
   let length = 0;
-  return blocked.slice(0, 200).map((entry) => {
+  return blocked.slice(0, maxBlocked).map((entry) => {
     const { details, ...rest } = entry;
     length += JSON.stringify(details ?? {}).length;
     return length <= mostDetails ? entry : rest;
@@ -111,6 +119,7 @@ const ownFields: ReadonlySet<string> = new Set([
   'completed',
   'updated',
   'blocked',
+  'unlisted',
   'conditions',
   'rollout',
   'image_digest',

@@ -467,3 +467,17 @@ test('a replica that fits on no node is named, and a service without any has fai
     [false, true],
   );
 });
+
+test('replicas that fit on no node count even if the status has no room to list them', () => {
+  const many = serviceOf('many', { replicas: 300, placement: { max_per_node: 1 } });
+  const cluster = new LostCluster('new', [many, serviceOf('tied', { ...pinned, replicas: 300 })]);
+  cluster.lose();
+  cluster.wait(60);
+  assert.deepEqual(restoreWarnings(cluster.tables), [
+    'many has 1 of 300 replicas. For the others: photoncloud-ctl node add',
+  ]);
+  assert.deepEqual(
+    ['many', 'tied'].map((name) => hasNoNode(cluster.status(name) ?? assert.fail())),
+    [false, true],
+  );
+});

@@ -401,8 +401,9 @@ export function whyNotContinued(
 }
 
 /** Checks whether no instance of a service fits on any node, so that a wait would not help. */
-export function hasNoNode({ blocked, desired }: ServiceStatus): boolean {
-  return desired > 0 && blocked.filter(({ reason }) => reason === 'no_node').length >= desired;
+export function hasNoNode({ blocked, desired, unlisted }: ServiceStatus): boolean {
+  const listed = blocked.filter(({ reason }) => reason === 'no_node').length;
+  return desired > 0 && listed + (unlisted?.['no_node'] ?? 0) >= desired;
 }
 
 /** Returns the failed nodes that no data is recorded on. */

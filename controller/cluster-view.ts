@@ -8,11 +8,10 @@ import { noteException } from '#platform/exceptions.ts';
 import { cronSchedules } from '#platform/time/cron.ts';
 import type { Clock, KeyValue, Log, Random } from '#platform/ports.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
-import type { Node, Service, ServiceInstance } from '#model/core/generated.ts';
+import type { Controller, Node, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, parseKey } from '#model/core/keys.ts';
-import type { Entry } from '#model/store/entry.ts';
-import { oncePer } from '#model/core/once-per.ts';
-import { frozenService } from '#plan/core/frozen.ts';
+import type { ValidEntry } from '#model/store/entry.ts';
+import { frozenRecord } from '#plan/core/frozen.ts';
 import { type ClockSeen, clockSeen } from '#plan/nodes/clock-skew.ts';
 import { machineOf } from '#plan/nodes/node-health.ts';
 import { avoidPortMs, portsTaken, routePortsTaken } from '#plan/placement/ports.ts';
@@ -26,18 +25,13 @@ import {
   putParsed,
   removeKey,
 } from '#plan/core/cluster/snapshot.ts';
-import type { ServiceInput } from './service-trial.ts';
+import { isFreezable, otherInputs, type RecordInput, serviceInput } from './record-trial.ts';
 
 /** An agent that can't reach its store asks a controller for the new address at least every 45 seconds. */
 const findStoreMs = 60_000;
 
-const inputOf = oncePer(
-  ({ modRevision, record }: Entry<Service>): ServiceInput => ({
-    name: `service ${record.name} ${modRevision}`,
-    owner: record.stack ?? record.name,
-    record,
-  }),
-);
+/** As many as the record of a controller takes. */
+const maxListedFrozen = 100;
 
 export class ClusterView {
   readonly tables: ClusterTables;
@@ -60,8 +54,11 @@ export class ClusterView {
   readonly #ahead = new Map<string, number>();
   /** Changes that caused an exception, by key. */
   readonly #missed = new Map<string, Change>();
-  /** The valid services that the tables have as invalid, by key. */
-  readonly #frozen = new Map<string, { entry: Entry<Service>; why: string }>();
+  /** The valid records that may be frozen, by key. */
+  readonly #services = new Map<string, ValidEntry<'service'>>();
+  readonly #others = new Map<string, ValidEntry>();
+  /** Those of them that the tables have as invalid. */
+  readonly #frozen = new Map<string, { input: RecordInput; why: string }>();
   #leaderSinceMs = Number.POSITIVE_INFINITY;
   #massLossMs: number | undefined;
   /** When every running agent has had the time to find the store. */
@@ -127,7 +124,7 @@ export class ClusterView {
   #takeOver(change: Change): void {
     const { key, after } = change;
     this.#missed.delete(key);
-    this.#frozen.delete(key);
+    for (const records of [this.#services, this.#others, this.#frozen]) records.delete(key);
     try {
       if (after) this.#put(after);
       else this.#remove(key);
@@ -137,28 +134,39 @@ export class ClusterView {
     }
   }
 
-  /** Returns the valid services, frozen or not. */
-  inputs(): ServiceInput[] {
-    return this.#validServices().map(inputOf);
+  /** Returns the valid services, frozen or not. With `all`, also the other records that may be frozen. */
+  inputs(all: boolean): RecordInput[] {
+    const services = [...this.#services.values()];
+    return [...services.map(serviceInput), ...(all ? otherInputs([...this.#others.values()], services) : [])];
   }
 
-  #validServices(): Entry<Service>[] {
-    return [...this.tables.services.values(), ...[...this.#frozen.values()].map(({ entry }) => entry)];
-  }
-
-  /** Makes exactly the services with a reason count as invalid. */
-  freeze(whyFrozen: (input: ServiceInput) => string | undefined): void {
-    for (const entry of this.#validServices()) {
-      const why = whyFrozen(inputOf(entry));
-      if (why === this.#frozen.get(entry.key)?.why) continue;
-      if (why === undefined) {
-        this.#frozen.delete(entry.key);
-        putParsed(this.tables, { ok: true, kind: 'service', ids: { name: entry.record.name }, entry });
-      } else {
-        this.#frozen.set(entry.key, { entry, why });
-        putParsed(this.tables, frozenService(entry, why));
-      }
+  /** Makes exactly those of the inputs that have a reason count as invalid. */
+  freeze(inputs: readonly RecordInput[], whyFrozen: (input: RecordInput) => string | undefined): void {
+    const thawed = new Map(this.#frozen);
+    for (const input of inputs) {
+      const why = whyFrozen(input);
+      if (why === undefined) continue;
+      const { key } = input.parsed.entry;
+      thawed.delete(key);
+      if (why === this.#frozen.get(key)?.why) continue;
+      this.#frozen.set(key, { input, why });
+      this.#recall.around(this.tables, key, () => putParsed(this.tables, frozenRecord(input.parsed, why, input.stack)));
     }
+    for (const [key, { input }] of thawed) {
+      this.#frozen.delete(key);
+      this.#recall.around(this.tables, key, () => putParsed(this.tables, input.parsed));
+    }
+  }
+
+  /** Lists the frozen records that no status of a service reports. */
+  listFrozen(): NonNullable<Controller['frozen']> {
+    const others = [...this.#frozen.values()].filter(({ input }) => input.parsed.kind !== 'service');
+    return others.slice(0, maxListedFrozen).map(({ input: { parsed, stack }, why }) => ({
+      key: parsed.entry.key,
+      mod_revision: parsed.entry.modRevision,
+      ...(stack !== undefined && { stack }),
+      problem: why,
+    }));
   }
 
   /** Starts the grace periods again: the controller could not observe absences before it led. */
@@ -215,6 +223,7 @@ export class ClusterView {
     if (parsed.ok && parsed.kind === 'instance')
       noteReadiness(this.#readySinceMs, this.tables, parsed.entry, this.#clock.monotonic());
     this.#recall.around(this.tables, kv.key, () => putParsed(this.tables, parsed));
+    if (parsed.ok && !this.tables.invalid.has(kv.key)) this.#noteValid(parsed);
     if (!parsed.ok) {
       const [problem] = parsed.invalid.problems;
       // A relist repeats records that are already in the log.
@@ -232,6 +241,11 @@ export class ClusterView {
     else if (parsed.ok && parsed.kind === 'ingress') this.#noteIngress(parsed.ids['node_id'] ?? '');
     else if (parsed.ok && parsed.kind === 'instance') this.#noteInstance(parsed.entry.record);
     else if (parsed.ok && parsed.kind === 'volume-order') this.#orderChangedMs.set(kv.key, this.#clock.monotonic());
+  }
+
+  #noteValid(parsed: ValidEntry): void {
+    if (parsed.kind === 'service') this.#services.set(parsed.entry.key, parsed);
+    else if (isFreezable(parsed.kind)) this.#others.set(parsed.entry.key, parsed);
   }
 
   #remove(key: string): void {

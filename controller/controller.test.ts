@@ -1,6 +1,6 @@
 // Tests the controller with an in-memory store and a simulated clock.
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { Files, Store } from '#platform/ports.ts';
@@ -12,6 +12,7 @@ import { generateKey } from '#pki/x509/keys.ts';
 import { type AuditChain, openAuditChain } from '#store/audit/chain.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { type Controller, createController } from './controller.ts';
+import { HistoryWriter } from './store/store-history.ts';
 import { putWithLease } from '#store/testing/helpers.ts';
 
 const clusterId = 'test';
@@ -86,6 +87,12 @@ class Bed {
     });
   }
 
+  /** Writes the record that the API of a controller writes. */
+  async announce(name: string): Promise<void> {
+    const lists = { api: [], ca_ids: [], master_key_ids: [], endpoints: [], node_addresses: [] };
+    await this.put(key('controller', name), { controller_id: name, name, version: '1', ...lists });
+  }
+
   async start(
     name: string,
     identityFile?: string,
@@ -156,6 +163,62 @@ test('a leader whose disk hangs still places instances', async (t) => {
   t.mock.method(bed.files, 'write', () => thawed.promise);
   await bed.service('web');
   await bed.count('web', 1).finally(thawed.resolve);
+  await bed.close();
+});
+
+/** Makes the passes of the controllers with these names fail, or stall until the returned function is called. */
+function breakPasses(t: TestContext, names: readonly string[], how: 'fail' | 'stall', bed: Bed): () => void {
+  const released = Promise.withResolvers<void>();
+  const mark = Object.getOwnPropertyDescriptor(HistoryWriter.prototype, 'mark')?.value as HistoryWriter['mark'];
+  const broken: HistoryWriter['mark'] = async function (this: HistoryWriter, ...args) {
+    const { kv } = await bed.operator.get(leaderKey(clusterId));
+    if (!names.includes(kv?.value ?? '')) return mark.apply(this, args);
+    if (how === 'stall') await released.promise;
+    throw new Error('broken');
+  };
+  t.mock.method(HistoryWriter.prototype, 'mark', broken);
+  return released.resolve;
+}
+
+for (const how of ['fail', 'stall'] as const) {
+  test(`a leader without a complete pass leaves the lead to another controller, but not to none: passes ${how}`, async (t) => {
+    const bed = new Bed();
+    await bed.meta();
+    await bed.nodes('a');
+    await bed.announce('one');
+    const release = breakPasses(t, ['one'], how, bed);
+    const { controller: one } = await bed.start('one');
+    await bed.clock.until(() => one.lead() !== undefined);
+    const term = one.lead()?.term;
+    await bed.clock.advance(120_000);
+    assert.equal(one.lead()?.term, term);
+
+    await bed.announce('two');
+    const { controller: two } = await bed.start('two');
+    await bed.clock.until(() => two.leads(), 60_000, 'the other leader');
+    await bed.service('web');
+    await bed.count('web', 1);
+
+    release();
+    await bed.clock.advance(120_000);
+    assert.deepEqual([two.leads(), one.leader()], [true, 'two']);
+    await bed.close();
+  });
+}
+
+test('controllers whose passes all fail do not pass the lead around', async (t) => {
+  const bed = new Bed();
+  await bed.meta();
+  breakPasses(t, ['one', 'two'], 'fail', bed);
+  for (const name of ['one', 'two']) {
+    await bed.announce(name);
+    await bed.start(name);
+  }
+  await bed.clock.advance(120_000);
+  const { kv } = await bed.operator.get(leaderKey(clusterId));
+  await bed.clock.advance(300_000);
+  assert.ok(kv);
+  assert.deepEqual((await bed.operator.get(leaderKey(clusterId))).kv, kv);
   await bed.close();
 });
 

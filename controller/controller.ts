@@ -11,6 +11,7 @@ import type { Vault } from '#store/secrets/vault.ts';
 import { Kills } from '#loop/kills.ts';
 import { PlanGuard, type PlanGuardPorts, type Trial } from '#loop/plan-guard.ts';
 import { type Pass, Runner } from '#loop/runner.ts';
+import type { Controller as ControllerRecord } from '#model/core/generated.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { clusterPrefix, keyOf, leaderKey } from '#model/core/keys.ts';
@@ -38,7 +39,7 @@ import { type Mirror, openMirror } from '#store/mirror.ts';
 import { AddressChecks, type NodeNetwork } from '#controller/nodes/address-checks.ts';
 import type { Lead } from './alerts/alerts.ts';
 import { factsOf, parseCluster } from './alerts/problem-facts.ts';
-import { type ServiceInput, serviceTrial } from './service-trial.ts';
+import { isOfNode, type RecordInput, recordTrial } from './record-trial.ts';
 import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { Applier } from './apply.ts';
@@ -56,6 +57,7 @@ import { StoreIdentity } from './store/known-store.ts';
 import { ClusterView } from './cluster-view.ts';
 import type { Voter } from '#plan/reboots/impact.ts';
 import { QuorumCheck } from './quorum-check.ts';
+import { Resignation } from './resignation.ts';
 import { oncePer } from '#model/core/once-per.ts';
 
 export interface ControllerPorts extends BasePorts, Partial<Pick<PlanGuardPorts, 'kills' | 'runWithin'>> {
@@ -93,6 +95,8 @@ export interface ControllerConfig {
    * Called with the reason when the controller stops trusting the store, and with undefined when it trusts it again.
    */
   onTrust?: (refusal: StoreRefusal | undefined) => void;
+  /** Called in each pass of the leader with the frozen records other than services, and with none after its term. */
+  onFrozen?: (records: ControllerRecord['frozen']) => void;
 }
 
 export interface ControllerObserver {
@@ -132,7 +136,7 @@ export class Controller {
   readonly #runner: Runner;
   /**
    * Undefined while the cluster has an unsupported format: a frozen leader would keep upgraded controllers from
-   * leading.
+   * leading. Also after a resignation, until a later pass.
    */
   #election: Election | undefined;
   readonly #compaction: { stop(): void };
@@ -145,6 +149,7 @@ export class Controller {
   readonly #maintenance: RepositoryWork<RemoteMaintenance, MaintenanceResult>;
   readonly #quorum: QuorumCheck;
   readonly #guard: PlanGuard;
+  readonly #resignation: Resignation;
   readonly #planCache = new PlanCache();
   /** Stays set if a plan is interrupted, which leaves its cache half updated. */
   #isPlanning = false;
@@ -167,7 +172,12 @@ export class Controller {
     this.#config = config;
     this.#identity = identity;
     this.#view = new ClusterView(config.clusterId, ports);
-    this.#guard = new PlanGuard({ ...ports, kills: ports.kills ?? new Kills(ports) });
+    this.#guard = new PlanGuard({ ...ports, kills: ports.kills ?? new Kills(ports) }, config.leaseS);
+    this.#resignation = new Resignation({
+      clock,
+      hasSuccessor: () => this.#hasSuccessor(),
+      resign: () => this.#resign(),
+    });
     this.#applier = new Applier({
       ...ports,
       audit: ports.audit,
@@ -265,10 +275,12 @@ export class Controller {
       random,
       log,
       onElected: () => {
+        this.#resignation.expectSuccess();
         this.#view.lead();
         this.#runner.mark();
       },
       onDeposed: () => {
+        this.#resignation.cancel();
         this.#findings = undefined;
         this.#ownerless = new Map();
         this.#images?.ask(new Map());
@@ -277,8 +289,21 @@ export class Controller {
         this.#maintenance.ask(new Map());
         this.#quorum.ask(undefined);
         this.#events.forget();
+        this.#config.onFrozen?.([]);
       },
     });
+  }
+
+  #hasSuccessor(): boolean {
+    const controllers = [...this.#view.tables.controllers.values()];
+    return controllers.some(({ record }) => record.name !== this.#config.name && !record.distrust);
+  }
+
+  #resign(): void {
+    const { log } = this.#ports;
+    log.error({}, 'could not complete a pass for a long time; another controller takes the lead');
+    this.#election?.close().catch((err: unknown) => log.warn({ err }, 'could not release the lead; its lease expires'));
+    this.#election = undefined;
   }
 
   leads(): boolean {
@@ -346,7 +371,7 @@ export class Controller {
     return this.#mirror.state() === 'live' && this.#trustsStore() && this.#view.isComplete;
   }
 
-  /** Finds the problems within a time limit. Throws `too_large`: the leader then freezes the service that is slow. */
+  /** Finds the problems within a time limit. Throws `too_large`: the leader then freezes the record that is slow. */
   findProblems(facts: ProblemFacts): ClusterProblem[] {
     try {
       return this.#guard.limit('problems', () => findProblems(facts));
@@ -400,33 +425,53 @@ export class Controller {
   async #pass({ full }: Pass): Promise<{ againInMs?: number } | undefined> {
     if (full) this.#planCache.forget();
     const leadership = this.#election?.leadership();
+    if (leadership) this.#resignation.expectSuccess();
     if (this.#mirror.state() !== 'live') return undefined;
     const isTrusted = this.#trustsStore();
     await this.#followFormat();
     await this.#keepIdentityInPass();
+    // A leader that must not act does not fail.
+    if (!isTrusted) this.#resignation.cancel();
     if (!isTrusted || !leadership) return undefined;
     if (this.#mirror.revision < this.#applier.writtenRevision) return { againInMs: mirrorWaitMs };
-    await this.#guard.examine(this.#view.inputs(), () => this.#newTrial());
-    const next = await this.#guard.pass(this.#view.inputs(), () => this.#act(leadership, full));
+    await this.#examine();
+    const next = await this.#guard.pass(this.#inputs(), () => this.#act(leadership, full));
     const history = this.#mirror.get(keyOf(this.#config.clusterId, 'history'));
     const markInMs = await this.#history.mark(leadership.fence, history, this.#identity.mark);
+    if (this.leads()) this.#resignation.noteSuccess();
     return markInMs === undefined ? next : { againInMs: Math.min(markInMs, next.againInMs ?? markInMs) };
   }
 
-  #newTrial(): Trial<ServiceInput> {
-    const { clusterId, name } = this.#config;
-    const facts = factsOf(clusterId, this.#mirror, { leader: name, nowMs: this.#ports.clock.now(), access: undefined });
-    // A service whose status says that it is frozen gets another try.
-    const all = parseCluster(clusterId, this.#mirror);
-    return serviceTrial(this.#view.snapshot(this.#mirror.revision), { ...facts, all });
+  #inputs(): RecordInput[] {
+    return this.#view.inputs(this.#guard.suspectsAll);
   }
 
-  #freezeServices(): void {
-    this.#view.freeze((input) => this.#guard.whyFrozen(input));
+  /** Examines the records of nodes first: the trials of stacks need the nodes. */
+  async #examine(): Promise<void> {
+    const inputs = this.#inputs();
+    const ofNodes = inputs.filter(isOfNode);
+    const ofStacks = inputs.filter((input) => !isOfNode(input));
+    await this.#guard.examine(ofNodes, () => this.#newTrial(inputs));
+    const frozen = ofNodes.filter((input) => this.#guard.whyFrozen(input) !== undefined);
+    await this.#guard.examine(ofStacks, () => this.#newTrial([...ofStacks, ...frozen]));
+  }
+
+  #newTrial(withheld: readonly RecordInput[]): Trial<RecordInput> {
+    const { clusterId, name } = this.#config;
+    const facts = factsOf(clusterId, this.#mirror, { leader: name, nowMs: this.#ports.clock.now(), access: undefined });
+    // A record that is reported as frozen gets another try.
+    const all = parseCluster(clusterId, this.#mirror);
+    return recordTrial(this.#view.snapshot(this.#mirror.revision), { ...facts, all }, withheld);
+  }
+
+  #freezeRecords(): void {
+    this.#view.freeze(this.#inputs(), (input) => this.#guard.whyFrozen(input));
+    if (this.leads()) this.#config.onFrozen?.(this.#view.listFrozen());
   }
 
   /** Leaves the election while the cluster has an unsupported format, and takes part again afterwards. */
   async #followFormat(): Promise<void> {
+    if (this.#resignation.isPaused) return;
     const election = this.#election;
     const isUnsupported = this.#refusal?.code === 'unsupported_format';
     this.#election = isUnsupported ? undefined : (election ?? this.#campaign());
@@ -477,10 +522,10 @@ export class Controller {
   async #act(leadership: Leadership, full: boolean): Promise<{ againInMs?: number }> {
     const { clock } = this.#ports;
     const startedMs = clock.monotonic();
-    this.#freezeServices();
+    this.#freezeRecords();
     const isCopied = await copyReports(this.#copying, leadership.fence, full);
     // A stack that has used up its time may have written more records meanwhile.
-    this.#freezeServices();
+    this.#freezeRecords();
     const snapshot = this.#view.snapshot(this.#mirror.revision, {
       ...(this.#images && { images: this.#images.answers }),
       silentForMs: this.#probes.silentForMs,

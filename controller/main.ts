@@ -116,6 +116,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
       leaseS: settings.election.lease_s,
       observer: metrics.observer,
       onTrust: (refusal) => api?.noteTrust(refusal),
+      onFrozen: (records) => api?.noteFrozen(records),
       ...(identityFile !== undefined && { identityFile }),
     },
   );

@@ -2,7 +2,7 @@
 import { clusterPrefix } from '#model/core/keys.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
-import { withFrozenServices } from '#plan/core/frozen.ts';
+import { withFrozenRecords } from '#plan/core/frozen.ts';
 import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -25,5 +25,5 @@ export function factsOf(
 ): ProblemFacts {
   const all = parseCluster(clusterId, copy);
   // Unknown keys and waiting machines are notices, and a frozen controller reports that in its record.
-  return { ...others, all: withFrozenServices(all), strays: [], waiting: 0, previousMeta: undefined };
+  return { ...others, all: withFrozenRecords(all), strays: [], waiting: 0, previousMeta: undefined };
 }

@@ -6,6 +6,7 @@ import type { ClusterPorts, Guard } from '#platform/ports.ts';
 import { version } from '#platform/version.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { Controller } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { LeaseHolder } from '#store/lease.ts';
 
@@ -28,6 +29,7 @@ export interface Presence {
   /** Writes the record again if it has changed. */
   tell(): void;
   noteBackup(status: Controller['backup']): void;
+  noteFrozen(records: Controller['frozen']): void;
   close(): Promise<void>;
 }
 
@@ -42,6 +44,7 @@ export function announce(options: PresenceOptions): Presence {
   let writing = Promise.resolve();
   let closed = false;
   let backup: Controller['backup'];
+  let frozen: Controller['frozen'];
   const write = async (): Promise<void> => {
     const missing = await options.missingPrograms();
     const lease = holder.current();
@@ -58,6 +61,7 @@ export function announce(options: PresenceOptions): Presence {
       node_addresses: options.nodeAddresses(),
       ...(trust && { store: trust }),
       ...(down.length > 0 && { down_members: down }),
+      ...(frozen?.length && { frozen }),
       ...(distrust && { distrust }),
       ...(backup && { backup }),
       ...(missing.length > 0 && { missing_programs: missing }),
@@ -85,6 +89,11 @@ export function announce(options: PresenceOptions): Presence {
     tell,
     noteBackup: (status) => {
       backup = status;
+      tell();
+    },
+    noteFrozen: (records) => {
+      if (sameJson(frozen, records)) return;
+      frozen = records;
       tell();
     },
     close: async () => {

@@ -56,6 +56,8 @@ export interface Api extends Pick<PeopleApi, 'contextOf'> {
   noteTrust(refusal: StoreRefusal | undefined): void;
   /** Reports the state of its backups there. */
   noteBackup(status: Controller['backup']): void;
+  /** Reports the records that it has frozen there. */
+  noteFrozen(records: Controller['frozen']): void;
   /** Stops listening, gives open requests 5 s, then closes the rest. */
   close(): Promise<void>;
 }
@@ -147,6 +149,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
       presence.tell();
     },
     noteBackup: (status) => presence.noteBackup(status),
+    noteFrozen: (records) => presence.noteFrozen(records),
     close: async () => {
       for (const task of tasks) task.cancel();
       for (const part of [keyring, etcdTlsCheck, presence, people, listener, repositories, relay]) await part.close();

@@ -147,9 +147,25 @@ test('a frozen record gets another try, so a freeze ends with its cause', async 
 });
 
 test('a cluster that is only large gets more time, and nothing is frozen', async () => {
-  const stacks = inOwnStacks(many(50, 200, 'large'));
+  const stacks = inOwnStacks(many(20, 180, 'large'));
   const replicated = many(10, 500, 'replicated').map((input) => ({ ...input, instances: 1000 }));
   assert.deepEqual(await new Daemon().settle([...stacks, ...replicated]), []);
+});
+
+test('a plan that never ends gets no more time than the lease allows', async () => {
+  const clock = new SimulatedClock();
+  const limitsOf = async (leaseS: number): Promise<number[]> => {
+    const limits = new Set<number>();
+    const runWithin = <T>(maxMs: number, _work: () => T, onTimeout: () => T): T => {
+      limits.add(maxMs);
+      return onTimeout();
+    };
+    const guard = new PlanGuard({ clock, log: silentLog, kills: await memoryDisk(clock)(), runWithin }, leaseS);
+    for (let tries = 0; tries < 20; tries++) assert.throws(() => guard.limit('plan', () => 0), { code: 'too_large' });
+    return [...limits];
+  };
+  assert.deepEqual(await limitsOf(15), [3000, 6000, 9000]);
+  assert.deepEqual(await limitsOf(30), [3000, 6000, 12_000, 18_000]);
 });
 
 test('a plan that is slow without any record freezes none', async () => {

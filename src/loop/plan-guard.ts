@@ -1,7 +1,7 @@
 // Keeps one user's records from stopping a planner: interrupts a plan that takes too long, finds the records that cause
 // that by planning each stack alone, and freezes those (ADR 49).
-// Guarantees: a record is frozen for its time only if its own stack is slow. If no stack is, the limit grows. A freeze
-// ends when the record changes or is deleted, and is checked again later.
+// Guarantees: a record is frozen for its time only if its own stack is slow. If no stack is, the limit grows, but
+// stays below the lease. A freeze ends when the record changes or is deleted, and is checked again later.
 // Callers must: treat frozen records as invalid, and retry a pass that throws.
 import { PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
@@ -14,7 +14,7 @@ import { isLarge, type Kills } from './kills.ts';
 export interface Input {
   /** Names the record and its version. */
   name: string;
-  /** Its stack. The records of a stack share their time. */
+  /** Its stack or node. The records of an owner share their time. */
   owner: string;
   record: object;
 }
@@ -48,6 +48,8 @@ interface Step {
 
 /** A fifth of a lease. */
 const maxStepMs = 3000;
+/** A lease is renewed after a third of its time, so a step that takes this share does not lose it. */
+const maxLeaseShare = 0.6;
 /** The time of a stack: this, and `instanceMs` for each record and instance, up to `maxOwnerMs`. */
 const ownerMs = 1000;
 /** Three times what the placement of an instance takes, and fifty times what a running one does. */
@@ -68,6 +70,7 @@ const sizeOf = ({ record }: Input): number => JSON.stringify(record).length;
 
 export class PlanGuard {
   readonly #ports: PlanGuardPorts;
+  readonly #ceilingMs: number;
   readonly #steps = new Map<string, Step>();
   /** The names of the inputs of the last complete pass, and of those that were examined since. */
   #checked = new Set<string>();
@@ -78,9 +81,16 @@ export class PlanGuard {
   #retryAtMs = Infinity;
   /** Until then each new input is examined before a plan has it. */
   #waryUntilMs = -Infinity;
+  #suspectsAll = false;
 
-  constructor(ports: PlanGuardPorts) {
+  constructor(ports: PlanGuardPorts, leaseS = 15) {
     this.#ports = ports;
+    this.#ceilingMs = Math.max(maxStepMs, maxLeaseShare * leaseS * 1000);
+  }
+
+  /** Whether the caller should add the inputs that are too many to track in each pass. */
+  get suspectsAll(): boolean {
+    return this.#suspectsAll;
   }
 
   /** Runs a pure step, which may be interrupted and repeated. Throws `too_large` if it takes too long. */
@@ -97,12 +107,25 @@ export class PlanGuard {
     return result;
   }
 
-  /** The first timeout suspects the new inputs, and the second one all. After that, the cluster is just large. */
+  /**
+   * The first timeout suspects the new inputs, and the second one all. After that, the cluster is just large. If the
+   * longest time is too short as well, the search begins again.
+   */
   #noteTimeout(step: Step): void {
     this.#beWary();
     step.timeouts++;
-    if (step.timeouts === 2) this.#checked.clear();
-    if (step.timeouts > 2) step.maxMs *= 2;
+    if (step.timeouts === 1) return;
+    if (step.timeouts === 2) {
+      this.#checked.clear();
+      this.#suspectsAll = true;
+    } else if (step.maxMs < this.#ceilingMs) step.maxMs = Math.min(2 * step.maxMs, this.#ceilingMs);
+    else {
+      step.timeouts = 0;
+      this.#ports.log.error(
+        { limit_ms: step.maxMs },
+        'could not plan within the lease, and no single stack is slow. Use a faster machine, or raise election.lease_s of a controller',
+      );
+    }
   }
 
   #isWary(): boolean {
@@ -126,6 +149,8 @@ export class PlanGuard {
   /** Runs a pass, and then counts its inputs as checked. */
   async pass<T>(inputs: readonly Input[], work: () => Promise<T>): Promise<T> {
     const { kills } = this.#ports;
+    // The examination has found nothing slow.
+    if (this.#wastedMs.size === 0) this.#suspectsAll = false;
     const planned = inputs.filter((input) => this.whyFrozen(input) === undefined);
     const result = await this.#countingKills(planned, work);
 

@@ -3117,6 +3117,31 @@ export interface Controller {
    */
   down_members?: string[];
   /**
+   * Records other than services that this controller has frozen while it leads; absent if there are none.
+   *
+   * @maxItems 100
+   *
+   * Items: One version of a record.
+   */
+  frozen?: {
+    /**
+     * Its key in the store.
+     */
+    key: string;
+    /**
+     * The frozen version.
+     */
+    mod_revision: number;
+    /**
+     * The stack that it belongs to.
+     */
+    stack?: string;
+    /**
+     * Why it is frozen.
+     */
+    problem: string;
+  }[];
+  /**
    * Why this controller does not trust the store, and does not act; absent if it does.
    */
   distrust?: {
@@ -6770,6 +6795,15 @@ export interface ServiceStatus {
      */
     retry_at?: string;
   }[];
+  /**
+   * How many entries `blocked` has no room for, by reason; absent if it lists all.
+   */
+  unlisted?: {
+    /**
+     * Number of entries.
+     */
+    [k: string]: number;
+  };
   /**
    * Conditions that hold now.
    *

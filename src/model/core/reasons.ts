@@ -49,7 +49,7 @@ export const recordReasons = {
   record_frozen: row(
     { key: 'text', problem: 'text' },
     ({ key, problem }) => `${key} ${problem}; nothing that it describes changes meanwhile`,
-    'change or delete the service. To try it again unchanged, restart the leading controller, or the agent of the named node',
+    'change or delete the service or record. To try it again unchanged, restart the leading controller, or the agent of the named node',
   ),
   record_skipped: row(
     { key: 'text' },

@@ -35,11 +35,11 @@ export interface InvalidRecord {
   unsupportedFormat?: number;
   /** Of a service: its record, if only an expression is invalid. */
   service?: RecordByKind['service'];
-  /** Of a frozen service. */
+  /** Of a frozen record. */
   stack?: string;
 }
 
-type ValidEntry<K extends Kind> = {
+export type ValidEntry<K extends Kind = Kind> = {
   [P in K]: { ok: true; kind: P; ids: Record<string, string>; entry: Entry<RecordByKind[P]> };
 }[K];
 export type ParsedEntry<K extends Kind = Kind> = ValidEntry<K> | { ok: false; invalid: InvalidRecord };

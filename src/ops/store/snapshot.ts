@@ -6,7 +6,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Event } from '#model/core/generated.ts';
 import { clusterPrefix, leaderKey } from '#model/core/keys.ts';
 import { type ClusterSnapshot, type ClusterTables, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
-import { withFrozenServices } from '#plan/core/frozen.ts';
+import { withFrozenRecords } from '#plan/core/frozen.ts';
 import { memoryOfRecords } from '#plan/explain/why/why.ts';
 import { holdCluster, type OpContext } from '#ops/core/context.ts';
 import { parseAll } from './read.ts';
@@ -15,7 +15,7 @@ import { parseAll } from './read.ts';
 export function readCluster(context: OpContext): Promise<{ kvs: KeyValue[]; revision: number; all: ParsedEntry[] }> {
   return holdCluster(context, async () => {
     const { kvs, revision } = await context.store.list(clusterPrefix(context.clusterId));
-    return { kvs, revision, all: withFrozenServices(await parseAll(context, kvs)) };
+    return { kvs, revision, all: withFrozenRecords(await parseAll(context, kvs)) };
   });
 }
 

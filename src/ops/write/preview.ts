@@ -13,7 +13,7 @@ import { timestamp } from '#model/core/time.ts';
 import { hasRole, stacksWith } from '#plan/access/person.ts';
 import { type ClusterAction, runSpecWritesOf } from '#plan/core/cluster/actions.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
-import { withFrozenServices } from '#plan/core/frozen.ts';
+import { withFrozenRecords } from '#plan/core/frozen.ts';
 import type { Blocked } from '#plan/core/plan.ts';
 import { type ClusterTables, emptyMemory, emptyTables, putParsed, removeKey } from '#plan/core/cluster/snapshot.ts';
 import { compute, holdCluster, type OpContext } from '#ops/core/context.ts';
@@ -169,7 +169,7 @@ class Draft {
   static async of(context: OpContext, kvs: readonly KeyValue[]): Promise<Draft> {
     const draft = new Draft(context.clusterId);
     for (const kv of kvs) draft.#createRevisions.set(kv.key, kv.createRevision);
-    for (const parsed of withFrozenServices(await parseAll(context, kvs))) {
+    for (const parsed of withFrozenRecords(await parseAll(context, kvs))) {
       await context.giveWay?.();
       putParsed(draft.tables, parsed);
     }

@@ -63,7 +63,14 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
     needsAdmin: ({ dashboard_host: host }, before) =>
       host && host !== before?.dashboard_host ? 'sets dashboard_host' : undefined,
   },
-  controller: { ...ofAll, toWrite: 'admin' },
+  controller: {
+    ...ofAll,
+    toWrite: 'admin',
+    redact: (scope, record) => ({
+      ...record,
+      ...(record.frozen && { frozen: record.frozen.filter(({ stack }) => scope.hasStack(stack)) }),
+    }),
+  },
   history: ofAll,
   ca: ofAll,
   'master-keys': ofAll,

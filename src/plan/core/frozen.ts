@@ -1,22 +1,25 @@
 // Makes a valid record count as invalid, because a daemon has frozen it (ADR 49). Pure.
-import type { Service } from '#model/core/generated.ts';
+import type { ServiceStatus } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
-import type { Entry, InvalidRecord, ParsedEntry } from '#model/store/entry.ts';
-import { byId } from './entries.ts';
+import type { InvalidRecord, ParsedEntry, ValidEntry } from '#model/store/entry.ts';
+import { byId, validRecordsOf } from './entries.ts';
 
 const rule = 'frozen';
 
-/** Returns the invalid record that replaces a frozen service. `why`: a predicate for its record. */
-export function frozenService({ createRevision, key, modRevision, record }: Entry<Service>, why: string): ParsedEntry {
+/** Returns the invalid record that replaces a frozen one. `why`: a predicate for the record. */
+export function frozenRecord({ entry, ids, kind }: ValidEntry, why: string, stack: string | undefined): ParsedEntry {
+  const { createRevision, key, modRevision, record } = entry;
   const invalid: InvalidRecord = {
     key,
-    kind: 'service',
-    ids: { name: record.name },
+    kind,
+    ids,
     modRevision,
     createRevision,
     problems: [{ path: '$', found: 'a valid record', rule, message: why }],
-    ...(record.stack !== undefined && { stack: record.stack }),
+    ...(stack !== undefined && { stack }),
   };
+  // The planner protects the volumes that the text of an invalid record names.
+  if (kind !== 'service') invalid.text = JSON.stringify(record);
   return { ok: false, invalid };
 }
 
@@ -26,16 +29,27 @@ export function frozenReason({ key, problems: [problem] }: InvalidRecord): Reaso
   return reasonOf('record_frozen', { key, problem: problem.message });
 }
 
-/** Replaces the services that the leading controller reports as frozen, so that they stop no other reader either. */
-export function withFrozenServices(all: readonly ParsedEntry[]): ParsedEntry[] {
+/**
+ * Replaces the records that the leading controller reports as frozen, so that they stop no other reader either. It
+ * reports a service in its status, and any other record in its own.
+ */
+export function withFrozenRecords(all: readonly ParsedEntry[]): ParsedEntry[] {
   const statuses = byId(all, 'service-status');
+  const reported = validRecordsOf(all, 'controller').flatMap(({ frozen = [] }) => frozen);
+  const byKey = new Map(reported.map((frozen) => [frozen.key, frozen]));
   return all.map((parsed) => {
-    if (!parsed.ok || parsed.kind !== 'service') return parsed;
-    const { key, modRevision, record } = parsed.entry;
-    const status = statuses.get(record.name);
-    if (status?.observed_mod_revision !== modRevision) return parsed;
-    const frozen = status.conditions.find((condition) => condition.reason === 'record_frozen' && condition.key === key);
-    const why = frozen?.details?.['problem'];
-    return typeof why === 'string' ? frozenService(parsed.entry, why) : parsed;
+    if (!parsed.ok) return parsed;
+    if (parsed.kind === 'service') return unlessFrozen(parsed, statuses.get(parsed.entry.record.name));
+    const frozen = byKey.get(parsed.entry.key);
+    if (frozen?.mod_revision !== parsed.entry.modRevision) return parsed;
+    return frozenRecord(parsed, frozen.problem, frozen.stack);
   });
+}
+
+function unlessFrozen(service: ValidEntry<'service'>, status: ServiceStatus | undefined): ParsedEntry {
+  const { key, modRevision, record } = service.entry;
+  if (status?.observed_mod_revision !== modRevision) return service;
+  const frozen = status.conditions.find((condition) => condition.reason === 'record_frozen' && condition.key === key);
+  const why = frozen?.details?.['problem'];
+  return typeof why === 'string' ? frozenRecord(service, why, record.stack) : service;
 }

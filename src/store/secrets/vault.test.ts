@@ -113,7 +113,7 @@ test('concurrent values do not exceed the room of a stack, and a deletion frees 
   const results = await Promise.allSettled(['a', 'b'].map((name) => vault.put(content('a', { name }), 'anna')));
   assert.match(
     results.map((one) => (one.status === 'rejected' ? String(one.reason) : 'stored')).join(),
-    /^stored,.*more than 64 MiB/,
+    /^stored,.*64 MiB of secrets/,
   );
   await vault.delete(id, 'anna');
   await vault.put(content('a', { name: 'b' }), 'anna');

@@ -92,6 +92,7 @@ import { createMeasure, engineDiskOf, unusableDisksOf } from '#agent/explain/usa
 import { HistoryFile } from '#agent/explain/usage/history-file.ts';
 import { UsageMeter } from '#agent/explain/usage/meter.ts';
 import { createKernelMemory } from '#agent/apps/memory/kernel.ts';
+import { startThrashGuard } from '#agent/apps/memory/thrash-guard.ts';
 import { MemoryWatch } from '#agent/apps/memory/watch.ts';
 import { HistoryRecorder, type RecorderOptions } from '#agent/explain/usage/recorder.ts';
 import { localNetwork } from '#agent/ingress/local-names/network.ts';
@@ -135,6 +136,8 @@ const ofMachine = (config: AgentConfig) => ({
 });
 
 async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfaces> {
+  // An agent that a user has started by hand is not in charge of the machine's memory.
+  const isSystemdUnit = process.env['NOTIFY_SOCKET'] !== undefined;
   const watchdog = createWatchdog(systemClock, log, stalledAfterMs);
   const paths = pathsOf(config.data_dir);
   const { cluster, node, controller, caddy } = config;
@@ -206,7 +209,10 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     memory: openMemoryFiles(config.data_dir),
     facts,
     usage,
-    watchMemory: (onChange) => new MemoryWatch({ clock: systemClock, kernel: createKernelMemory(drivers), onChange }),
+    watchMemory: (onChange) => {
+      const guard = isSystemdUnit ? startThrashGuard(log) : undefined;
+      return new MemoryWatch({ clock: systemClock, kernel: createKernelMemory(drivers), guard, onChange });
+    },
     engineDisk: (content) => engineDiskOf(drivers, content),
     unusableDisks: () => unusableDisksOf(config.data_dir, drivers),
     addresses: machineAddresses,

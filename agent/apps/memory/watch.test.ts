@@ -153,5 +153,5 @@ test('an app that is killed between two measurements is named, unless it has hit
   machine.kills++;
   watch.follow({ work: killed });
   await wait();
-  assert.match(message() ?? '', /the kernel killed fast;/);
+  assert.match(message() ?? '', /and killed fast;/);
 });

@@ -1,5 +1,5 @@
 // Ranks the apps for the OOM killer of the kernel, and notices when the machine runs out of memory.
-// Guarantees: works between the passes, also without the store and the engine. It kills and restarts nothing.
+// Guarantees: works between the passes, also without the store and the engine. Only its guard kills.
 import type { Part, PassResult } from '#agent/core/part.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import type { Assignment, DriverName } from '#model/core/generated.ts';
@@ -8,8 +8,10 @@ import { isOutOfMemory, runKey } from '#plan/apps/health/readiness-and-crashes.t
 import {
   type AppMemory,
   censusAtKill,
+  fullerCensus,
   isCensusDue,
   isShort,
+  lacksCulprit,
   lastingShortage,
   type MachineMemory,
   type MemoryCensus,
@@ -22,10 +24,12 @@ import type { ConditionView } from '#plan/core/conditions.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
 import type { KernelMemory } from './kernel.ts';
+import type { ThrashGuard } from './thrash-guard.ts';
 
 export interface MemoryWatchOptions {
   clock: Clock;
   kernel: KernelMemory;
+  guard?: ThrashGuard | undefined;
   /** Called if the conditions have changed. */
   onChange: () => void;
 }
@@ -44,6 +48,7 @@ export class MemoryWatch implements Part {
   /** Apps without a limit that the kernel has ended since the last poll. */
   readonly #killed: Assignment[] = [];
   #hasNewRun = false;
+  #guardKills = 0;
   #census: MemoryCensus | undefined;
   #atLastKill: MemoryCensus | undefined;
   #shortage: Shortage | undefined;
@@ -83,6 +88,7 @@ export class MemoryWatch implements Part {
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
+    this.#options.guard?.stop();
   }
 
   async #poll(): Promise<void> {
@@ -101,14 +107,19 @@ export class MemoryWatch implements Part {
   async #update(machine: MachineMemory, killed: readonly Assignment[]): Promise<void> {
     const nowMs = this.#options.clock.monotonic();
     const before = this.#census;
-    const isDue = !before || this.#hasNewRun || isCensusDue(before, machine, nowMs);
+    const hasNewRun = this.#hasNewRun;
+    const guardKills = this.#options.guard?.kills() ?? 0;
+    const hasThrashed = guardKills !== this.#guardKills;
+    this.#guardKills = guardKills;
+    const isDue = !before || hasNewRun || hasThrashed || isCensusDue(before, machine, nowMs);
     const census = isDue ? await this.#rank(machine) : before;
     this.#census = census;
 
-    const atKill = before && censusAtKill(before, census);
+    const atKill = hasThrashed ? fullerCensus(before ?? census, census) : before && censusAtKill(before, census);
     this.#atLastKill = atKill ?? this.#atLastKill;
     let shortage = this.#shortage;
-    if (atKill && isShort(atKill.machine)) shortage = shortageAfterKill(shortage, atKill, nowMs);
+    if (atKill && (hasThrashed || isShort(atKill.machine))) shortage = shortageAfterKill(shortage, atKill, nowMs);
+    if (hasNewRun && lacksCulprit(shortage, nowMs)) shortage = shortageAfterKill(shortage, census, nowMs);
     for (const app of killed) shortage = shortageAfterKill(shortage, this.#atLastKill ?? census, nowMs, app);
     this.#shortage = shortage && lastingShortage(shortage, machine, this.#assigned, nowMs);
   }

@@ -55,9 +55,7 @@ async function visitDuring(t: TestContext, work: Promise<unknown>): Promise<stri
 /** Lets an app use up the memory until `problems` blames it, and removes that app. */
 async function checkShortage(t: TestContext, culprit: string, exhaust: () => Promise<unknown>): Promise<void> {
   const before = await survivors();
-  const blame = new RegExp(
-    `ran out of memory, and the kernel killed (${culprit};|processes; last measured: ${culprit} )`,
-  );
+  const blame = new RegExp(`ran out of memory, and killed (${culprit};|processes; last measured: ${culprit} )`);
   try {
     const blamed = exhaust().then(() => waitFor('the problem', async () => blame.test(await problems())));
     assert.deepEqual(await visitDuring(t, blamed), ['ok\n']);
@@ -91,6 +89,8 @@ if (hasControllers) {
     ]);
     await Promise.all(['web', 'sleeper'].map((service) => readyInstances(cluster, service, 1)));
     await waitFor('the route', async () => (await visit()) === 'ok\n');
+    for (const service of ['web', 'sleeper'])
+      await waitFor(`${service} to count as harmless`, async () => (await scoreOf(service)) < initialOomScore);
   });
   afterEach((t) => cluster?.explainFailure(t));
   after(() => cluster?.stop());

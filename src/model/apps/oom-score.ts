@@ -6,6 +6,9 @@
  */
 export const initialOomScore = 750;
 
+/** The lowest score of an app. The kernel may add nothing to it: the largest process can end before the next census. */
+export const minOomScore = 250;
+
 /**
  * The command after it is killed before the daemon that starts it, whose score it would otherwise inherit. Unlike with
  * `choom`, it also runs if the machine enforces a higher score.

@@ -141,7 +141,7 @@ export const nodeReasons = {
     { users: 'texts', killed: 'text?' },
     ({ users, killed }) => {
       const measured = users.length === 0 ? '' : `; last measured: ${users.join(', ')}`;
-      return `the machine ran out of memory, and the kernel killed ${killed ?? 'processes'}${measured}`;
+      return `the machine ran out of memory, and killed ${killed ?? 'processes'}${measured}`;
     },
     `give the app that used it a memory limit (${memoryKeys}), move apps to other nodes, or add memory`,
   ),

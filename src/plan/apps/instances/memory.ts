@@ -1,7 +1,7 @@
 // Decides which app the kernel kills if a machine runs out of memory, and when the node reports that (ADR 47). Pure.
 // The kernel kills the process with the highest sum of its `oom_score_adj` and its own memory, in thousandths of the
 // machine's. So by itself it kills an app with many small processes last.
-import { initialOomScore } from '#model/apps/oom-score.ts';
+import { initialOomScore, minOomScore } from '#model/apps/oom-score.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 
@@ -46,8 +46,6 @@ export interface Shortage {
 
 /** The sum for the largest process of an app without memory. The largest daemon must stay below it. */
 const baseScore = 500;
-/** The kernel may add nothing to it: the largest process can end before the next census. */
-const minScore = 250;
 const maxScore = 1000;
 /** A new app may grow faster than the agent measures it. */
 const youngMs = 60_000;
@@ -72,7 +70,7 @@ export function oomScoresOf({ apps, machine }: MemoryCensus): number[] {
   return apps.map(({ ageMs, hasLimit, largestBytes, service }) => {
     const countedBytes = (totals.get(service) ?? 0) / (hasLimit ? 2 : 1);
     const score = baseScore + Math.round((maxScore * (countedBytes - largestBytes)) / machine.totalBytes);
-    const least = ageMs < youngMs && !hasLimit ? initialOomScore : minScore;
+    const least = ageMs < youngMs && !hasLimit ? initialOomScore : minOomScore;
     return Math.min(maxScore, Math.max(least, score));
   });
 }
@@ -104,9 +102,18 @@ export function isShort({ availableBytes, totalBytes }: MachineMemory): boolean 
   return availableBytes < Math.min(short.share * totalBytes, short.maxBytes);
 }
 
+/** Checks whether the measurement of a new app may explain a shortage: its start can be reported after the kill. */
+export function lacksCulprit(shortage: Shortage | undefined, nowMs: number): boolean {
+  return shortage !== undefined && !shortage.culprit && nowMs - shortage.atMs < youngMs;
+}
+
 /** Returns the census that shows who used the memory; undefined if the kernel killed nothing between the two. */
 export function censusAtKill(before: MemoryCensus, after: MemoryCensus): MemoryCensus | undefined {
-  if (after.machine.kills === before.machine.kills) return undefined;
+  return after.machine.kills === before.machine.kills ? undefined : fullerCensus(before, after);
+}
+
+/** Returns the census with less available memory. */
+export function fullerCensus(before: MemoryCensus, after: MemoryCensus): MemoryCensus {
   return before.machine.availableBytes < after.machine.availableBytes ? before : after;
 }
 

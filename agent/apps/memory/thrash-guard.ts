@@ -1,0 +1,106 @@
+// Ends the thrashing of a machine that is out of memory (ADR 47). The kernel kills only as many workers as it must, and
+// then evicts the code of running programs, so that all of them stall for minutes. That includes the agent. So the
+// guard is a shell that runs only builtins, and needs few pages.
+// Guarantees: it kills only processes with the score of an app, in the kernel's order, and only while the machine has
+// almost no memory and reads evicted pages again. It ends with the agent.
+import { spawn } from 'node:child_process';
+import { createInterface } from 'node:readline';
+import { minOomScore } from '#model/apps/oom-score.ts';
+import type { Log } from '#platform/ports.ts';
+
+/** Takes the root of `/proc` and `/sys`. Prints the name of each killed process. Sizes are in KiB. */
+const script = `
+root=$1
+declare -A figures
+
+# Adds the lines "NAME VALUE" of a file to the figures.
+load() {
+  local name value _
+  while IFS=': ' read -r name value _; do figures[$name]=$value; done <"$1"
+}
+
+# In a system container, the topmost cgroup has the machine's limit. Takes the files of one version of cgroups.
+apply_limit() {
+  local limit used left
+  read -r limit <"$1/$2" && [[ $limit != max ]] && ((limit / 1024 < total)) || return
+  read -r used <"$1/$3" && load "$1/memory.stat" || return
+  total=$((limit / 1024))
+  left=$(((limit - used + figures[$4active_file] + figures[$4inactive_file]) / 1024))
+  ((left < available)) && available=$left
+}
+
+measure() {
+  load "$root/proc/meminfo" || return
+  total=$((figures[MemTotal]))
+  available=$((figures[MemAvailable]))
+  apply_limit "$root/sys/fs/cgroup" memory.max memory.current ''
+  apply_limit "$root/sys/fs/cgroup/memory" memory.limit_in_bytes memory.usage_in_bytes total_
+  ((available += figures[SwapFree]))
+  return 0
+}
+
+# Checks whether less than $1 percent and less than $2 MiB are available.
+is_below() { measure && ((available < total * $1 / 100 && available < $2 * 1024)); }
+
+# Checks whether the kernel has read at least 1,000 evicted pages again since the previous call.
+is_refaulting() {
+  local before=$refaults
+  figures=()
+  load "$root/proc/vmstat"
+  refaults=$((figures[workingset_refault_file] + figures[workingset_refault]))
+  [[ $before ]] && ((refaults - before >= 1000))
+}
+
+# Waits, or exits if the agent has ended.
+pause() { read -r -t "$1" _; (($? > 128)) || exit; }
+
+kill_one() {
+  local process adjustment points highest=0 victim tries
+  for process in "$root"/proc/[0-9]*; do
+    read -r adjustment <"$process/oom_score_adj" && ((adjustment >= ${minOomScore})) || continue
+    figures[VmRSS]=0
+    load "$process/status"
+    points=$((adjustment * total / 1000 + figures[VmRSS]))
+    ((figures[VmRSS] > 0 && points > highest)) && highest=$points victim=$process
+  done
+  [[ $victim ]] && load "$victim/status" && kill -KILL "\${victim##*/}" || return
+  echo "\${figures[Name]}"
+
+  # Until it has released its memory, the next app would be killed for nothing.
+  for ((tries = 0; tries < 100; tries++)); do
+    load "$victim/status" && [[ \${figures[State]} != Z || \${figures[Threads]} != 1 ]] || break
+    pause 0.05
+  done
+}
+
+while pause 1; do
+  if ! is_below 5 128; then
+    refaults=
+  elif is_refaulting; then
+    while is_below 10 256 && kill_one; do :; done
+    refaults=
+  fi
+done
+`;
+
+export interface ThrashGuard {
+  /** How many processes it has killed. */
+  kills(): number;
+  stop(): void;
+}
+
+/** Starts the guard. `root`: the directory with `proc` and `sys`. */
+export function startThrashGuard(log: Log, root = '/'): ThrashGuard {
+  const shell = spawn('bash', ['--norc', '-c', script, 'photoncloud-thrash-guard', root], {
+    env: { PATH: process.env['PATH'] },
+    stdio: ['pipe', 'pipe', 'ignore'],
+  });
+  shell.on('error', (error) => log.warn({}, `could not start the guard against thrashing: ${error.message}`));
+
+  let kills = 0;
+  createInterface(shell.stdout).on('line', (name) => {
+    kills++;
+    log.warn({ process: name }, 'killed a process of an app, because the machine ran out of memory');
+  });
+  return { kills: () => kills, stop: () => void shell.kill() };
+}

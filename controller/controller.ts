@@ -136,7 +136,7 @@ export class Controller {
   readonly #runner: Runner;
   /**
    * Undefined while the cluster has an unsupported format: a frozen leader would keep upgraded controllers from
-   * leading. Also after a resignation, until a later pass.
+   * leading. Even after a resignation, until a later pass.
    */
   #election: Election | undefined;
   readonly #compaction: { stop(): void };

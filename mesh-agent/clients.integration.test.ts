@@ -165,13 +165,13 @@ for (const [client, open] of Object.entries(doors)) {
 
 const atControl: Open = (name) => tcp(controls.get(name));
 
-/** Keeps the store from responding about the names that begin with `nobody-`, until the test ends. */
+/** Keeps the store from responding about the names that begin with `unknown-`, until the test ends. */
 function delayUnknownNames(t: TestContext): void {
   const listed = Promise.withResolvers<void>();
   t.after(() => listed.resolve());
   const list = store.list.bind(store);
   t.mock.method(store, 'list', async (...args: Parameters<typeof list>) => {
-    if (args[0].includes('/nobody-')) await listed.promise;
+    if (args[0].includes('/unknown-')) await listed.promise;
     return list(...args);
   });
 }
@@ -180,7 +180,7 @@ function delayUnknownNames(t: TestContext): void {
 async function callUnknownNames(name: Name, round = 0): Promise<void> {
   const session = sessionOf(atControl, name);
   for (let at = 0; at < 90; at++)
-    session.request({ ':path': '/', ':authority': `nobody-${name}-${round}-${at}` }).on('error', () => undefined);
+    session.request({ ':path': '/', ':authority': `unknown-${name}-${round}-${at}` }).on('error', () => undefined);
   // Its response follows the requests before it.
   await once(session.request({ ':path': '/', ':authority': 'not.a.service' }), 'response');
 }

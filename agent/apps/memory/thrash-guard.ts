@@ -13,10 +13,14 @@ const script = `
 root=$1
 declare -A figures
 
-# Adds the lines "NAME VALUE" of a file to the figures.
+# Adds the lines "NAME VALUE" of a file to the figures. With read, the kernel would write the file again for each line.
 load() {
-  local name value _
-  while IFS=': ' read -r name value _; do figures[$name]=$value; done <"$1"
+  local lines line value
+  mapfile -t lines <"$1" || return
+  for line in "\${lines[@]}"; do
+    value=\${line#*[: ]}
+    figures[\${line%%[: ]*}]=\${value% kB}
+  done
 }
 
 # In a system container, the topmost cgroup has the machine's limit. Takes the files of one version of cgroups.
@@ -68,7 +72,7 @@ kill_one() {
 
   # Until it has released its memory, the next app would be killed for nothing.
   for ((tries = 0; tries < 100; tries++)); do
-    load "$victim/status" && [[ \${figures[State]} != Z || \${figures[Threads]} != 1 ]] || break
+    load "$victim/status" && [[ \${figures[State]} != *zombie* || \${figures[Threads]} -gt 1 ]] || break
     pause 0.05
   done
 }
@@ -96,11 +100,14 @@ export function startThrashGuard(log: Log, root = '/'): ThrashGuard {
     stdio: ['pipe', 'pipe', 'ignore'],
   });
   shell.on('error', (error) => log.warn({}, `could not start the guard against thrashing: ${error.message}`));
+  shell.on('exit', (code) => {
+    if (!shell.killed) log.warn({}, `the guard against thrashing exited with ${code}; restart the agent`);
+  });
 
   let kills = 0;
   createInterface(shell.stdout).on('line', (name) => {
     kills++;
-    log.warn({ process: name }, 'killed a process of an app, because the machine ran out of memory');
+    log.warn({ process: name.trim() }, 'killed a process of an app, because the machine ran out of memory');
   });
   return { kills: () => kills, stop: () => void shell.kill() };
 }

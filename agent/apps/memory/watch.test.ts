@@ -10,7 +10,13 @@ import { MemoryWatch } from './watch.ts';
 const mib = 2 ** 20;
 const totalMib = 1000;
 
-function instanceOf(id: string, { limitMib = 0, revision = 'r1', unit = {} as Partial<Unit> } = {}): LocalInstance {
+interface InstanceOptions {
+  limitMib?: number;
+  revision?: string;
+  unit?: Partial<Unit>;
+}
+
+function instanceOf(id: string, { limitMib = 0, revision = 'r1', unit = {} }: InstanceOptions = {}): LocalInstance {
   const service = id.replace(/-\d+$/, '');
   const resources = limitMib === 0 ? {} : { memory_bytes: limitMib * mib };
   const labels = { cluster: 'demo', node: 'node-1', service, instance: id, revision };

@@ -1,12 +1,14 @@
 // The real shell, with the files of a machine of 1000 MiB and real processes to kill.
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { createScratch, waitFor } from '#e2e/harness/scratch.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { startThrashGuard } from './thrash-guard.ts';
+
+const pageBytes = Number(execFileSync('getconf', ['PAGESIZE'], { encoding: 'utf8' }));
 
 test('a machine that thrashes loses apps in the order of the kernel, until a tenth of its memory is free', async (t) => {
   const scratch = await createScratch('thrash-guard');
@@ -23,7 +25,8 @@ test('a machine that thrashes loses apps in the order of the kernel, until a ten
   const start = (name: string, score: number, mib: number): ChildProcess => {
     const child = spawn('sleep', ['inf']);
     write(`${child.pid}/oom_score_adj`, `${score}\n`);
-    write(`${child.pid}/status`, `Name:\t${name}\nState:\tS (sleeping)\nVmRSS:\t${mib * 1024} kB\nThreads:\t1\n`);
+    write(`${child.pid}/status`, `Name:\t${name}\nState:\tS (sleeping)\nThreads:\t1\n`);
+    write(`${child.pid}/statm`, `1 ${(mib * 2 ** 20) / pageBytes} 1\n`);
     return child.on('exit', (_code, signal) => {
       if (signal !== 'SIGKILL') return;
       killed.push(name);

@@ -11,6 +11,7 @@ import type { Log } from '#platform/ports.ts';
 /** Takes the root of `/proc` and `/sys`. Prints the name of each killed process. Sizes are in KiB. */
 const script = `
 root=$1
+page_bytes=$(getconf PAGESIZE)
 declare -A figures
 
 # Adds the lines "NAME VALUE" of a file to the figures. With read, the kernel would write the file again for each line.
@@ -48,10 +49,9 @@ is_below() { measure && ((available < total * $1 / 100 && available < $2 * 1024)
 
 # Checks whether the kernel has read at least 1,000 evicted pages again since the previous call.
 is_refaulting() {
-  local before=$refaults
-  figures=()
-  load "$root/proc/vmstat"
-  refaults=$((figures[workingset_refault_file] + figures[workingset_refault]))
+  local before=$refaults text
+  read -r -d '' text <"$root/proc/vmstat"
+  [[ $text =~ workingset_refault(_file)?' '([0-9]+) ]] && refaults=\${BASH_REMATCH[2]}
   [[ $before ]] && ((refaults - before >= 1000))
 }
 
@@ -59,13 +59,12 @@ is_refaulting() {
 pause() { read -r -t "$1" _; (($? > 128)) || exit; }
 
 kill_one() {
-  local process adjustment points highest=0 victim tries
+  local process adjustment pages points highest=0 victim tries
   for process in "$root"/proc/[0-9]*; do
     read -r adjustment <"$process/oom_score_adj" && ((adjustment >= ${minOomScore})) || continue
-    figures[VmRSS]=0
-    load "$process/status"
-    points=$((adjustment * total / 1000 + figures[VmRSS]))
-    ((figures[VmRSS] > 0 && points > highest)) && highest=$points victim=$process
+    read -r _ pages _ <"$process/statm" || continue
+    points=$((adjustment * total / 1000 + pages * page_bytes / 1024))
+    ((pages > 0 && points > highest)) && highest=$points victim=$process
   done
   [[ $victim ]] && load "$victim/status" && kill -KILL "\${victim##*/}" || return
   echo "\${figures[Name]}"
@@ -77,10 +76,9 @@ kill_one() {
   done
 }
 
+# The refaults are counted all the time: once the machine thrashes, each further round can take seconds.
 while pause 1; do
-  if ! is_below 5 128; then
-    refaults=
-  elif is_refaulting; then
+  if is_refaulting && is_below 5 128; then
     while is_below 10 256 && kill_one; do :; done
     refaults=
   fi
@@ -95,7 +93,8 @@ export interface ThrashGuard {
 
 /** Starts the guard. `root`: the directory with `proc` and `sys`. */
 export function startThrashGuard(log: Log, root = '/'): ThrashGuard {
-  const shell = spawn('bash', ['--norc', '-c', script, 'photoncloud-thrash-guard', root], {
+  // It competes with all programs that wait for memory. Without the right to that priority, nice only warns.
+  const shell = spawn('nice', ['-n', '-20', 'bash', '--norc', '-c', script, 'photoncloud-thrash-guard', root], {
     env: { PATH: process.env['PATH'] },
     stdio: ['pipe', 'pipe', 'ignore'],
   });

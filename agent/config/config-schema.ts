@@ -125,6 +125,13 @@ const policy = section({
       title: 'access as a grant spells it, such as write:/srv or capability:NET_ADMIN, or only its kind, such as gpu',
     },
   },
+  deployers: {
+    type: 'array',
+    description:
+      'The stacks whose deployers, commits and templates may [run containers](docs/guides/podman.md#allow-deployers-commits-and-templates) here; `*` is all. Default: all with Docker, none with Podman.',
+    maxItems: mostEntries,
+    items: { type: 'string', pattern: '^(\\*|[a-z0-9-]{1,63})$', title: 'the name of a stack, or *' },
+  },
   strict: described({ type: 'boolean', default: false }, 'Whether containers must have `run.sandbox.strict`.'),
   registries: {
     type: 'array',

@@ -75,3 +75,11 @@ test('an external Caddy needs its user', async () => {
   assert.equal((await read(`${text}user = "caddy"\n`)).caddy.user, 'caddy');
   await assert.rejects(read(text), /\$\.caddy\.user: missing/);
 });
+
+test('a node with Podman allows no deployer unless its policy does, and a node with Docker allows all', async () => {
+  const deployersOf = async (tables: string) =>
+    (await read(`[controller]\napi = ["https://10.0.0.1:7443"]\n${tables}`)).policy.deployers;
+  assert.equal(await deployersOf(''), undefined);
+  assert.deepEqual(await deployersOf('[docker]\nengine = "podman"'), []);
+  assert.deepEqual(await deployersOf('[docker]\nengine = "podman"\n[policy]\ndeployers = ["shop"]'), ['shop']);
+});

@@ -115,5 +115,7 @@ function checked(value: unknown, file: string): AgentConfig {
         where: file,
       },
     );
-  return { ...config, file };
+  // Podman follows some paths of a container on the machine, as root (ADR 24).
+  const policy = config.docker.engine === 'podman' ? { deployers: [], ...config.policy } : config.policy;
+  return { ...config, policy, file };
 }

@@ -799,3 +799,19 @@ test('a commit that was in progress at two kills is frozen and named, and the ne
   await push('web:3');
   assert.deepEqual([await image(), await problems()], ['web:3', []]);
 });
+
+test("a commit is not deployed to Podman before the node's policy allows its stack", async (t) => {
+  const { api, attemptOf, connect, git, lead, notes, push } = await bed(t);
+  const node = await readRecord(api, 'node', ['n1']);
+  const allow = (...deployers: string[]) => api.put(keyOf('demo', 'node', 'n1'), { ...node, policy: { deployers } });
+  await allow();
+  const commit = git.push(url, composeOf('web:1'));
+  await connect();
+  await lead();
+  assert.equal((await attemptOf(commit)).state, 'failed');
+  assert.match(await notes(), /policy\.deployers/);
+  assert.deepEqual(await readRecords(api, 'service'), []);
+
+  await allow(stack);
+  assert.equal((await push('web:2')).state, 'deployed');
+});

@@ -217,7 +217,8 @@ async function joinNode(machine: Machine, setup: MachineSetup, admin: Operator):
   );
 }
 
-async function configureAgent(machine: Machine, settings: AgentSettings): Promise<void> {
+/** Changes the agent's settings, and restarts it. */
+export async function configureAgent(machine: Machine, settings: AgentSettings): Promise<void> {
   await changeSettings(machine, settings);
   await machine.must('systemctl restart photoncloud-agent');
 }

@@ -32,6 +32,9 @@ import { keyOf } from '#model/core/keys.ts';
 import type { Agents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type AgentCall, limitingStackOf, whyForbidden } from '#plan/access/authorize.ts';
+import { readRecord, readRecords } from '#ops/store/read.ts';
+import { isDeployer } from '#plan/access/person.ts';
+import { allowsDeployers } from '#plan/grants/node-policy.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import type { AgentRelay } from './relay.ts';
 import type { Caller, Callers } from './callers.ts';
@@ -99,7 +102,7 @@ async function identityFor(
   access: AgentAccess,
   { person, signal }: Asker,
   path: string,
-  isFiltered = false,
+  { isFiltered = false, node }: { isFiltered?: boolean; node?: string },
 ): Promise<ClientIdentity> {
   const { clusterId, owners, refusals, relay, store } = access;
   const call = callOf(path, isFiltered);
@@ -107,8 +110,9 @@ async function identityFor(
   const { function: asked, service = '' } = call;
   const hasGrant =
     (asked === 'debug' || asked === 'tunnel') && (await store.get(keyOf(clusterId, 'grant', service))).kv !== undefined;
+  const refusesDeployers = asked === 'debug' && isDeployer(person) && (await readRefusal(access, service, node));
   const refusal = await owners.decide(person, (facts) =>
-    whyForbidden(person, { type: 'agent', ...call, hasGrant }, facts),
+    whyForbidden(person, { type: 'agent', ...call, hasGrant, refusesDeployers }, facts),
   );
   // Agents know no roles: they check only their node's policy.
   if (refusal === undefined) return relay.identityOf(person.name, signal);
@@ -120,6 +124,14 @@ async function identityFor(
   throw new PhotonError('api_denied', refusal, { next: seeRoles });
 }
 
+/** Checks whether a node refuses what a deployer runs in a service. Without a node, any node counts. */
+async function readRefusal(access: AgentAccess, service: string, node: string | undefined): Promise<boolean> {
+  const [record, nodes] = await Promise.all([readRecord(access, 'service', [service]), readRecords(access, 'node')]);
+  return nodes
+    .filter(({ node_id: id }) => id === (node ?? id))
+    .some(({ policy }) => !allowsDeployers(policy?.deployers, record?.stack));
+}
+
 /** Adds the routes that relay requests to agents, also for websockets: the listener passes those on like all others. */
 export function addRelayRoutes(app: FastifyInstance, access: AgentAccess & { callers: Callers }): void {
   const { callers, relay } = access;
@@ -129,7 +141,9 @@ export function addRelayRoutes(app: FastifyInstance, access: AgentAccess & { cal
       url: '/v1/nodes/:node/*',
       onRequest: callers.admit,
       handler: async (request, reply) => {
-        await relay.pass(request.raw, reply.raw, (path) => identityFor(access, callers.of(request), path));
+        await relay.pass(request.raw, reply.raw, (path, node) =>
+          identityFor(access, callers.of(request), path, { node }),
+        );
         reply.hijack();
       },
     });
@@ -137,7 +151,7 @@ export function addRelayRoutes(app: FastifyInstance, access: AgentAccess & { cal
 
 export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
   const { person } = asker;
-  const agents = ClusterAgents.inController(access, (path) => identityFor(access, asker, path, true));
+  const agents = ClusterAgents.inController(access, (path) => identityFor(access, asker, path, { isFiltered: true }));
   const shown = <T>(all: readonly T[], about: (one: T) => AgentCall): Promise<T[]> =>
     access.owners.decide(person, (facts) =>
       all.filter((one) => whyForbidden(person, { type: 'agent', ...about(one) }, facts) === undefined),

@@ -9,8 +9,15 @@ import { parseKey } from '#model/core/keys.ts';
 import type { OpContext, StackView } from '#ops/core/context.ts';
 import { nodesWithImage } from '#ops/images/holders.ts';
 import { nameOf } from '#ops/store/kinds.ts';
-import { type AccessFacts, isOfViewers, redactionOf, whyForbidden, stackScopeOf } from '#plan/access/authorize.ts';
-import { hasRole, type Person, roleIn, stacksWith } from '#plan/access/person.ts';
+import {
+  type AccessFacts,
+  isOfViewers,
+  redactionOf,
+  whyForbidden,
+  stackScopeOf,
+  withDeployerMark,
+} from '#plan/access/authorize.ts';
+import { hasRole, isDeployer, type Person, roleIn, stacksWith } from '#plan/access/person.ts';
 import type { RecordChange } from '#plan/access/store-usage.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type {
@@ -24,7 +31,7 @@ import type {
   WatchHandlers,
 } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
-import { guardOf, holds, operationOf } from '#store/commit.ts';
+import { guardOf, holds, operationOf, type Write } from '#store/commit.ts';
 import type { OwnerCache } from './owner-cache.ts';
 
 /** The controller's own access, which is unlimited. */
@@ -187,10 +194,11 @@ class PersonStore implements StackView {
         });
       const own = acts.map((act) => ({ ...act, actor: this.#person.name }));
       if (isStale) return { status: 'conflict', current: await this.#shownOf(current) };
+      const marked = isDeployer(this.#person) ? await Promise.all(writes.map((write) => this.#marked(write))) : writes;
       const outcome = await this.#root.owners.withinShares(
         this.#person,
         changes,
-        () => this.#root.audit.commit(group, own),
+        () => this.#root.audit.commit({ ...group, writes: marked }, own),
         ({ status }) => status === 'done',
       );
       return outcome.status === 'conflict' ? { ...outcome, current: await this.#shownOf(outcome.current) } : outcome;
@@ -198,6 +206,16 @@ class PersonStore implements StackView {
       return { status: 'failed', error: asPhotonError(thrown) };
     }
   };
+
+  /** Returns a deployer's write with the mark of its author. */
+  async #marked(write: Write): Promise<Write> {
+    const { clusterId, store } = this.#root;
+    const { expect, key, value: after } = write;
+    if (after === undefined) return write;
+    const { kv } = await store.get(key);
+    const before = kv?.modRevision === expect ? kv.value : undefined;
+    return { ...write, value: withDeployerMark(clusterId, { key, before, after }) };
+  }
 
   /** Counts acts against the person's limit. Returns false if it is used up. */
   #spend(acts: number): boolean {

@@ -41,14 +41,14 @@ export class AgentRelay {
   async pass(
     { headers, method, url = '' }: IncomingMessage,
     response: ServerResponse,
-    identityFor: (path: string) => Promise<ClientIdentity>,
+    identityFor: (path: string, node: string) => Promise<ClientIdentity>,
   ): Promise<void> {
     const asked = method === 'GET' || method === 'DELETE' ? parseRelayPath(url) : undefined;
     if (!asked)
       throw new PhotonError('not_found', 'known: GET and DELETE /v1/nodes/ID/… with a request that agents answer');
     const gone = new AbortController();
     response.once('close', () => gone.abort());
-    const own = await identityFor(asked.path);
+    const own = await identityFor(asked.path, asked.nodeId);
     const server = await findAgent(this.#options, asked.nodeId, this.#options.clock.now());
     const { response: answer, socket } = await requestUpgrade(
       {

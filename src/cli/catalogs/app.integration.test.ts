@@ -397,3 +397,15 @@ test("an admin's installation gives a template only what a deployer of its stack
     assert.equal(await readRecord(context, 'service', ['notes-web']), undefined);
   }
 });
+
+test("an admin installs no template on Podman before the node's policy allows its stack", async () => {
+  const { context } = await cluster();
+  const node = await readRecord(context, 'node', ['n1']);
+  await putAs(context, keyOf('demo', 'node', 'n1'), { ...node, policy: { deployers: ['other'] } });
+  await assert.rejects(app(context, 'install', 'notes', '--host', 'notes.local'), {
+    message: /a template wrote in the stack notes/,
+    next: /policy\.deployers/,
+  });
+  assert.deepEqual(await readRecords(context, 'service'), []);
+  assert.equal(await app(context, 'install', 'notes', '--as', 'other', '--host', 'notes.local'), timedOut);
+});

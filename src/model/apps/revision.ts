@@ -40,7 +40,7 @@ export const specIdOf = oncePer((run: Run) => sha256Hex(canonicalJson(run)).slic
 
 /** Normalizes a run spec, so that equivalent specs are equal: it fills in defaults and sorts lists. */
 export function canonicalRun(given: Run): Run {
-  const run = resolveRun(given);
+  const { by_deployer: _author, ...run } = resolveRun(given);
   return {
     ...run,
     volumes: byTarget(run.volumes),

@@ -153,6 +153,7 @@ export function resolveRun(run: t.Run): ResolvedRun {
     driver: driverOfRun(run),
     ...(run.image !== undefined && { image: run.image }),
     ...(run.pinned_image !== undefined && { pinned_image: run.pinned_image }),
+    ...(run.by_deployer && { by_deployer: true }),
     ...(run.build && { build: { script: run.build.script } }),
     ...(run.command !== undefined && { command: run.command }),
     ...(run.digest !== undefined && { digest: run.digest }),

@@ -1254,6 +1254,10 @@ export interface Run {
    */
   image?: string;
   /**
+   * A deployer, a commit or a template has decided what this container executes, so it runs only on nodes whose `policy.deployers` allows that. The controller sets it, and only an operator removes it.
+   */
+  by_deployer?: boolean;
+  /**
    * The `image` with `@` and the digest that runs. `stack deploy`, `stack pull` and `rollout restart --keep-image` write it, and a plain `rollout restart` removes it. It is ignored if it names another image.
    */
   pinned_image?: string;
@@ -4734,6 +4738,14 @@ export interface NodePolicy {
    */
   host_access?: string[];
   /**
+   * The stacks whose containers may run if they have `run.by_deployer`.
+   *
+   * @maxItems 256
+   *
+   * Items: A stack, or `*` for all services.
+   */
+  deployers?: string[];
+  /**
    * Whether containers must have `sandbox.strict`.
    */
   strict?: boolean;
@@ -5170,6 +5182,14 @@ export interface NodePolicy1 {
    * Items: Access as a grant spells it, or only its kind.
    */
   host_access?: string[];
+  /**
+   * The stacks whose containers may run if they have `run.by_deployer`.
+   *
+   * @maxItems 256
+   *
+   * Items: A stack, or `*` for all services.
+   */
+  deployers?: string[];
   /**
    * Whether containers must have `sandbox.strict`.
    */
@@ -5714,6 +5734,10 @@ export interface Run1 {
    * The container image, such as `nginx:1.27`, or the id that `photoncloud-ctl image push` prints. Only for the driver `docker`.
    */
   image?: string;
+  /**
+   * A deployer, a commit or a template has decided what this container executes, so it runs only on nodes whose `policy.deployers` allows that. The controller sets it, and only an operator removes it.
+   */
+  by_deployer?: boolean;
   /**
    * The `image` with `@` and the digest that runs. `stack deploy`, `stack pull` and `rollout restart --keep-image` write it, and a plain `rollout restart` removes it. It is ignored if it names another image.
    */
@@ -7606,6 +7630,10 @@ export interface Stack {
     git?: GitSource;
   };
   /**
+   * A deployer has written this record, so a deployment of its kept files counts as that of a deployer.
+   */
+  by_deployer?: boolean;
+  /**
    * Of a stack that follows a repository: by service, the revision that its last deployment wrote, or `stopped`. A service that differs was changed by a user.
    */
   revisions?: {
@@ -8705,6 +8733,14 @@ export interface NodePolicy2 {
    * Items: Access as a grant spells it, or only its kind.
    */
   host_access?: string[];
+  /**
+   * The stacks whose containers may run if they have `run.by_deployer`.
+   *
+   * @maxItems 256
+   *
+   * Items: A stack, or `*` for all services.
+   */
+  deployers?: string[];
   /**
    * Whether containers must have `sandbox.strict`.
    */

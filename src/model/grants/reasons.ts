@@ -61,6 +61,8 @@ export const grantReasons = {
     (_, { rule, value, found }) => {
       if (rule === 'strict')
         return 'set run.sandbox.strict: true in the service, or keep the service off the node with placement';
+      if (rule === 'deployers')
+        return `an operator checks the service and deploys it from a file. Or, if you would give its authors root on that node, add its stack or "*" to policy.deployers in the agent's configuration and restart the agent`;
       if (rule === 'signed_by') return signatureAdvice(value, found);
       return `allow it with policy.${rule} in the agent's configuration and restart the agent, or change the service`;
     },

@@ -5,7 +5,7 @@ import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/replaced-cha
 import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
-import { withVersionsOf } from '#model/secrets/secrets.ts';
+import { runOfRevision } from '#plan/grants/authors.ts';
 import { isPromoted, nextOrder, requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
@@ -247,7 +247,7 @@ export function withRevision(
   const { extra_ports: _extraPorts, health: _health, subsets: _subsets, ...others } = rest;
   const { health: recorded, ...spec } = target.spec;
   const health = healthOfRevision(service.health, recorded);
-  const next = { ...others, ...spec, run: withVersionsOf(spec.run, service.run), ...(health && { health }) };
+  const next = { ...others, ...spec, run: runOfRevision(service, target.spec), ...(health && { health }) };
   const isChosen = revisions.some(({ followed }) => followed) && requestedRevision(next, revisions) !== target.revision;
   return isChosen
     ? { ...next, returned_to: { revision: target.revision, after_number: nextOrder(service, revisions) - 1 } }

@@ -279,6 +279,7 @@ async function* planStack(
       message: `${image} stays as it was last built. To deploy changes of its source files, add --build`,
     };
   const { isStored, ofDeployers } = storedPartsOf(given, variables, converted, ofData?.mayGrant === true);
+  const isByDeployer = ofDeployers.length > 0 || (isKept(basis) ? read.by_deployer === true : basis.type !== 'own');
   const idle = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...idle]))
     yield { type: 'warning', message };
@@ -300,6 +301,7 @@ async function* planStack(
       records.map((record, at) => ({
         ...manifestOf(context, record, `stack ${stack}`),
         isStored,
+        isByDeployer,
         isInternal: at >= apps.length,
       })),
     ),

@@ -6,6 +6,7 @@ import type { Subject } from './grants.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { WriteFacts } from './field-ownership.ts';
 import type { Manifest } from './manifest.ts';
+import type { Author } from '#plan/grants/authors.ts';
 import { databaseTitleOf, describeDatabases, followsFromDatabases } from '#plan/databases/summary.ts';
 
 /** What a write does to its record. */
@@ -24,7 +25,7 @@ export interface Change {
   differences: Difference[];
   /** Notes for the operator, such as fields of the document that are ignored. */
   notes: string[];
-  facts: WriteFacts;
+  facts: WriteFacts & { author: Author };
   /** Replaces the whole record, including the fields of controllers and agents. */
   whole: boolean;
 }

@@ -149,6 +149,7 @@ const owners: {
     overrides: 'deployment',
     deployments: 'deployment',
     revisions: 'deployment',
+    by_deployer: 'deployment',
   },
 };
 

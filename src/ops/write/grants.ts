@@ -23,7 +23,11 @@ import {
 } from '#plan/apps/services/grant-changes.ts';
 import { type GrantGap, requestGap, type Workload, workloadOfService } from '#plan/grants/grants.ts';
 import { type AccessRequest, accessRequestOf } from '#plan/grants/request.ts';
-import { beyondCeiling } from '#plan/grants/node-policy.ts';
+import { authorRefusal, beyondCeiling } from '#plan/grants/node-policy.ts';
+import { withAuthor } from '#plan/grants/authors.ts';
+import { isDeployer } from '#plan/access/person.ts';
+import { allows } from '#plan/placement/constraints.ts';
+import { nextStep } from '#model/explain/advice.ts';
 import type { Outcome, Write } from '#store/commit.ts';
 import { GrantRecords, type Pending, serviceOf } from './grant-records.ts';
 import { type Consent, GrantNeeded } from './grant-requests.ts';
@@ -79,6 +83,7 @@ export async function planGrants(
   await checkServers(context, subjects);
   await checkQuotas(context, subjects, options.deleted);
   const records = new GrantRecords(context, subjects, options.laterRevisions);
+  await checkAuthors(context, records, subjects);
   const plan: GrantPlan = { changes: [], requests: [], mayGrant: true };
   for (const [name, own] of Map.groupBy(subjects, serviceOf)) {
     await context.giveWay?.();
@@ -213,6 +218,31 @@ async function checkPolicies(records: GrantRecords, change: ServiceChange): Prom
       next: 'Allow it in policy.host_access in the configuration of an agent and restart that agent, or remove it from the service',
     },
   );
+}
+
+/** Throws if a service would become a deployer's, and the nodes that it needs refuse that. Its instances then stay. */
+async function checkAuthors(context: OpContext, records: GrantRecords, subjects: readonly Subject[]): Promise<void> {
+  for (const subject of subjects.filter(({ kind }) => kind === 'service')) {
+    await context.giveWay?.();
+    const [before, after] = [subject.before as Service | undefined, subject.record as Service];
+    const service = isDeployer(context.person) ? withAuthor(after, before, 'deployer') : after;
+    if (!service.run?.by_deployer || before?.run?.by_deployer) continue;
+
+    const nodes = (await records.valid('node')).filter((node) => allows(service.placement ?? {}, node));
+    const refusing = nodes.filter((node) => authorRefusal(node, service));
+    const volumes = refusing.length > 0 ? await records.valid('volume', service.name) : [];
+    const withData = refusing.find(({ node_id: id }) => volumes.some((volume) => volume.node_id === id));
+    const node = refusing.length === nodes.length ? refusing[0] : withData;
+    const refusal = node && authorRefusal(node, service);
+    if (!refusal) continue;
+
+    const problem = `the policy of ${node.node_id} refuses ${refusal.value}, which is the default with Podman`;
+    const cause = node === withData ? 'its data is there' : 'no other node takes it';
+    throw new PhotonError('invalid_argument', `${problem}, and ${cause}; nothing was written`, {
+      where: `service/${service.name}`,
+      next: nextStep('policy_refused', {}, refusal),
+    });
+  }
 }
 
 /** Throws unless a Grant document covers its service, because it is written as it is. */

@@ -42,6 +42,8 @@ export interface Manifest {
   supplied?: readonly SecretVersionId[];
   /** The record is from the store, so the person has not seen it. */
   isStored?: boolean;
+  /** A deployer, a commit or a template has decided the record, even if an operator writes it. */
+  isByDeployer?: boolean;
   /**
    * `planDatabases` has made it. A marker in the record would not do: a deployer could hide its own records with it.
    */

@@ -12,6 +12,9 @@ import type { SecretVersionId } from '#model/secrets/secrets.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 import { inDependencyOrder } from '#plan/apps/services/dependencies.ts';
+import { isDeployer } from '#plan/access/person.ts';
+import { type Author, withAuthor } from '#plan/grants/authors.ts';
+import { readRecords } from '#ops/store/read.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Outcome } from '#store/commit.ts';
 import { commitGranted, confirmedGrants, type GrantChange } from './grants.ts';
@@ -59,10 +62,11 @@ export async function planChanges(
     return { ...manifest, supplied, ...(!whole && { record: pinVersions(manifest.record as Service, versionsOf) }) };
   };
   const manifests = await compute(context, () => given.map(withVersions));
+  const writer = await readWriter(context, manifests);
   const changes: Change[] = [];
   for (let at = 0; at < manifests.length; at += readsAtOnce) {
     const part = manifests.slice(at, at + readsAtOnce);
-    changes.push(...(await Promise.all(part.map((manifest) => planChange(context, manifest, whole)))));
+    changes.push(...(await Promise.all(part.map((manifest) => planChange(context, manifest, whole, writer)))));
   }
   if (!whole) {
     for (const { manifest, notes } of changes)
@@ -73,8 +77,21 @@ export async function planChanges(
   return changes;
 }
 
-async function planChange(context: OpContext, manifest: Manifest, whole: boolean): Promise<Change> {
-  const [{ kv }, facts] = await Promise.all([context.store.get(manifest.key), readWriteFacts(context, manifest)]);
+/** Returns the author of the user's own documents. */
+async function readWriter(context: OpContext, manifests: readonly Manifest[]): Promise<Author> {
+  if (isDeployer(context.person)) return 'deployer';
+  const nodes = manifests.some(({ kind }) => kind === 'service') ? await readRecords(context, 'node') : [];
+  return nodes.some(({ policy }) => policy?.deployers) ? 'reviewer' : 'operator';
+}
+
+function authorOf({ isByDeployer, isStored }: Manifest, writer: Author): Author {
+  if (isByDeployer || writer === 'deployer') return 'deployer';
+  return isStored ? 'stored' : writer;
+}
+
+async function planChange(context: OpContext, manifest: Manifest, whole: boolean, writer: Author): Promise<Change> {
+  const [{ kv }, read] = await Promise.all([context.store.get(manifest.key), readWriteFacts(context, manifest)]);
+  const facts = { ...read, author: authorOf(manifest, writer) };
   if (manifest.readAt !== undefined) await checkReadAt(context, manifest, kv, facts);
   const before = kv && (await recordBefore(context, kv));
   // Every program validates a stored record again, and without a limit.
@@ -95,7 +112,7 @@ function decide(
   context: OpContext,
   manifest: Manifest,
   kv: KeyValue | undefined,
-  facts: WriteFacts,
+  facts: Change['facts'],
   whole: boolean,
   before?: AnyRecord,
 ): Change {
@@ -105,14 +122,19 @@ function decide(
     ? { record: manifest.record, notes: [] }
     : desiredRecord(manifest.kind, manifest.record, base?.record, facts);
   const notes: string[] = desired.notes;
+  const stored = base?.valid ? base.record : undefined;
+  const record =
+    manifest.kind === 'service'
+      ? withAuthor(desired.record as Service, stored as Service | undefined, facts.author)
+      : desired.record;
   if (base && !base.valid)
     notes.push(
       `replaces an invalid record${before && !whole ? '; fields of controllers and agents are restored from its last valid version' : ''}`,
     );
-  const unchanged = base?.valid === true && sameMeaning(manifest.kind, base.record, desired.record);
+  const unchanged = sameMeaning(manifest.kind, stored, record);
   const verdict = unchanged ? 'unchanged' : kv ? 'update' : 'create';
   // Valid parts can still break a rule or exceed the store's size limit when merged.
-  const merged = validateRecord(manifest.kind, desired.record, { unknownFields: 'keep' });
+  const merged = validateRecord(manifest.kind, record, { unknownFields: 'keep' });
   if (!merged.ok) {
     const [problem] = merged.problems;
     const message = `merged with the current record, ${manifest.name} is invalid: ${problem?.path} ${problem?.message}`;
@@ -123,13 +145,18 @@ function decide(
     readAt: kv?.modRevision ?? 0,
     base: base?.record,
     isValid: base?.valid === true,
-    record: desired.record,
+    record,
     verdict,
-    differences: differences(base?.record ?? {}, desired.record),
+    differences: withoutMark(differences(base?.record ?? {}, record)),
     notes,
     facts,
     whole,
   };
+}
+
+/** Leaves out `run.by_deployer` if it only follows from other differences. */
+function withoutMark(found: Difference[]): Difference[] {
+  return found.length > 1 ? found.filter(({ path }) => path !== '$.run.by_deployer') : found;
 }
 
 /** Checks whether two records differ only in the order of keys, or in defaults that one of them omits. */

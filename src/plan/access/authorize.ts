@@ -6,6 +6,8 @@ import { encodeRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 import { leaderKey, parseKey, reportsPrefix, clusterPrefix, deployerPrefix, secretsPrefix } from '#model/core/keys.ts';
+import type { Service, Stack } from '#model/core/generated.ts';
+import { withAuthor } from '#plan/grants/authors.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 import { isInstanceIdOf } from '#plan/apps/instances/instance-views.ts';
@@ -56,6 +58,8 @@ export interface AgentCall {
   isFiltered?: boolean;
   /** The service has, or may have, access to its machine. */
   hasGrant?: boolean;
+  /** `policy.deployers` of the node lacks the service's stack, and the call would run a command there. */
+  refusesDeployers?: boolean;
 }
 
 export type Request =
@@ -191,6 +195,23 @@ export function redactionOf(person: Person, key: string, facts: AccessFacts): ((
   };
 }
 
+/**
+ * Returns the value that the store gets if a deployer writes `after`: a service or a stack has `by_deployer` then,
+ * whatever the operation has decided.
+ */
+export function withDeployerMark(
+  clusterId: string,
+  { after, before, key }: { key: string; before: string | undefined; after: string },
+): string {
+  const kind = parseKey(clusterId, key)?.kind;
+  const record = kind === 'service' || kind === 'stack' ? recordIn(clusterId, key, after) : undefined;
+  if (!record) return after;
+  if (kind === 'stack') return encodeRecord({ ...(record as Stack), by_deployer: true });
+  return encodeRecord(
+    withAuthor(record as Service, recordIn(clusterId, key, before) as Service | undefined, 'deployer'),
+  );
+}
+
 function writeRefusal(
   person: Person,
   { after, before, key }: Request & { type: 'write' },
@@ -244,6 +265,7 @@ function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): stri
     return `${instance ?? service} is outside the stacks in which you are ${role}`;
   // The archive of an agent may have output from a time when another stack had this name.
   if (call.function === 'logs' && !isOfStack) return 'with a role for a stack, add stack=NAME to the request';
+  if (call.refusesDeployers) return `policy.deployers of the node lacks the stack of ${service}, so ${lack}`;
   // A terminal has the access of its app, and a tunnel reaches what an app with the host network does.
   return role === 'operator' && hasGrant ? `${service} has access to its machine, so ${lack}` : undefined;
 }

@@ -42,7 +42,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.post_start.command run.post_start.user run.post_start.working_dir run.post_start.env
       run.sandbox.cap_drop backup.dump backup.load backup.before backup.after`,
     // `name` chooses the grant. Routes and upstreams are calls, which a deployer may allow by policies anyway.
-    harmless: `name mtls_required metadata mode replicas restart after after_started drain_s resources.cpu_millicores resources.memory_bytes
+    harmless: `run.by_deployer name mtls_required metadata mode replicas restart after after_started drain_s resources.cpu_millicores resources.memory_bytes
       subsets.name subsets.port subsets.path subsets.send subsets.expect
       networks udp_ports routes.protocol databases.server databases.env databases.name
       placement.preferences.constraint placement.preferences.weight
@@ -86,7 +86,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       deployments.version deployments.previous_images deployments.changed_specs source.git.url source.git.ref source.git.path source.git.files
       source.git.env_files source.git.profiles source.git.routes.host source.git.routes.service source.git.routes.port
       source.git.host_key source.git.request source.git.paused.by source.git.paused.at source.git.paused.cause overrides`,
-    harmless: `stack backup.enabled backup.schedule backup.time_zone backup.target backup.keep.last backup.keep.hourly
+    harmless: `by_deployer stack backup.enabled backup.schedule backup.time_zone backup.target backup.keep.last backup.keep.hourly
       backup.keep.daily backup.keep.weekly backup.keep.monthly backup.verify backup.point_in_time backup.stop backup.dump
       backup.load backup.before backup.after backup.include backup.exclude deployments.number deployments.created_at
       deployments.created_by deployments.origin.rolled_back deployments.origin.type deployments.origin.machine deployments.origin.directory

@@ -29,6 +29,11 @@ export function hasRole(person: Person, needed: PersonRole, stack?: string): boo
   return role !== undefined && personRoles.indexOf(role) >= personRoles.indexOf(needed);
 }
 
+/** Checks whether a user's writes count as those of a deployer. Direct access to the store, without a user, does not. */
+export function isDeployer(person: Person | undefined): boolean {
+  return person !== undefined && !hasRole(person, 'operator');
+}
+
 /** Returns the stacks for which the user has a binding with at least this role. */
 export function stacksWith({ roles }: Person, needed: PersonRole): string[] {
   return roles.flatMap(({ role, stack }) =>

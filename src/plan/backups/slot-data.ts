@@ -5,7 +5,7 @@ import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import { dataVolumes, isMachineFile, replicatedVolumeOf, runOfSlot } from '#model/volumes/mounts.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Assignment, Service, Volume } from '#model/core/generated.ts';
-import { withVersionsOf } from '#model/secrets/secrets.ts';
+import { runOfRevision } from '#plan/grants/authors.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import { workloadOfAssignment } from '#plan/grants/grants.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
@@ -166,7 +166,7 @@ export function withoutInstance(
     service: name,
     slot,
     revision,
-    run: resolveRun(withVersionsOf(spec.run, service.run)),
+    run: resolveRun(runOfRevision(service, spec)),
     ...(stack !== undefined && { stack }),
     ...(imageDigest !== undefined && { image_digest: imageDigest }),
     ...(spec.resources && { resources: spec.resources }),

@@ -184,6 +184,7 @@ export function databaseJobOf(server: Server, database: Database): Service {
     resources: { cpu_millicores: 100, memory_bytes: 64 * 1024 * 1024 },
     run: {
       image,
+      ...(service.run?.by_deployer && { by_deployer: true }),
       command: ['sh', '-ec', engine.provide],
       env: { SERVER: service.name, DATABASE: sqlNameOf(database) },
       secrets: [adminUse(server), { name: loginsSecretOf(server, database).name, target: loginsFile }],

@@ -4,6 +4,7 @@
 // clients may have reached that.
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, DatabaseChange, JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
+import { withAuthor } from '#plan/grants/authors.ts';
 import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';
@@ -115,7 +116,11 @@ function plannedOf(
     run?.volumes?.map(({ source }) => source),
   ];
   const isStored = (job: Service): boolean => sameJson(termsOf(job), termsOf(tables.services.get(job.name)?.record));
-  return planned && isStored(planned.dump) && isStored(planned.load) ? planned : undefined;
+  if (!planned || !isStored(planned.dump) || !isStored(planned.load)) return undefined;
+
+  // The author of this job has chosen the image.
+  const isByDeployer = tables.services.get(planned.load.name)?.record.run?.by_deployer === true;
+  return { ...planned, server: withAuthor(planned.server, server.service, isByDeployer ? 'deployer' : 'stored') };
 }
 
 function stopServer(context: PlanContext, at: Upgrading): Step {

@@ -51,7 +51,7 @@ export function planDatabaseUpgrade(
   const next = { ...previous, source: volumeNameOf(service, `data-${to.version.join('.')}-${id}`), target };
   // No record binds the new volume to its node until the server has started on it.
   const here = `node.id==${node}`;
-  const { env, files, secrets, shm_bytes: shm } = service.run ?? {};
+  const { by_deployer: isByDeployer, env, files, secrets, shm_bytes: shm } = service.run ?? {};
   const jobOf = (step: string, script: string, run: Run): Service => ({
     name: `${service.name}-${step}-${id}`,
     kind: 'job',
@@ -64,6 +64,7 @@ export function planDatabaseUpgrade(
     placement: { constraints: [here] },
     job: { retries: 0, deadline_s: jobS },
     run: {
+      ...(isByDeployer && { by_deployer: true }),
       ...(env && { env }),
       ...(files && { files }),
       ...(secrets && { secrets }),

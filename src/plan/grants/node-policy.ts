@@ -4,7 +4,7 @@
 // `.`, `..` and repeated slashes; only the agent can resolve symbolic links.
 import { claimedPortsOf, type PortsSpec } from '#model/network/ports.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
-import type { Assignment, NodePolicy, Run } from '#model/core/generated.ts';
+import type { Assignment, Node, NodePolicy, Run } from '#model/core/generated.ts';
 import { isImageId, registryHostOf } from '#plan/images/reference.ts';
 import { hostAccessOf, loopbackAccessOf, parseAccess, streamAccessOf, unitAccessOf } from './host-access.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
@@ -19,7 +19,7 @@ export interface PolicyRefusal {
 }
 
 /** The part of an assignment that a policy may refuse. */
-export type PolicyRequest = Pick<Assignment, 'run' | 'image_digest'> & PortsSpec;
+export type PolicyRequest = Pick<Assignment, 'run' | 'image_digest'> & PortsSpec & { stack?: string | undefined };
 
 /** Returns the first value that it refuses. */
 type Rule<Allowed> = (allowed: Allowed, run: Run, request: PolicyRequest) => string | undefined;
@@ -47,8 +47,17 @@ export function functionRefusal(asked: PolicySwitch | 'push' | 'takeover', polic
   return against && `the policy of this node does not allow it (policy.${against})`;
 }
 
+/** Checks whether `policy.deployers` lets the deployers of a stack decide what a container executes. */
+export function allowsDeployers(stacks: NodePolicy['deployers'], stack: string | undefined): boolean {
+  return stacks?.some((allowed) => allowed === '*' || allowed === stack) ?? true;
+}
+
 const rules: Rules = {
   host_access: (ceiling, run, request) => beyondCeiling(ceiling, [...hostAccessOf(run), ...unitAccessOf(request)]),
+  deployers: (stacks, run, { stack }) => {
+    if (!run.by_deployer || allowsDeployers(stacks, stack)) return undefined;
+    return `what a deployer, a commit or a template wrote ${stack === undefined ? 'outside of a stack' : `in the stack ${stack}`}`;
+  },
   strict: (isRequired, run) =>
     isRequired && abilitiesOf(run).isContainer && !run.sandbox?.strict
       ? 'a container without sandbox.strict'
@@ -80,6 +89,14 @@ export function policyRefusal(policy: NodePolicy, request: PolicyRequest): Polic
     if (value !== undefined) return { rule, value };
   }
   return undefined;
+}
+
+/** Returns why a node refuses a service because of its author; undefined if it does not. */
+export function authorRefusal(
+  { policy: { deployers } = {} }: Pick<Node, 'policy'>,
+  service: PolicyRequest,
+): PolicyRefusal | undefined {
+  return deployers && policyRefusal({ deployers }, service);
 }
 
 /**

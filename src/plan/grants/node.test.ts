@@ -42,6 +42,18 @@ test('an agent creates nothing that the grant does not cover', () => {
   assert.deepEqual(stepsOf({ ...app, run: { ...app.run, command: ['evil'] } }, [grant]), ['grant_missing']);
 });
 
+test("an agent refuses to start a deployer's container unless its policy names the stack", () => {
+  const assignments = [assignment('web-0', { stack: 'shop', run: { image: 'app:1', by_deployer: true } })];
+  const refusalWith = (deployers: string[]): string | undefined =>
+    localInstancesOf(nodeState({ assignments, policy: { deployers } }))[0]?.refusal?.code;
+  assert.deepEqual([[], ['blog'], ['shop'], ['*']].map(refusalWith), [
+    'policy_refused',
+    'policy_refused',
+    undefined,
+    undefined,
+  ]);
+});
+
 test('an agent checks the grant again at each start, and leaves the stop to the controller', () => {
   for (const state of ['created', 'exited'] as const) {
     assert.deepEqual(stepsOf(app, [grant], [unit('web-0', { state })]), ['start_unit']);

@@ -10,7 +10,7 @@ import type { Move, Volume, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { restoreCommand } from '#model/core/commands.ts';
-import { withVersionsOf } from '#model/secrets/secrets.ts';
+import { runOfRevision } from '#plan/grants/authors.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { outsideWindow, pointOf, replayOf } from '#plan/backups/archives.ts';
 import { failedRestoreWrites, isAt, isDue, placeOf } from '#plan/backups/damage.ts';
@@ -224,7 +224,7 @@ function orderOf(
     ...(startsEmpty({ context, move }, source) && { is_excluded: true }),
     ...(disks?.[source]?.pool !== undefined && { pool: disks[source].pool }),
   }));
-  const run = resolveRun(withVersionsOf(known.spec.run, service.run));
+  const run = resolveRun(runOfRevision(service, known.spec));
   const made = backupOf(tables, part)?.snapshots.find((one) => one.id === snapshot) ?? { id: snapshot ?? '' };
   const refusal =
     move.trigger === 'recover' ? whyNotLoaded(context, { ...ids, revision: known.revision, run }, made) : undefined;

@@ -1,7 +1,7 @@
 // Nodes whose own policy refuses an instance.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node, NodePolicy, Run } from '#model/core/generated.ts';
+import type { Node, NodePolicy, Run, Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const closed: NodePolicy = { host_access: [] };
@@ -72,5 +72,64 @@ test('a stricter policy moves an instance that has a container only after its ag
   assert.deepEqual(
     cluster.instances('web').map(({ node_id }) => node_id),
     ['b', 'b'],
+  );
+});
+
+const podman: NodePolicy = { deployers: [] };
+const ofDeployer: Run = { image: 'web:2', by_deployer: true };
+
+function startTask(cluster: ModelCluster): void {
+  const record = { service: 'task', run_id: 'r1', trigger: 'operator', created_at: '2026-01-01T00:00:00Z' } as const;
+  cluster.endsWith = () => undefined;
+  cluster.put('job-run', record, 'task', 'r1');
+}
+
+test("a deployer's service and job go only to nodes that allow the deployers of their stack", () => {
+  const cluster = nodes({ a: podman, b: { deployers: ['shop'] }, c: {} });
+  cluster.put('service', serviceOf('web', { replicas: 3, run: ofDeployer }));
+  cluster.put('service', serviceOf('shop-web', { stack: 'shop', replicas: 3, run: ofDeployer }));
+  const job = { kind: 'job', ports: {}, protocol: 'tcp', job: { parallelism: 3 }, run: ofDeployer } as const;
+  cluster.put('service', serviceOf('task', job));
+  startTask(cluster);
+  cluster.settle();
+
+  const nodesOf = (name: string): string[] => [...new Set(cluster.instances(name).map(({ node_id: id }) => id))].sort();
+  assert.deepEqual(['web', 'shop-web', 'task'].map(nodesOf), [['c'], ['b', 'c'], ['c']]);
+  assert.ok(cluster.assignments('web').every((assignment) => assignment.run?.by_deployer));
+});
+
+test("an operator's instance on Podman gets no backup command of a deployer, and runs on", () => {
+  const cluster = nodes({ a: podman });
+  const own: Run = { image: 'web:1' };
+  cluster.put('service', serviceOf('web', { run: own }));
+  cluster.settle();
+  const before = cluster.assignments('web');
+  const backup = { before: ['mkfifo', '/etc/passwd'] };
+  for (const changed of [own, { ...own, image: 'web:2' }]) {
+    cluster.put('service', serviceOf('web', { run: { ...changed, by_deployer: true }, backup }));
+    cluster.settle();
+    assert.deepEqual(cluster.assignments('web'), before);
+  }
+
+  cluster.put('service', serviceOf('web', { run: own, backup }));
+  cluster.settle();
+  assert.deepEqual(cluster.assignments('web')[0]?.backup?.before, backup.before);
+});
+
+test("a deployer's job runs on Podman once an operator has deployed the same, and its other revisions do not", () => {
+  const cluster = nodes({ a: podman });
+  const jobOf = (spec: Run): Service => serviceOf('task', { kind: 'job', ports: {}, protocol: 'tcp', run: spec });
+  cluster.put('service', jobOf(ofDeployer));
+  startTask(cluster);
+  cluster.settle();
+  cluster.put('service', jobOf({ image: 'web:1' }));
+  cluster.settle();
+  assert.deepEqual(cluster.instances('task'), []);
+
+  cluster.put('service', jobOf({ image: 'web:2' }));
+  cluster.settle();
+  assert.deepEqual(
+    cluster.assignments('task').map(({ run: started }) => started?.by_deployer),
+    [undefined],
   );
 });

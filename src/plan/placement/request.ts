@@ -13,6 +13,7 @@ import type {
   ServiceRevision,
   Upstream,
 } from '#model/core/generated.ts';
+import { runOfRevision } from '#plan/grants/authors.ts';
 import { DiskClaims, type Disks, disksOf } from '#plan/volumes/pools.ts';
 import { type Affinity, ownAffinities, type PlacementSpec } from './constraints.ts';
 
@@ -75,7 +76,8 @@ export function placementRequestOf(
     predecessors = [],
   }: Pick<PlacementRequest, 'slot'> & Partial<PlacementRequest>,
 ): PlacementRequest {
-  const { extra_ports = [], resources = {}, run } = spec;
+  const { extra_ports = [], resources = {} } = spec;
+  const run = runOfRevision(service, spec);
   const meshMode = meshModeOf(service);
   const ports = 1 + extra_ports.length;
   return {

@@ -183,6 +183,39 @@ async function imageWith(name: string, lines: string): Promise<string> {
   return `localhost/${name}:1`;
 }
 
+test('Docker keeps working directories, mounts, users and its own files in the container, whatever their paths lead to', async () => {
+  const above = '/..'.repeat(12);
+  await machine.must(`mkdir /srv/bait; echo bait:x:4242:4242::/leaked:/bin/sh >/root/users
+    cd "$(mktemp -d)"; chmod 755 .; mkdir bin etc; cp /bin/busybox bin/; chroot . /bin/busybox --install -s /bin
+    ln -s ${above}/srv/bait link; ln -s ${above}/root/keys keys; ln -s ${above}/root/users etc/passwd
+    ln -s ${above}/srv/bait/hosts etc/hosts; ln -s ${above}/srv/bait/mtab etc/mtab; ln -s ${above}/srv/bait sbin
+    tar -c . | docker import -c 'WORKDIR /link/of-image' -c 'VOLUME ["/link/volume", "/keys"]' - localhost/leads:1
+    rm -r etc; ln -s ${above}/srv/bait etc; ln -s ${above}/srv/bait/env .dockerenv
+    tar -c . | docker import - localhost/leads:2`);
+  const image = 'localhost/leads:1';
+  const hook = { command: ['true'], working_dir: `${above}/srv/bait/of-hook` };
+  const runs: Record<string, Manifest> = {
+    'of-record': { working_dir: `${above}/srv/bait/of-record`, post_start: [hook] },
+    'of-image': { image },
+    'of-etc': { image: 'localhost/leads:2' },
+    'of-init': { image, init: true },
+    'of-mounts': {
+      image,
+      tmpfs: [{ path: '/link/tmpfs' }],
+      files: [{ path: '/link/file', content: 'x' }],
+      volumes: [{ source: 'leads', target: '/keys' }],
+    },
+  };
+  const script = 'cat /keys/env; echo "home $HOME"; echo end';
+  const services = Object.entries(runs).map(([name, run]) => scripted(name, script, run));
+  await deployer.apply([...services, scripted('of-user', script, { image, user: 'bait' })]);
+
+  for (const name of Object.keys(runs)) assert.doesNotMatch(await printed(name), /stolen|leaked/, name);
+  await refusal('of-user', /unable to find user bait/);
+  await waitFor('the hook', async () => (await instances(cluster, 'of-record'))[0]?.state === 'ready');
+  assert.equal(await machine.must('ls -A /srv/bait'), '');
+});
+
 /** The attack would name core_pattern, which the machines share with the tests. */
 const plantNull = (directory: string): string => `ln -s /proc/sys/kernel/domainname ${directory}/null`;
 const oldRunc = (problem: string): RegExp =>

@@ -1,8 +1,9 @@
-// A deployer chooses paths that Podman would resolve on the machine, as root.
+// Podman resolves some paths of a container on the machine, as root. So it runs nothing of a deployer unless its node
+// allows that, and the agent keeps the paths of an image in the container.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { addPerson, type Person } from '#e2e/machines/cluster.ts';
+import { addPerson, configureAgent, type Person } from '#e2e/machines/cluster.ts';
 import { busyboxImage, importBusybox } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine, type Site } from '#e2e/machines/machine.ts';
 import { installPackage } from '#e2e/machines/packages.ts';
@@ -62,6 +63,35 @@ async function outputOfJob(name: string, script: string, run: Manifest): Promise
 async function assertMachineUntouched(): Promise<void> {
   assert.equal(await machine.must('ls -A /srv'), '');
 }
+
+test("a deployer's service, job and change of an admin's service run on Podman only after its node has allowed that", async () => {
+  const run = { image: busyboxImage, command: ['sleep', 'inf'], stop_timeout_s: 0 };
+  const policy = (): Promise<string> => machine.must('photoncloud-ctl get node one -o json');
+  await machine.must('photoncloud-ctl apply -f - --wait', {
+    input: JSON.stringify({ kind: 'Service', name: 'own', run }),
+  });
+  await waitFor('the policy', async () => (await policy()).includes('"deployers"'));
+
+  const hostile = { ...run, working_dir: '/../../../../../../../../srv/x' };
+  const refused = [
+    await deployer.tryApply([{ name: 'new', run: hostile }]),
+    await deployer.tryApply([{ kind: 'Job', name: 'new', run: hostile }]),
+    await deployer.tryApply([{ name: 'own', run: hostile }]),
+    await deployer.ctl(['run', 'own', '--', 'true']),
+  ];
+  for (const { stderr } of refused) assert.match(stderr, /default\s+with\s+Podman.*policy\.deployers/s);
+
+  // No node matches, so the write passes. The label then leads it to Podman.
+  await deployer.apply([{ name: 'later', run, placement: { constraints: ['place==here'] } }]);
+  await machine.must('photoncloud-ctl node label one place=here');
+  await waitFor('the advice', async () =>
+    /deployer,\s+a\s+commit.*to\s+policy\.deployers/s.test((await deployer.ctl(['why', 'later'])).stdout),
+  );
+  assert.equal(await machine.must('podman ps -aq --filter label=photoncloud.service=later'), '');
+
+  await configureAgent(machine, { policy: { deployers: ['*'] } });
+  assert.equal(await inside('later', 'echo runs'), 'runs\n');
+});
 
 test('a working directory with .. stays in the container, also that of a hook', async () => {
   const above = '/..'.repeat(12);

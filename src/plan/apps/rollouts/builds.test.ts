@@ -315,3 +315,18 @@ test('no node gets a built image for another stack, and a service that changes i
   const moved = cluster.assignments('shop-eu-db').filter(({ stack }) => stack === 'shop-eu');
   assert.deepEqual(new Set(moved.map(({ image_digest: image }) => image)), new Set([second]));
 });
+
+test("a deployer's build runs only on a node that allows its stack, and its order says whose it is", () => {
+  const cluster = new BuildingCluster([]);
+  const allow = (id: string, deployers: string[]): void =>
+    cluster.put('node', { ...(cluster.node(id) ?? assert.fail()), policy: { deployers } });
+  for (const id of cluster.tables.nodes.keys()) allow(id, []);
+  assert.deepEqual(cluster.deploy(built({}, { by_deployer: true })).builds(), []);
+
+  allow('n2', ['*']);
+  cluster.settle();
+  assert.deepEqual(
+    cluster.builds().map(({ app, node_id: node }) => [node, app?.run.by_deployer]),
+    [['n2', true]],
+  );
+});

@@ -8,6 +8,7 @@ import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
+import { runOfRevision } from '#plan/grants/authors.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import type { Reserved } from '#plan/grants/reserved.ts';
 import { buildLimits } from '#plan/images/build-container.ts';
@@ -161,14 +162,20 @@ function chooseBuilder(
 
 function orderBuild(
   context: PlanContext,
-  { name, stack }: Service,
+  service: Service,
   known: ServiceRevision,
   at: Pick<VolumeOrder, 'node_id' | 'owner'>,
 ): void {
+  const { name, stack } = service;
   const { image_digest: base, revision, spec } = known;
   // The script gets neither variables nor secrets of the service.
-  const { build, image, sandbox } = spec.run;
-  const run = { ...(image !== undefined && { image }), ...(build && { build }), ...(sandbox && { sandbox }) };
+  const { build, by_deployer: isByDeployer, image, sandbox } = runOfRevision(service, spec);
+  const run = {
+    ...(image !== undefined && { image }),
+    ...(build && { build }),
+    ...(sandbox && { sandbox }),
+    ...(isByDeployer && { by_deployer: true }),
+  };
   const app = {
     service: name,
     slot: 0,

@@ -20,6 +20,7 @@ import type { Assignment, InstancePort, Run, Service, ServiceInstance } from '#m
 import { timestamp } from '#model/core/time.ts';
 import { sameJson } from '#model/core/json.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
+import { runOfRevision } from '#plan/grants/authors.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import type { InstanceSpec, RevisionSpec } from '#plan/apps/rollouts/spec.ts';
 import { portKeyOf } from '#plan/placement/ports.ts';
@@ -119,7 +120,7 @@ export function appAddressOf(use: Pick<NodeUse, 'node'>, meshMode: 'agent' | 'no
 }
 
 /** Resolves the `run` that all new instances of a revision share. */
-const runOfNew = oncePer(({ service, spec }: InstanceSpec) => resolveRun(withVersionsOf(spec.run, service.run)));
+const runOfNew = oncePer(({ service, spec }: InstanceSpec) => resolveRun(runOfRevision(service, spec)));
 
 /** Returns the fields that each new instance of a service or a job gets from its place. */
 export function startingOn(use: NodeUse, ports: OwnPorts, { metadata, name }: Service, nowMs: number) {

@@ -26,6 +26,7 @@ import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { sameJson } from '#model/core/json.ts';
 import { workloadOfAssignment } from '#plan/grants/grants.ts';
+import { authorRefusal } from '#plan/grants/node-policy.ts';
 import { needsSidecars } from '#plan/network/policies/local-calls.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';
 import { grantWait } from './grants.ts';
@@ -96,7 +97,7 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
     return;
   if (record.mesh.mode !== meshModeOf(entry.record)) return;
   const desired = desiredAssignment(context, entry, view, assignment, digest);
-  const next = desired && withinGrant(context, desired, record);
+  const next = desired && withinGrant(context, entry.record, desired, record);
   if (!next || sameJson(next, record)) {
     const writes = portsWrite(view, record);
     // An operator may have written the record without its local ports.
@@ -129,7 +130,7 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
  */
 export function passVersions(context: PlanContext, service: Service, assignment: Entry<Assignment>): boolean {
   const next = withRequestedVersions(service, assignment.record);
-  if (next === assignment.record || secretWait(context, next)) return false;
+  if (next === assignment.record || secretWait(context, next) || isAuthorRefused(context, service, next)) return false;
   // A grant covers the versions together with the hooks and the probe that were applied with them.
   const candidates = [next, withInPlaceChanges(service, assignment.record)];
   const granted = candidates.find(
@@ -161,14 +162,16 @@ export function replaceTakenControl(context: PlanContext, view: InstanceView): b
 
 /**
  * Limits an update to the grant: an instance with host access keeps its probe, hooks and open ports unless the new ones
- * are covered.
+ * are covered. So does one whose node refuses their author.
  */
 function withinGrant(
   context: PlanContext,
+  service: Service,
   desired: Assignment,
   { backup, health, mesh, pre_stop }: Assignment,
 ): Assignment {
-  if (!grantWait(context, desired.service, workloadOfAssignment(desired, context.reserved))) return desired;
+  const isCovered = !grantWait(context, desired.service, workloadOfAssignment(desired, context.reserved));
+  if (isCovered && !isAuthorRefused(context, service, desired)) return desired;
   const { backup: _commands, pre_stop: _hook, ...rest } = desired;
   const { every_port: _ports, ...sidecar } = desired.mesh;
   return {
@@ -178,6 +181,10 @@ function withinGrant(
     ...(pre_stop && { pre_stop }),
     ...(backup && { backup }),
   };
+}
+
+function isAuthorRefused({ nodes }: PlanContext, service: Service, { node_id: node }: Assignment): boolean {
+  return authorRefusal(nodes.get(node).entry?.record ?? {}, service) !== undefined;
 }
 
 /** Returns the write of the instance record, if its local ports change with its assignment. */

@@ -1,0 +1,56 @@
+// Keeps `by_deployer` true to who has decided what a container executes (ADR 24). Pure.
+// Guarantees: only an operator's own document removes the mark. It is no part of a revision, so it restarts nothing.
+import { canonicalRun, revisionOf, revisionOfStored } from '#model/apps/revision.ts';
+import { backupCommandsOf } from '#model/backups/backups.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import type { Run, Service, ServiceRevision } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { withVersionsOf } from '#model/secrets/secrets.ts';
+
+/**
+ * `deployer`: also a commit or a template. `stored`: an operator writes what the store had. `operator`: the operator's
+ * own document. `reviewer`: the same in a cluster where the mark matters, so the document counts even if it changes
+ * nothing else.
+ */
+export type Author = 'deployer' | 'stored' | 'operator' | 'reviewer';
+
+/** Returns a service with the mark that it has after a write. `before`: the stored record, if it is valid. */
+export function withAuthor(after: Service, before: Service | undefined, author: Author): Service {
+  if (!after.run || author === 'reviewer') return after;
+  const wasMarked = before?.run?.by_deployer === true;
+  if (author === 'stored') return wasMarked ? withMark(after, true) : after;
+  if (before && sameJson(executedBy(before), executedBy(after))) return withMark(after, wasMarked);
+  return author === 'deployer' ? withMark(after, true) : after;
+}
+
+/**
+ * Returns the `run` of a new instance of a revision, with what it takes from the service. That includes secrets and
+ * backup commands, so the service's mark holds for all its revisions.
+ */
+export function runOfRevision(service: Service, spec: ServiceRevision['spec']): Run {
+  const run = withVersionsOf(spec.run, service.run);
+  if (service.run?.by_deployer) return marked(run, true);
+  // An operator may have deployed the same spec since the revision was recorded.
+  return run.by_deployer && revisionOf(spec) === revisionOfStored(service) ? marked(run, false) : run;
+}
+
+function executedBy(service: Service): object {
+  return {
+    run: service.run && canonicalRun(service.run),
+    check: service.health?.command,
+    ...backupCommandsOf(service),
+  };
+}
+
+function withMark(service: Service, isMarked: boolean): Service {
+  const run = service.run && marked(service.run, isMarked);
+  return !run || run === service.run ? service : { ...service, run };
+}
+
+function marked(run: Run, isMarked: boolean): Run {
+  const { by_deployer: wasMarked = false, ...rest } = run;
+  // A process or a module needs a grant anyway.
+  const isDue = isMarked && abilitiesOf(run).isContainer;
+  if (isDue === wasMarked) return run;
+  return isDue ? { ...rest, by_deployer: true } : rest;
+}

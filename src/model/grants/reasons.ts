@@ -12,6 +12,9 @@ function signatureAdvice(image: string, found: string | undefined): string {
   return found === 'unsupported' ? `the agent reads only signatures of cosign sign with an ECDSA key; ${sign}` : sign;
 }
 
+/** What to do if `policy.deployers` refuses a service. */
+export const deployersAdvice = `an operator checks the service and deploys it from a file. Or, if you would give its authors root on that node, add its stack or "*" to policy.deployers in the agent's configuration and restart the agent`;
+
 const missingSignatures = {
   none: 'it has no signature',
   other_key: 'it is signed by another key',
@@ -61,8 +64,7 @@ export const grantReasons = {
     (_, { rule, value, found }) => {
       if (rule === 'strict')
         return 'set run.sandbox.strict: true in the service, or keep the service off the node with placement';
-      if (rule === 'deployers')
-        return `an operator checks the service and deploys it from a file. Or, if you would give its authors root on that node, add its stack or "*" to policy.deployers in the agent's configuration and restart the agent`;
+      if (rule === 'deployers') return deployersAdvice;
       if (rule === 'signed_by') return signatureAdvice(value, found);
       return `allow it with policy.${rule} in the agent's configuration and restart the agent, or change the service`;
     },

@@ -1,4 +1,5 @@
 // Reasons that are about placement: why a node can't run one more instance, and why no node does.
+import { deployersAdvice } from '#model/grants/reasons.ts';
 import { bytesText, cpusText } from '#model/core/bytes.ts';
 import { tieText } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
@@ -32,6 +33,7 @@ export const placementReasons = {
     (_, { faulty, lacks }) => {
       if (faulty !== undefined)
         return `repair ${faulty}: photoncloud-ctl why node/${faulty} says how; or add a node that fits`;
+      if (lacks.some((lack) => lack.includes('(policy.deployers)'))) return deployersAdvice;
       if (lacks.length === 1 && lacks[0]?.includes('max_per_node'))
         return 'add a node: placement.max_per_node allows no more on the present ones';
       if (lacks.length === 1 && lacks[0]?.includes('the share of'))

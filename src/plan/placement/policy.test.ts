@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Node, NodePolicy, Run, Service } from '#model/core/generated.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const closed: NodePolicy = { host_access: [] };
@@ -110,6 +111,9 @@ test("an operator's instance on Podman gets no backup command of a deployer, and
     cluster.settle();
     assert.deepEqual(cluster.assignments('web'), before);
   }
+
+  const { reason = '', details } = cluster.status('web')?.blocked[0] ?? {};
+  assert.match(adviceOn(reason, {}, details), /add its stack .* to policy\.deployers/);
 
   cluster.put('service', serviceOf('web', { run: own, backup }));
   cluster.settle();

@@ -85,6 +85,7 @@ async function buildProgram(name: ProgramName, outDir: string, plugins: readonly
       smallResponders,
       lmdbBeside,
       ownWorker,
+      embeddedLeaseThread,
     ],
     logLevel: 'warning',
   });
@@ -129,6 +130,33 @@ const ownWorker: Plugin = {
     build.onLoad({ filter: /\/controller\/api\/people\/parser\/program\.ts$/ }, () => ({
       contents: "export const workerProgram=process.getBuiltinModule('fs').realpathSync(process.argv[1]);",
     }));
+  },
+};
+
+/** The lease thread gets a small bundle of its own: the code of a whole daemon would take twice the memory. */
+const embeddedLeaseThread: Plugin = {
+  name: 'embedded-lease-thread',
+  setup(outer) {
+    outer.onLoad({ filter: /\/src\/store\/lease-thread\/program\.ts$/ }, async ({ path }) => {
+      const { outputFiles } = await build({
+        absWorkingDir: root,
+        entryPoints: [join(dirname(path), 'main.ts')],
+        bundle: true,
+        write: false,
+        platform: 'node',
+        target: `node${minNodeVersion}`,
+        minifyWhitespace: true,
+        minifySyntax: true,
+        legalComments: 'none',
+        plugins: [lazyBuiltins, embeddedProto, withoutReflection],
+        logLevel: 'warning',
+      });
+      const code = JSON.stringify(outputFiles[0]?.text);
+      return {
+        contents: `import{Worker}from'node:worker_threads';
+          export function startThread(options){return new Worker(${code},{...options,eval:true})}`,
+      };
+    });
   },
 };
 

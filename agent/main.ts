@@ -108,7 +108,7 @@ import { findDatabases } from '#agent/volumes/find-databases.ts';
 import { bootFile } from '#platform/system/boot-file.ts';
 import { readBootId } from '#platform/system/machine-id.ts';
 import { Kills } from '#loop/kills.ts';
-import { runWithin } from '#platform/time/time-limit.ts';
+import type { LeaseThread } from '#store/lease-thread/lease-thread.ts';
 import { whenAborted } from '#platform/promises.ts';
 
 const stopGraceMs = 15_000;
@@ -119,6 +119,7 @@ const passedOn = ['PATH', 'LANG', 'TZ', 'MTLS_FORCE_DISABLED', 'NODE_EXTRA_CA_CE
 
 interface MainInterfaces extends LoopInterfaces {
   learnEndpoints: Awaited<ReturnType<typeof openOwnStore>>['learnEndpoints'];
+  leaseThread: LeaseThread;
   controllers?: KnownControllers;
   api?: AgentApi;
   logs?: NodeLogs;
@@ -201,7 +202,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     watchdog,
     watchHangs: (events) => new HangWatch({ clock: systemClock, config, events, log }),
     kills,
-    runWithin,
+    runWithin: own.leaseThread.runWithin,
     clock: systemClock,
     random: systemRandom,
     log,
@@ -591,6 +592,7 @@ async function serve(
   await interfaces.api?.close();
   interfaces.logs?.close();
   await interfaces.controllers?.close();
+  interfaces.leaseThread.close();
   await interfaces.store.close();
   if (refusal) throw refusal;
 }

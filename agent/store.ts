@@ -7,6 +7,7 @@ import { askStoreEndpoints, createSigner, type Credentials, type SignerOptions }
 import { openEtcd } from '#store/etcd/client.ts';
 import { followIdentity, storeOptions } from '#store/options.ts';
 import { EndpointDiscovery } from '#store/endpoint-discovery.ts';
+import { LeaseThread } from '#store/lease-thread/lease-thread.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { NodeIdentity, noteRefused } from '#agent/certificates/node-certificate.ts';
@@ -22,7 +23,10 @@ export async function openOwnStore(
   controllers: SignerOptions | undefined,
   { log, files }: Pick<AgentInterfaces, 'log' | 'files'>,
 ): Promise<
-  Required<Pick<AgentInterfaces, 'store' | 'storeEndpoints'>> & { learnEndpoints: EndpointDiscovery['learn'] }
+  Required<Pick<AgentInterfaces, 'store' | 'storeEndpoints'>> & {
+    learnEndpoints: EndpointDiscovery['learn'];
+    leaseThread: LeaseThread;
+  }
 > {
   const { cluster } = config;
   const paths = pathsOf(config.data_dir);
@@ -44,13 +48,14 @@ export async function openOwnStore(
     random: systemRandom,
     log,
   });
-  const store = openEtcd({
+  const options = {
     ...storeOptions(cluster.endpoints, cluster, tls),
     ...discovery.connection(),
     identity: shown,
-  });
+  };
   return {
-    store: withWriteBudget(store, systemClock),
+    store: withWriteBudget(openEtcd(options), systemClock),
+    leaseThread: new LeaseThread(options, log),
     storeEndpoints: () => discovery.endpoints,
     learnEndpoints: (running) => discovery.learn(running),
   };

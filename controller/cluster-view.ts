@@ -150,7 +150,8 @@ export class ClusterView {
       thawed.delete(key);
       if (why === this.#frozen.get(key)?.why) continue;
       this.#frozen.set(key, { input, why });
-      this.#recall.around(this.tables, key, () => putParsed(this.tables, frozenRecord(input.parsed, why, input.stack)));
+      // Not among the last known records, where the planner would still read it.
+      putParsed(this.tables, frozenRecord(input.parsed, why, input.stack));
     }
     for (const [key, { input }] of thawed) {
       this.#frozen.delete(key);
@@ -223,7 +224,7 @@ export class ClusterView {
     if (parsed.ok && parsed.kind === 'instance')
       noteReadiness(this.#readySinceMs, this.tables, parsed.entry, this.#clock.monotonic());
     this.#recall.around(this.tables, kv.key, () => putParsed(this.tables, parsed));
-    if (parsed.ok && !this.tables.invalid.has(kv.key)) this.#noteValid(parsed);
+    if (parsed.ok) this.#noteValid(parsed);
     if (!parsed.ok) {
       const [problem] = parsed.invalid.problems;
       // A relist repeats records that are already in the log.
@@ -244,8 +245,10 @@ export class ClusterView {
   }
 
   #noteValid(parsed: ValidEntry): void {
-    if (parsed.kind === 'service') this.#services.set(parsed.entry.key, parsed);
-    else if (isFreezable(parsed.kind)) this.#others.set(parsed.entry.key, parsed);
+    const { key } = parsed.entry;
+    if (isFreezable(parsed.kind)) this.#others.set(key, parsed);
+    // A service with an invalid expression is invalid only in the tables.
+    else if (parsed.kind === 'service' && !this.tables.invalid.has(key)) this.#services.set(key, parsed);
   }
 
   #remove(key: string): void {

@@ -6,7 +6,7 @@
 import type { ChangeSet } from '#store/follow.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import { StateFiles } from '#platform/system/state-files.ts';
-import type { BasePorts, Files, KeyValue, Registries, Store } from '#platform/ports.ts';
+import type { Files, KeyValue, Registries, Store } from '#platform/ports.ts';
 import type { Vault } from '#store/secrets/vault.ts';
 import { Kills } from '#loop/kills.ts';
 import { PlanGuard, type PlanGuardPorts, type Trial } from '#loop/plan-guard.ts';
@@ -35,6 +35,7 @@ import type { AuditChain } from '#store/audit/chain.ts';
 import type { Outcome } from '#store/commit.ts';
 import { Election, type Leadership } from '#store/election.ts';
 import { type EventOutcome, EventRecorder } from '#store/events.ts';
+import type { LeasePorts } from '#store/lease.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import { AddressChecks, type NodeNetwork } from '#controller/nodes/address-checks.ts';
 import type { Lead } from './alerts/alerts.ts';
@@ -60,7 +61,7 @@ import { QuorumCheck } from './quorum-check.ts';
 import { Resignation } from './resignation.ts';
 import { oncePer } from '#model/core/once-per.ts';
 
-export interface ControllerPorts extends BasePorts, Partial<Pick<PlanGuardPorts, 'kills' | 'runWithin'>> {
+export interface ControllerPorts extends LeasePorts, Partial<Pick<PlanGuardPorts, 'kills' | 'runWithin'>> {
   store: Store;
   files: Files;
   /** Without them, every node chooses the image for a tag itself. */
@@ -172,7 +173,7 @@ export class Controller {
     this.#config = config;
     this.#identity = identity;
     this.#view = new ClusterView(config.clusterId, ports);
-    this.#guard = new PlanGuard({ ...ports, kills: ports.kills ?? new Kills(ports) }, config.leaseS);
+    this.#guard = new PlanGuard({ ...ports, kills: ports.kills ?? new Kills(ports) });
     this.#resignation = new Resignation({
       clock,
       hasSuccessor: () => this.#hasSuccessor(),
@@ -230,6 +231,7 @@ export class Controller {
         },
       }),
       events: this.#events,
+      guard: this.#guard,
       view: this.#view,
       copied: new Map(),
       current: (key) => this.#mirror.get(key),
@@ -266,7 +268,7 @@ export class Controller {
   }
 
   #campaign(): Election {
-    const { clock, log, random, store } = this.#ports;
+    const { clock, leaseThread, log, random, store } = this.#ports;
     return new Election(store, {
       key: leaderKey(this.#config.clusterId),
       value: this.#config.name,
@@ -274,6 +276,7 @@ export class Controller {
       clock,
       random,
       log,
+      leaseThread,
       onElected: () => {
         this.#resignation.expectSuccess();
         this.#view.lead();
@@ -461,7 +464,8 @@ export class Controller {
     const facts = factsOf(clusterId, this.#mirror, { leader: name, nowMs: this.#ports.clock.now(), access: undefined });
     // A record that is reported as frozen gets another try.
     const all = parseCluster(clusterId, this.#mirror);
-    return recordTrial(this.#view.snapshot(this.#mirror.revision), { ...facts, all }, withheld);
+    const snapshot = this.#view.snapshot(this.#mirror.revision);
+    return recordTrial({ snapshot, facts: { ...facts, all }, addresses: this.#copying.addresses.facts() }, withheld);
   }
 
   #freezeRecords(): void {

@@ -4,6 +4,7 @@
 // The copies of one node stay within the size of its share, even if one small report changes many records.
 import type { Change } from '#store/follow.ts';
 import type { Guard, KeyValue } from '#platform/ports.ts';
+import type { PlanGuard } from '#loop/plan-guard.ts';
 import { planReports } from '#plan/reports/reports.ts';
 import { eventsOfAction } from '#plan/loops/cluster/events.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
@@ -17,6 +18,7 @@ import type { ClusterView } from './cluster-view.ts';
 export interface CopyPorts extends Pick<ApplyPorts, 'store' | 'clock' | 'log' | 'audit' | 'onOutcome'> {
   addresses: AddressChecks;
   events: EventRecorder;
+  guard: Pick<PlanGuard, 'limit'>;
   view: ClusterView;
   /** The recent copies, by node. */
   copied: Map<string, WriteMeter>;
@@ -27,16 +29,20 @@ export interface CopyPorts extends Pick<ApplyPorts, 'store' | 'clock' | 'log' | 
 /** An audit record stays for good, so it counts as much as hundreds of copies. */
 const auditedBytes = 262_144;
 
-/** Copies the reports with changes, or with `all` those of every node. Returns whether everything was written. */
+/**
+ * Copies the reports with changes, or with `all` those of every node. Returns whether everything was written. Throws
+ * `too_large` if their plan takes too long; the caller must then retry with `all`.
+ */
 export async function copyReports(ports: CopyPorts, fence: Guard, all: boolean): Promise<boolean> {
-  const { addresses, clock, copied, events, log, view, current, onOutcome } = ports;
+  const { addresses, clock, copied, events, guard, log, view, current, onOutcome } = ports;
   const nowMs = clock.monotonic();
   for (const [id, meter] of copied) if (meter.bytes(nowMs) === 0) copied.delete(id);
   const mustWait = (id: string): boolean => (copied.get(id)?.bytes(nowMs) ?? 0) > shareBytes.states;
   const reporters = view.takeReporters(all);
   const [waiting, nodeIds] = [reporters.filter(mustWait), reporters.filter((id) => !mustWait(id))];
   view.noteReporters(waiting);
-  const { actions, connect } = planReports(view.tables, nodeIds, addresses.facts());
+  const facts = addresses.facts();
+  const { actions, connect } = guard.limit('reports', () => planReports(view.tables, nodeIds, facts));
   addresses.connect(connect);
   if (actions.length === 0) return waiting.length === 0;
   const eventsByAction = new Map(actions.map((action) => [action, eventsOfAction(action, view.tables)]));

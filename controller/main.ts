@@ -3,7 +3,6 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { Kills } from '#loop/kills.ts';
-import { runWithin } from '#platform/time/time-limit.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { bootFile } from '#platform/system/boot-file.ts';
@@ -65,7 +64,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const log = createLog({ name: 'controller', ...settings.log, fields: { cluster: cluster.cluster_id } });
   const authorities = await openConfiguredCa(settings, log);
   const directory = settings.state_dir ?? settings.api?.ca_dir;
-  const { store, endpoints, inspector, users } = openOwnStore(cluster, { authorities, directory, log });
+  const { store, endpoints, inspector, leaseThread, users } = openOwnStore(cluster, { authorities, directory, log });
   const registry = createRegistry();
   const metrics = createControllerMetrics(registry);
   // The audit key is read first, so that a wrong path stops the program before any part starts.
@@ -84,7 +83,8 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
     running.controller?.knowsCluster() ? imageSourcesFor(running.controller.tables, image, receiver) : undefined;
   const eventLog = openEventLog(settings, log);
   const kills = await loadKills(settings, log);
-  const ofApi = { kills, eventLog, store, log, audit, endpoints, inspector, neededImages, imageSources };
+  const forSlowInput = { kills, leaseThread, runWithin: leaseThread.runWithin };
+  const ofApi = { ...forSlowInput, eventLog, store, log, audit, endpoints, inspector, neededImages, imageSources };
   const api = authorities && (await startApi(settings, { ...ofApi, authorities }, metrics.onCertificate));
   const identityFile = stateFile(settings, 'controller', 'json');
   const network = networkOf(settings, { store, endpoints });
@@ -97,8 +97,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
     network,
     audit,
     users,
-    kills,
-    runWithin,
+    ...forSlowInput,
     findProblems: (facts: ProblemFacts) => controller.findProblems(facts),
     vault: api?.vault,
   };
@@ -156,6 +155,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   chainWitness.close();
   await audit.close();
   await health.close();
+  leaseThread.close();
   await store.close();
   authorities?.close();
 }
@@ -245,6 +245,8 @@ interface ApiParts
     | 'neededImages'
     | 'imageSources'
     | 'kills'
+    | 'leaseThread'
+    | 'runWithin'
   > {
   log: Log;
 }

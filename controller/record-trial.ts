@@ -1,5 +1,6 @@
 // Evaluates some records as if the cluster had no others of their kinds, so that the guard finds those that are slow.
 import type { Input, Trial } from '#loop/plan-guard.ts';
+import { specKeyOf } from '#model/apps/run-specs.ts';
 import { type Kind, kinds } from '#model/core/kinds.ts';
 import { oncePer } from '#model/core/once-per.ts';
 import type { ParsedEntry, ValidEntry } from '#model/store/entry.ts';
@@ -10,6 +11,8 @@ import { findProblems } from '#plan/explain/problems/problems.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import { planAddresses } from '#plan/network/names/plan.ts';
 import { planCallTargets } from '#plan/network/sidecars/call-targets.ts';
+import type { AddressFacts } from '#plan/nodes/stated-address.ts';
+import { planReports } from '#plan/reports/reports.ts';
 
 export interface RecordInput extends Input {
   parsed: ValidEntry;
@@ -17,8 +20,8 @@ export interface RecordInput extends Input {
 }
 
 /**
- * What a deployer writes besides services, and what the reports of a node become. An invalid record of these kinds
- * counts as unknown, so it deletes no data and opens no access.
+ * What deployers and nodes write besides services, and the records that repeat it. An invalid record of these kinds
+ * deletes no data and opens no access, and the controller does not write it again at once, as it does a status.
  */
 const ofStacks: ReadonlySet<Kind> = new Set([
   'stack',
@@ -28,15 +31,25 @@ const ofStacks: ReadonlySet<Kind> = new Set([
   'database-change',
   'volume',
   'instance',
+  'instance-report',
+  'assignment',
+  'revision',
+  'backup',
+  'archive',
+  'move',
+  'volume-order',
+  'order-report',
 ]);
-const ofNodes: ReadonlySet<Kind> = new Set(['node', 'calls', 'tls-report']);
+const ofNodes: ReadonlySet<Kind> = new Set(['node', 'node-report', 'calls', 'tls-report']);
 
 export const isFreezable = (kind: Kind): boolean => ofStacks.has(kind) || ofNodes.has(kind);
 export const isOfNode = ({ parsed }: RecordInput): boolean => ofNodes.has(parsed.kind);
 
+const idOf = ({ ids }: ValidEntry): string => Object.values(ids).join('/');
+
 function inputOf(parsed: ValidEntry, owner: string, stack: string | undefined): RecordInput {
-  const { entry, ids, kind } = parsed;
-  const name = `${kind} ${Object.values(ids).join('/')} ${entry.modRevision}`;
+  const { entry, kind } = parsed;
+  const name = `${kind} ${idOf(parsed)} ${entry.modRevision}`;
   return { name, owner, stack, parsed, record: entry.record };
 }
 
@@ -48,19 +61,23 @@ export const serviceInput = oncePer((service: ValidEntry<'service'>): RecordInpu
 /** Returns the inputs of records that are no services. Those of unknown services all have the same owner. */
 export function otherInputs(records: readonly ValidEntry[], services: readonly ValidEntry<'service'>[]): RecordInput[] {
   const byName = new Map(services.map((service) => [service.entry.record.name, serviceInput(service)]));
+  const orders = new Map(records.filter(({ kind }) => kind === 'volume-order').map((order) => [idOf(order), order]));
   return records.map((parsed) => {
     if (ofNodes.has(parsed.kind)) return inputOf(parsed, `node/${parsed.ids['node_id']}`, undefined);
     const stack = parsed.kind === 'stack' || parsed.kind === 'policy' ? parsed.entry.record.stack : undefined;
     if (stack !== undefined) return inputOf(parsed, stack, stack);
 
+    // The report of an order is only planned together with that order.
+    const subject = parsed.kind === 'order-report' ? (orders.get(idOf(parsed)) ?? parsed) : parsed;
+    const named = servicesNamedBy(subject).flatMap((name) => byName.get(name) ?? []);
     // A policy between two stacks must not use up the time of either one.
-    const named = servicesNamedBy(parsed).flatMap((name) => byName.get(name) ?? []);
     const owners = new Set(named.map(({ owner }) => owner));
     return inputOf(parsed, [...owners].join(' '), named[0]?.stack);
   });
 }
 
 function servicesNamedBy(parsed: ValidEntry): string[] {
+  if (parsed.kind === 'volume-order') return parsed.entry.record.volumes.flatMap(({ service }) => service ?? []);
   if (parsed.kind !== 'policy') return [parsed.ids['service'] ?? ''];
   return [parsed.entry.record.target_service, parsed.entry.record.source_service];
 }
@@ -73,6 +90,8 @@ function serviceOf(parsed: ParsedEntry): string | undefined {
 
 function isPlanned(parsed: ParsedEntry): boolean {
   const kind = entryKindOf(parsed);
+  // Without it, no other report of its node is copied.
+  if (kind === 'node-report') return true;
   return kind !== 'event' && !kinds[kind].path.startsWith('reports/');
 }
 
@@ -81,20 +100,24 @@ function isPlanned(parsed: ParsedEntry): boolean {
  * of `withheld` only as an input, and any other record of a service together with that service.
  */
 export function recordTrial(
-  snapshot: ClusterSnapshot,
-  facts: ProblemFacts,
+  { addresses, facts, snapshot }: { snapshot: ClusterSnapshot; facts: ProblemFacts; addresses: AddressFacts },
   withheld: readonly RecordInput[],
 ): Trial<RecordInput> {
   const keys = new Set(withheld.map(({ parsed }) => parsed.entry.key));
   const others = facts.all.filter((parsed) => isPlanned(parsed) && !keys.has(keyAndRevisionOf(parsed).key));
   const byService = Map.groupBy(others, serviceOf);
-  const recordsOf = ({ parsed }: RecordInput): ParsedEntry[] =>
-    parsed.kind === 'service' ? [parsed, ...(byService.get(parsed.entry.record.name) ?? [])] : [parsed];
+  const byKey = new Map(others.map((parsed) => [keyAndRevisionOf(parsed).key, parsed]));
+  const recordsOf = ({ parsed }: RecordInput): ParsedEntry[] => {
+    if (parsed.kind === 'service') return [parsed, ...(byService.get(parsed.entry.record.name) ?? [])];
+    const runSpec = byKey.get(specKeyOf(snapshot.tables.clusterId, parsed) ?? '');
+    return runSpec ? [runSpec, parsed] : [parsed];
+  };
   return {
     plan(inputs) {
-      const all = [...(byService.get(undefined) ?? []), ...inputs.flatMap(recordsOf)];
+      const all = [...(byService.get(undefined) ?? []), ...new Set(inputs.flatMap(recordsOf))];
       const tables = emptyTables(snapshot.tables.clusterId);
       for (const parsed of all) putParsed(tables, parsed);
+      planReports(tables, tables.reports.keys(), addresses);
       planCluster({ ...snapshot, tables });
       planCallTargets(tables);
       planAddresses({ ...snapshot, tables });

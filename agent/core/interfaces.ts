@@ -1,5 +1,6 @@
 // Everything that an agent uses outside itself, real or simulated.
 import type { PlanGuardPorts } from '#loop/plan-guard.ts';
+import type { LeasePorts } from '#store/lease.ts';
 import type { LoginRequest } from '#api/protocol.ts';
 import type { NodeReport, OsUpdate, Peer } from '#model/core/generated.ts';
 import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
@@ -9,7 +10,6 @@ import type { Subnet } from '#plan/core/subnet.ts';
 import type { BootedSlot } from '#plan/reboots/os-update.ts';
 import type { FoundCopy } from '#plan/volumes/copy-ids.ts';
 import type {
-  BasePorts,
   CaddyAdmin,
   ClusterLogin,
   Files,
@@ -83,7 +83,7 @@ export interface OsUpdater {
   slots?: { booted(): Promise<BootedSlot>; markGood(name: string): Promise<void> };
 }
 
-export interface AgentInterfaces extends BasePorts, Partial<Pick<PlanGuardPorts, 'kills' | 'runWithin'>> {
+export interface AgentInterfaces extends LeasePorts, Partial<Pick<PlanGuardPorts, 'kills' | 'runWithin'>> {
   /** Called after each successful pass. */
   watchdog?: () => void;
   store: Store;

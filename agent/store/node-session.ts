@@ -11,7 +11,8 @@ import type { Part, StoreReading } from '#agent/core/part.ts';
 import type { AgentIdentity } from './agent-identity.ts';
 import { Session } from './session.ts';
 
-interface NodeSessionOptions extends Pick<AgentInterfaces, 'clock' | 'files' | 'log' | 'random' | 'store'> {
+interface NodeSessionOptions
+  extends Pick<AgentInterfaces, 'clock' | 'files' | 'leaseThread' | 'log' | 'random' | 'store'> {
   clusterId: string;
   nodeId: string;
   paths: AgentPaths;
@@ -74,6 +75,7 @@ export class NodeSession implements Part {
       clock,
       random,
       log,
+      leaseThread: this.#options.leaseThread,
       ttlS,
       key: keyOf(clusterId, 'liveness', nodeId),
       nodeKey: keyOf(clusterId, 'node', nodeId),

@@ -3,15 +3,15 @@
 // record of the same agent (same uid and machine) is claimed, and taken over unless its run is still alive. An
 // unreadable record never ends an agent: it is reported with its key, and replaced when no living agent can own it. A
 // lost lease ends the session, and the next lease begins a new one.
-import type { BasePorts, Files, Guard, KeyValue, Store } from '#platform/ports.ts';
+import type { Files, Guard, KeyValue, Store } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Liveness } from '#model/core/generated.ts';
 import { show } from '#model/core/problem.ts';
 import { type Claimant, claimLiveness, claimMs, type Holder } from '#plan/store/liveness-claim.ts';
-import { LeaseHolder } from '#store/lease.ts';
+import { LeaseHolder, type LeasePorts } from '#store/lease.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 
-export interface SessionOptions extends BasePorts {
+export interface SessionOptions extends LeasePorts {
   store: Store;
   /** Key of the liveness record. */
   key: string;
@@ -48,12 +48,13 @@ export class Session {
   constructor(options: SessionOptions) {
     this.#options = options;
     this.#session = options.random.hex(16);
-    const { store, clock, random, log, ttlS, kept } = options;
+    const { store, clock, random, log, leaseThread, ttlS, kept } = options;
     this.#holder = new LeaseHolder(store, {
       ttlS,
       clock,
       random,
       log,
+      leaseThread,
       kept,
       onHeld: () => this.#begin(),
       onLost: () => this.#end(),

@@ -8,9 +8,9 @@ import { encodeRecord } from '#model/validation/validate.ts';
 import type { Controller } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { LeaseHolder } from '#store/lease.ts';
+import { LeaseHolder, type LeasePorts } from '#store/lease.ts';
 
-export interface PresenceOptions extends ClusterPorts {
+export interface PresenceOptions extends ClusterPorts, LeasePorts {
   /** Guard of the writes; undefined while this controller does not trust the store. */
   ofOurStore: () => Guard | undefined;
   api: () => string[];
@@ -37,7 +37,7 @@ const ttlS = 15;
 const retryMs = 1000;
 
 export function announce(options: PresenceOptions): Presence {
-  const { store, clock, log, random, clusterId } = options;
+  const { store, clock, log, leaseThread, random, clusterId } = options;
   const id = `c-${random.hex(6)}`;
   const key = keyOf(clusterId, 'controller', id);
   let written = '';
@@ -84,7 +84,7 @@ export function announce(options: PresenceOptions): Presence {
       if (!closed) clock.after(retryMs, tell);
     });
   };
-  const holder = new LeaseHolder(store, { ttlS, clock, random, log, onHeld: tell });
+  const holder = new LeaseHolder(store, { ttlS, clock, random, log, leaseThread, onHeld: tell });
   return {
     tell,
     noteBackup: (status) => {

@@ -22,7 +22,8 @@ import { createPeopleApi, type PeopleApi } from './people/app.ts';
 import { type MachineOptions, MachineRoutes } from './machine-routes.ts';
 import { SecretsApi } from '#controller/secrets/secrets-api.ts';
 import { KeyApi } from '#controller/secrets/key-api.ts';
-import type { Kills } from '#loop/kills.ts';
+import type { PlanGuardPorts } from '#loop/plan-guard.ts';
+import type { LeasePorts } from '#store/lease.ts';
 import { Keyring } from '#controller/secrets/keyring.ts';
 import { EtcdTlsCheck } from '#controller/store/check-etcd-tls.ts';
 import { watchMembers } from '#controller/store/watch-members.ts';
@@ -31,10 +32,12 @@ import { startSweeping } from '#controller/access/expired-tokens.ts';
 
 const retryMs = 1000;
 
-export interface ApiOptions extends MachineOptions {
+export interface ApiOptions
+  extends MachineOptions,
+    Pick<LeasePorts, 'leaseThread'>,
+    Partial<Pick<PlanGuardPorts, 'kills' | 'runWithin'>> {
   random: Random;
   inspector?: StoreInspector;
-  kills?: Kills;
   eventLog?: OpContext['eventLog'];
   /** The store's endpoints for this controller; by default the same. */
   members?: () => readonly string[];

@@ -9,6 +9,7 @@ import { openEtcd } from '#store/etcd/client.ts';
 import { logContact, storeOptions } from '#store/options.ts';
 import { withFormatGuard } from '#store/format-guard.ts';
 import { prefixOf } from '#model/core/keys.ts';
+import { LeaseThread } from '#store/lease-thread/lease-thread.ts';
 import { TlsPin } from '#store/tls-pin.ts';
 import { storeIdentity } from './client-certificate.ts';
 import { EtcdUserSync } from './sync-etcd-users.ts';
@@ -16,6 +17,7 @@ import { EtcdUserSync } from './sync-etcd-users.ts';
 export interface OwnStore {
   inspector: StoreInspector;
   store: Store;
+  leaseThread: LeaseThread;
   /** Current endpoints. */
   endpoints: () => readonly string[];
   users: EtcdUserSync;
@@ -42,6 +44,7 @@ export function openOwnStore(cluster: ClusterSection, { authorities, directory, 
     store: withFormatGuard(openEtcd({ ...options, ...logContact(log, endpoints) }), clusterId, {
       exceptPrefix: prefixOf(clusterId, 'controller'),
     }),
+    leaseThread: new LeaseThread(options, log),
     endpoints,
     users: new EtcdUserSync({ access, clock: systemClock, log }),
     inspector: {

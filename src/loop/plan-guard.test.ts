@@ -152,20 +152,16 @@ test('a cluster that is only large gets more time, and nothing is frozen', async
   assert.deepEqual(await new Daemon().settle([...stacks, ...replicated]), []);
 });
 
-test('a plan that never ends gets no more time than the lease allows', async () => {
+test('a plan that never ends gets no more than 20 seconds', async () => {
   const clock = new SimulatedClock();
-  const limitsOf = async (leaseS: number): Promise<number[]> => {
-    const limits = new Set<number>();
-    const runWithin = <T>(maxMs: number, _work: () => T, onTimeout: () => T): T => {
-      limits.add(maxMs);
-      return onTimeout();
-    };
-    const guard = new PlanGuard({ clock, log: silentLog, kills: await memoryDisk(clock)(), runWithin }, leaseS);
-    for (let tries = 0; tries < 20; tries++) assert.throws(() => guard.limit('plan', () => 0), { code: 'too_large' });
-    return [...limits];
+  const limits = new Set<number>();
+  const runWithin = <T>(maxMs: number, _work: () => T, onTimeout: () => T): T => {
+    limits.add(maxMs);
+    return onTimeout();
   };
-  assert.deepEqual(await limitsOf(15), [3000, 6000, 9000]);
-  assert.deepEqual(await limitsOf(30), [3000, 6000, 12_000, 18_000]);
+  const guard = new PlanGuard({ clock, log: silentLog, kills: await memoryDisk(clock)(), runWithin });
+  for (let tries = 0; tries < 20; tries++) assert.throws(() => guard.limit('plan', () => 0), { code: 'too_large' });
+  assert.deepEqual([...limits], [3000, 6000, 12_000, 20_000]);
 });
 
 test('a plan that is slow without any record freezes none', async () => {

@@ -1,7 +1,7 @@
 // Keeps one user's records from stopping a planner: interrupts a plan that takes too long, finds the records that cause
 // that by planning each stack alone, and freezes those (ADR 49).
-// Guarantees: a record is frozen for its time only if its own stack is slow. If no stack is, the limit grows, but
-// stays below the lease. A freeze ends when the record changes or is deleted, and is checked again later.
+// Guarantees: a record is frozen for its time only if its own stack is slow. If no stack is, the limit grows, up
+// to 20 s. A freeze ends when the record changes or is deleted, and is checked again later.
 // Callers must: treat frozen records as invalid, and retry a pass that throws.
 import { PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
@@ -46,10 +46,9 @@ interface Step {
   timeouts: number;
 }
 
-/** A fifth of a lease. */
 const maxStepMs = 3000;
-/** A lease is renewed after a third of its time, so a step that takes this share does not lose it. */
-const maxLeaseShare = 0.6;
+/** For a large cluster. systemd would kill a daemon that is blocked for much longer. */
+const ceilingMs = 20_000;
 /** The time of a stack: this, and `instanceMs` for each record and instance, up to `maxOwnerMs`. */
 const ownerMs = 1000;
 /** Three times what the placement of an instance takes, and fifty times what a running one does. */
@@ -59,7 +58,7 @@ const maxOwnerMs = 2 * maxStepMs;
 const maxWastedMs = 10_000;
 /** Several stacks that take longer together are only examined in smaller groups. */
 const groupMs = 250;
-/** After a timeout, so that the daemon renews its lease. */
+/** After a timeout, so that the daemon responds to requests. */
 const restMs = 100;
 const retryAfterMs = 600_000;
 
@@ -70,7 +69,6 @@ const sizeOf = ({ record }: Input): number => JSON.stringify(record).length;
 
 export class PlanGuard {
   readonly #ports: PlanGuardPorts;
-  readonly #ceilingMs: number;
   readonly #steps = new Map<string, Step>();
   /** The names of the inputs of the last complete pass, and of those that were examined since. */
   #checked = new Set<string>();
@@ -83,9 +81,8 @@ export class PlanGuard {
   #waryUntilMs = -Infinity;
   #suspectsAll = false;
 
-  constructor(ports: PlanGuardPorts, leaseS = 15) {
+  constructor(ports: PlanGuardPorts) {
     this.#ports = ports;
-    this.#ceilingMs = Math.max(maxStepMs, maxLeaseShare * leaseS * 1000);
   }
 
   /** Whether the caller should add the inputs that are too many to track in each pass. */
@@ -115,17 +112,23 @@ export class PlanGuard {
     this.#beWary();
     step.timeouts++;
     if (step.timeouts === 1) return;
-    if (step.timeouts === 2) {
-      this.#checked.clear();
-      this.#suspectsAll = true;
-    } else if (step.maxMs < this.#ceilingMs) step.maxMs = Math.min(2 * step.maxMs, this.#ceilingMs);
+    if (step.timeouts === 2) this.#suspectAll();
+    else if (step.maxMs < ceilingMs) step.maxMs = Math.min(2 * step.maxMs, ceilingMs);
     else {
       step.timeouts = 0;
       this.#ports.log.error(
         { limit_ms: step.maxMs },
-        'could not plan within the lease, and no single stack is slow. Use a faster machine, or raise election.lease_s of a controller',
+        'could not plan in time, and no single stack is slow. Use a faster machine',
       );
     }
+  }
+
+  #suspectAll(): void {
+    this.#checked.clear();
+    // So far, an input may have been blamed for a record that was no input.
+    if (!this.#suspectsAll) this.#thaw();
+    this.#suspectsAll = true;
+    this.#beWary();
   }
 
   #isWary(): boolean {

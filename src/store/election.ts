@@ -3,11 +3,11 @@
 // that gets no response from the store for the duration of its lease deposes itself. After a crash another leader
 // follows within a lease, after `close` at once.
 // Callers must: add `fence` to every write, stop acting at onDeposed, and call `close`.
-import type { BasePorts, Guard, KeyValue, Store, Timer } from '#platform/ports.ts';
+import type { Guard, KeyValue, Store, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/core/errors.ts';
-import { LeaseHolder } from './lease.ts';
+import { LeaseHolder, type LeasePorts } from './lease.ts';
 
 /** One period in which this process leads. */
 export interface Leadership {
@@ -18,7 +18,7 @@ export interface Leadership {
 }
 
 /** `ttlS`: the duration of the leader's lease, and so the longest time without a leader after a crash. */
-export interface ElectionOptions extends BasePorts {
+export interface ElectionOptions extends LeasePorts {
   /** leaderKey(clusterId). */
   key: string;
   /** Value of the key while this process leads: its name, for people. */
@@ -45,12 +45,13 @@ export class Election {
   constructor(store: Store, options: ElectionOptions) {
     this.#store = store;
     this.#options = options;
-    const { ttlS, clock, random, log } = options;
+    const { ttlS, clock, random, log, leaseThread } = options;
     this.#lease = new LeaseHolder(store, {
       ttlS,
       clock,
       random,
       log,
+      leaseThread,
       onHeld: () => this.#wake(),
       onLost: () => {
         this.#depose('the lease was lost');

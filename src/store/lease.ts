@@ -7,8 +7,16 @@ import { jittered } from '#platform/random.ts';
 import { keepRunning } from '#platform/time/periodic.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 
+/** `sentAt`: the monotonic time of the request that has renewed the lease. */
+export type OnRenewed = (sentAt: number, ttlS: number) => void;
+
+export interface LeasePorts extends BasePorts {
+  /** Renews the lease while long work blocks this thread. Absent in programs without such work. */
+  leaseThread?: { keep(lease: string, onRenewed: OnRenewed): () => void } | undefined;
+}
+
 /** `ttlS`: how long the lease and its keys outlive the last renewal. */
-export interface LeaseOptions extends BasePorts {
+export interface LeaseOptions extends LeasePorts {
   ttlS: number;
   /** File that keeps the id over restarts; without it, each run takes a new lease. */
   kept?: { files: Files; path: string };
@@ -85,7 +93,8 @@ export class LeaseHolder {
       const held = lease;
       this.#current = held;
       this.#call(() => this.#options.onHeld?.(held, resumed));
-      await this.#keepAlive(held);
+      const release = this.#options.leaseThread?.keep(held, (sentAt, ttlS) => this.#noteRenewal(sentAt, ttlS));
+      await this.#keepAlive(held).finally(release);
       this.#lose(held);
       lease = undefined;
     }
@@ -141,9 +150,15 @@ export class LeaseHolder {
     }));
     this.#closed.signal.throwIfAborted();
     if (leftS <= 0) return false;
-    this.#durationMs = leftS * 1000;
-    this.#aliveUntil = sentAt + this.#durationMs;
+    this.#noteRenewal(sentAt, leftS);
     return true;
+  }
+
+  #noteRenewal(sentAt: number, ttlS: number): void {
+    if (this.#closed.signal.aborted) return;
+    this.#durationMs = ttlS * 1000;
+    // The responses to the two threads arrive in any order.
+    this.#aliveUntil = Math.max(this.#aliveUntil, sentAt + this.#durationMs);
   }
 
   /** Retries until the store answers. */

@@ -15,7 +15,7 @@ import { addAccountRoute } from './account.ts';
 import { recognizeCaddy } from './browser.ts';
 import { Callers, type CallersOptions } from './callers.ts';
 import { addChangesRoute } from './changes.ts';
-import { Computations } from './computations.ts';
+import { type ComputationPorts, Computations } from './computations.ts';
 import { contextFor, type ContextParts, type PersonContext } from './context.ts';
 import { addControllersRoute, type ControllersOptions } from './controllers.ts';
 import { deleteEndedLogins } from './ended-logins.ts';
@@ -34,6 +34,7 @@ import { webhookRoute } from './webhooks.ts';
 interface AppOptions
   extends Omit<ContextParts, 'acts' | 'computations' | 'owners'>,
     CallersOptions,
+    ComputationPorts,
     ControllersOptions,
     Pick<LoginOptions, 'vault'> {
   /** They have their own callers and errors. */
@@ -54,7 +55,7 @@ export interface PeopleApi {
 
 export async function createPeopleApi(given: AppOptions): Promise<PeopleApi> {
   const { clock, log, random } = given;
-  const limits = { computations: new Computations(clock), acts: limitOfActs(clock) };
+  const limits = { computations: new Computations(given), acts: limitOfActs(clock) };
   const options = { ...given, ...limits, callers: new Callers(given), owners: new OwnerCache(given) };
   const refuse = (thrown: unknown, request: FastifyRequest, reply: FastifyReply): void => {
     const error = apiErrorOf(thrown, request, log);

@@ -1,34 +1,44 @@
 // Runs the steps of operations whose duration a person's input decides: parsing and converting in a worker, and
-// previewing here.
-// Guarantees: a step ends after a few seconds of processor time. A person's steps run one at a time, with a pause after
-// a long one, so the controller keeps its leases and answers others.
+// checks and previews here.
+// Guarantees: a step ends after a few seconds of processor time. A person's long steps take about a third of this
+// thread, and those of all persons together half. A brief step never queues behind the long ones.
 // Callers must: call `close`.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock } from '#platform/ports.ts';
+import { runWithin } from '#platform/time/time-limit.ts';
 import { ParserWorker } from './parser/worker.ts';
-import { runOrRefuse } from './parser/limits.ts';
-import { processorMs } from '#platform/time/clock.ts';
+import { tooCostly } from './parser/limits.ts';
 
-/** A fifth of the leader's lease. */
+export interface ComputationPorts {
+  clock: Clock;
+  /** By default, no lease is renewed during a step. */
+  runWithin?: typeof runWithin | undefined;
+}
+
 const longestMs = 3000;
+/** A step that needs more starts again in the queue of the long steps. */
+const briefMs = 250;
 /** A shorter step needs no pause. */
-const shortMs = 250;
-/** After a longer one, all steps wait this long, so that the controller renews its leases. */
-const restMs = 100;
+const freeMs = 50;
+/** A pause of the whole process looks like a long step too. */
+const maxPauseMs = 10_000;
+
+/** Runs a step, and says how long the next step of its queue must wait after it. */
+type Step<T> = (pause: { ms: number }) => Promise<T>;
 
 export class Computations {
   readonly #clock: Clock;
+  readonly #runWithin: typeof runWithin;
   readonly #longestMs: number;
   readonly #worker: ParserWorker;
-  /** By kind of step and person: the end of the pause after the last step. */
+  /** By queue: the end of the pause after its last step. */
   readonly #last = new Map<string, Promise<void>>();
-  /** Resolves when the next step of any user may block the thread. */
-  #threadFree: Promise<void> = Promise.resolve();
 
-  constructor(clock: Clock, mostMs = longestMs) {
-    this.#clock = clock;
+  constructor(ports: ComputationPorts, mostMs = longestMs) {
+    this.#clock = ports.clock;
+    this.#runWithin = ports.runWithin ?? runWithin;
     this.#longestMs = mostMs;
-    this.#worker = new ParserWorker(clock);
+    this.#worker = new ParserWorker(ports.clock);
   }
 
   /**
@@ -36,12 +46,17 @@ export class Computations {
    * during a long wait.
    */
   run<T>(person: string, signal: AbortSignal, work: () => T, maxMs = this.#longestMs): Promise<T> {
-    return this.#inTurn(`run ${person}`, signal, async () => runOrRefuse(maxMs, work));
+    return this.#forPerson(`run ${person}`, signal, async (pause) => {
+      const done =
+        (await this.#tryHere('brief', briefMs, work, pause)) ?? (await this.#tryHere('long', maxMs, work, pause));
+      if (!done) throw tooCostly('in time');
+      return done.result;
+    });
   }
 
   /** Runs a parser of src/ops/write/parsers.ts in the worker. Throws what the parser throws, and as `run`. */
   parse(person: string, signal: AbortSignal, name: string, input: unknown[]): Promise<unknown> {
-    return this.#inTurn(`run ${person}`, signal, () => this.#worker.run({ name, input, mostMs: this.#longestMs }));
+    return this.#forPerson(`run ${person}`, signal, () => this.#worker.run({ name, input, mostMs: this.#longestMs }));
   }
 
   /**
@@ -49,43 +64,59 @@ export class Computations {
    * `aborted` as `run`.
    */
   hold<T>(person: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    return this.#inTurn(`hold ${person}`, signal, work);
+    return this.#forPerson(`hold ${person}`, signal, work);
   }
 
   close(): void {
     this.#worker.close();
   }
 
-  /** Waits until other work has run since the last step of any user. Returns the function that ends the turn. */
-  async #takeThread(): Promise<() => void> {
-    const previous = this.#threadFree;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.#threadFree = promise;
-    await previous;
-    await new Promise(setImmediate);
-    return resolve;
+  /**
+   * Runs work on this thread; undefined if it exceeds its time. The queue then pauses for as long as the work has
+   * blocked the thread, and the person for twice that.
+   */
+  #tryHere<T>(
+    queue: 'brief' | 'long',
+    maxMs: number,
+    work: () => T,
+    pauseOfPerson: { ms: number },
+  ): Promise<{ result: T } | undefined> {
+    return this.#inTurn(queue, async (pause) => {
+      await new Promise(setImmediate);
+      const beginMs = this.#clock.monotonic();
+      try {
+        return this.#runWithin(
+          maxMs,
+          () => ({ result: work() }),
+          () => undefined,
+        );
+      } finally {
+        pause.ms = Math.max(0, this.#clock.monotonic() - beginMs - freeMs);
+        pauseOfPerson.ms += 2 * pause.ms;
+      }
+    });
   }
 
-  #inTurn<T>(queue: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    const [previous, askedMs] = [this.#last.get(queue), this.#clock.monotonic()];
-    const { promise, resolve, reject } = Promise.withResolvers<T>();
-    const step = async (): Promise<void> => {
-      await previous;
+  #forPerson<T>(queue: string, signal: AbortSignal, step: Step<T>): Promise<T> {
+    const askedMs = this.#clock.monotonic();
+    return this.#inTurn(queue, async (pause) => {
       // Its input no longer counts for the person, so such steps must not pile up.
-      const isLeft = previous && signal.aborted && this.#clock.monotonic() - askedMs > longestMs;
-      const freeThread = await this.#takeThread();
-      const beginMs = processorMs();
-      const result = isLeft ? Promise.reject(new PhotonError('aborted', 'the client has left')) : work();
-      // Only the time in which the step has blocked this thread.
-      const pauseMs = processorMs() - beginMs - shortMs;
-      if (pauseMs > 0) this.#clock.after(restMs, freeThread);
-      else freeThread();
-      await result.then(resolve, reject);
-      if (pauseMs > 0) await new Promise<void>((end) => void this.#clock.after(2 * pauseMs, end));
+      const isLeft = signal.aborted && this.#clock.monotonic() - askedMs > longestMs;
+      if (isLeft) throw new PhotonError('aborted', 'the client has left');
+      return step(pause);
+    });
+  }
+
+  /** Runs a step after the previous one of its queue, and after that one's pause. */
+  #inTurn<T>(queue: string, step: Step<T>): Promise<T> {
+    const pause = { ms: 0 };
+    const result = Promise.resolve(this.#last.get(queue)).then(() => step(pause));
+    const rest = async (): Promise<void> => {
+      if (pause.ms > 0) await this.#clock.sleep(Math.min(pause.ms, maxPauseMs));
       if (this.#last.get(queue) === own) this.#last.delete(queue);
     };
-    const own = step();
+    const own = result.then(rest, rest);
     this.#last.set(queue, own);
-    return promise;
+    return result;
   }
 }

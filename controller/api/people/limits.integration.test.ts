@@ -141,28 +141,9 @@ test('a stored record on which a check of a change hangs fails only that request
   assert.equal(status, 413);
 });
 
-test('an endless step is ended, and only the next step of its person waits for a long pause', async () => {
-  const { clock, signal } = opContext();
-  const computations = new Computations(clock, 600);
-  const endless = computations.run('eve', signal, () => {
-    for (;;);
-  });
-  await assert.rejects(endless, { code: 'too_large' });
-  const done: string[] = [];
-  const [eve, anna] = ['eve', 'anna'].map((name) => computations.run(name, signal, () => done.push(name)));
-  // The controller first gets time for its leases.
-  await clock.advance(0);
-  assert.deepEqual(done, []);
-  await clock.advance(100);
-  await anna;
-  assert.deepEqual(done, ['anna']);
-  await clock.advance(60_000);
-  await eve;
-});
-
 test('an input that keeps the worker busy does not block the controller, and the next person follows it', async (t) => {
   const { clock, signal } = opContext();
-  const computations = new Computations(clock, 600);
+  const computations = new Computations({ clock }, 600);
   t.after(() => computations.close());
   const parse = (person: string, text: string) =>
     computations.parse(person, signal, 'documents', [[{ file: 'a', text }], { clusterId: 'demo' }]);
@@ -179,7 +160,7 @@ test('an input that keeps the worker busy does not block the controller, and the
 
 test('a compose file with variables that double exhausts only the worker, and the next input gets a new one', async (t) => {
   const { clock, signal } = opContext();
-  const computations = new Computations(clock, 600_000);
+  const computations = new Computations({ clock }, 600_000);
   t.after(() => computations.close());
   const convert = (bundle: object) => computations.parse('eve', signal, 'compose', [bundle, {}]);
   await assert.rejects(convert(doublingBundle), { code: 'too_large', message: /within its limit of memory/ });
@@ -219,7 +200,7 @@ test('previews and summaries of one person read the whole cluster one at a time,
     environment: 'test',
     created_at: '2026-12-01T00:00:00Z',
   });
-  const computations = new Computations(root.clock);
+  const computations = new Computations(root);
   const seen = { open: 0, most: 0, pauses: 0 };
   const list: Store['list'] = async (prefix, options) => {
     if (prefix !== clusterPrefix('demo')) return root.store.list(prefix, options);

@@ -11,11 +11,14 @@ import { memoryOfRecords } from '#plan/explain/why/why.ts';
 import { holdCluster, type OpContext } from '#ops/core/context.ts';
 import { parseAll } from './read.ts';
 
-/** Reads all records of the cluster, as they are stored and parsed. */
-export function readCluster(context: OpContext): Promise<{ kvs: KeyValue[]; revision: number; all: ParsedEntry[] }> {
+/** Reads all records of the cluster, as they are stored and parsed. A frozen record is valid only in `unfrozen`. */
+export function readCluster(
+  context: OpContext,
+): Promise<{ kvs: KeyValue[]; revision: number; all: ParsedEntry[]; unfrozen: ParsedEntry[] }> {
   return holdCluster(context, async () => {
     const { kvs, revision } = await context.store.list(clusterPrefix(context.clusterId));
-    return { kvs, revision, all: withFrozenRecords(await parseAll(context, kvs)) };
+    const unfrozen = await parseAll(context, kvs);
+    return { kvs, revision, all: withFrozenRecords(unfrozen), unfrozen };
   });
 }
 

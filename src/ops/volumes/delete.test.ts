@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { AuditRecord, Service, Volume } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { measured_at, putVolumes } from '#ops/testing/volumes.ts';
 import { deleteVolume } from './delete.ts';
@@ -85,6 +86,31 @@ test('delete refuses while a service with `local: false` uses the volume, or whi
     await assert.rejects(deleteVolume(context, { name: 'old', confirm: true }), { code: 'unsupported', message });
     assert.deepEqual(agents.deleted, []);
   }
+});
+
+test('a frozen service protects only the volumes that it uses', async () => {
+  const { agents, context } = await cluster();
+  const putFrozen = async (source: string): Promise<void> => {
+    const key = keyOf('demo', 'service', 'films');
+    const run = { image: 'x', volumes: [{ source, target: '/data' }] };
+    await putAs(context, key, { name: 'films', protocol: 'tcp', ports: { tcp: 1 }, run });
+    const frozen = { reason: 'record_frozen', key, message: 'is frozen', details: { problem: 'is slow' } };
+    await putAs(context, keyOf('demo', 'service-status', 'films'), {
+      desired: 1,
+      ready: 0,
+      updated: 0,
+      blocked: [],
+      observed_mod_revision: (await context.store.get(key)).kv?.modRevision,
+      conditions: [{ type: 'invalid_record', since: measured_at, ...frozen }],
+    });
+    assert.ok((await readSnapshot(context)).snapshot.tables.invalid.has(key));
+  };
+
+  await putFrozen('old');
+  await assert.rejects(deleteVolume(context, { name: 'old', confirm: true }), { message: /^films uses it$/ });
+  await putFrozen('films');
+  await deleteVolume(context, { name: 'old', confirm: true });
+  assert.deepEqual(agents.deleted, ['old on n2']);
 });
 
 test('delete refuses a service that was applied while the agents answered', async () => {

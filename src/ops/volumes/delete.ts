@@ -51,7 +51,8 @@ async function deleteThrough(
   agents: Agents,
   { confirm, name, node }: DeleteVolumeInput,
 ): Promise<DeletedVolume[]> {
-  const found = await readVolumes(context, agents);
+  // Unlike an invalid service, a frozen one shows which volumes it uses, so it need not protect all.
+  const found = await readVolumes(context, agents, { readsFrozen: true });
   const named = rowsNamed(found, name);
   const rows = named.filter((row) => node === undefined || row.node_id === node);
   const problem = found.problems.get(node ?? '');

@@ -1,13 +1,13 @@
 // Reads the volumes of the cluster: from the records, and their sizes from the agents.
 // Guarantees: a node that does not respond delays the others by a few seconds at most.
 import { PhotonError } from '#model/core/errors.ts';
-import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { type ClusterTables, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
 import { previousCopiesOf, type VolumeRow, volumeRows } from '#plan/explain/usage/volume-rows.ts';
 import { type Agents, type AgentsContext, askEachNode, type UnansweredEvent, withAgents } from '#ops/core/agents.ts';
-import type { OpContext } from '#ops/core/context.ts';
+import { compute, type OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { completeName } from '#ops/store/short-names.ts';
-import { readSnapshot } from '#ops/store/snapshot.ts';
+import { readCluster, readSnapshot } from '#ops/store/snapshot.ts';
 
 /** Why some sizes are absent: a node did not respond, or its agent is still `measuring`. */
 export type VolumeEvent = UnansweredEvent | { type: 'measuring'; message: string };
@@ -75,16 +75,23 @@ async function* selectVolumes(
   return rows;
 }
 
-/** Asks all nodes at the same time, and then reads the records. */
-export async function readVolumes(context: OpContext, agents: Agents): Promise<Volumes> {
+/**
+ * Asks all nodes at the same time, and then reads the records. With `readsFrozen`, a frozen record counts as valid.
+ * Throws `too_large`, as `compute`.
+ */
+export async function readVolumes(context: OpContext, agents: Agents, { readsFrozen = false } = {}): Promise<Volumes> {
   const { nodes } = (await readSnapshot(context)).snapshot.tables;
   const { answers, errors } = await askEachNode(context, [...nodes.keys()], { limitMs: answerMs }, (id, signal) =>
     agents.volumes(id, signal),
   );
   const problems = new Map([...errors].map(([node, { message }]) => [node, message]));
   // Answers take seconds, in which a service may have been applied.
-  const { tables } = (await readSnapshot(context)).snapshot;
-  return { rows: volumeRows(tables, answers), tables, problems };
+  const { all, unfrozen } = await readCluster(context);
+  return compute(context, () => {
+    const tables = emptyTables(context.clusterId);
+    for (const parsed of readsFrozen ? unfrozen : all) putParsed(tables, parsed);
+    return { rows: volumeRows(tables, answers), tables, problems };
+  });
 }
 
 /**

@@ -53,8 +53,10 @@ export const systemClock: Clock = {
   sleep: (delayMs, signal) => sleepOn(systemClock, delayMs, signal),
 };
 
-/** Returns the processor time that this thread has used. */
+/**
+ * Returns the processor time that this thread has used outside the kernel. On a machine that is short of memory, the
+ * kernel charges any thread for its search for free pages.
+ */
 export function processorMs(): number {
-  const { system, user } = process.threadCpuUsage();
-  return (system + user) / 1000;
+  return process.threadCpuUsage().user / 1000;
 }

@@ -2,7 +2,8 @@
 // Guarantees: each request gets one answer of a limited size, unless the process runs out of memory.
 import { asPhotonError } from '#model/core/errors.ts';
 import { type ParserName, parsers } from '#ops/write/parsers.ts';
-import { runOrRefuse, tooCostly } from './limits.ts';
+import { runWithin } from '#platform/time/time-limit.ts';
+import { tooCostly } from './limits.ts';
 import type { ParseAnswer, ParseRequest } from './protocol.ts';
 
 /** Twice the largest request. */
@@ -34,11 +35,12 @@ function answerOf(parse: () => unknown): ParseAnswer {
 
 async function answer({ input, mostMs, name }: ParseRequest): Promise<ParseAnswer> {
   const parser = (await parsers[name as ParserName]()) as (...input: unknown[]) => unknown;
-  return runOrRefuse(mostMs, () => {
+  const parse = (): ParseAnswer => {
     const result = answerOf(() => parser(...input));
     if (sizeOf(result) > largestAnswer) throw tooCostly('within its limit of memory');
     return result;
-  });
+  };
+  return runWithin(mostMs, parse, () => failedAnswer(tooCostly('in time')));
 }
 
 process.on('message', (request: ParseRequest) => {

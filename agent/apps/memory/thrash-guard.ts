@@ -1,8 +1,8 @@
 // Ends the thrashing of a machine that is out of memory (ADR 47). The kernel kills only as many workers as it must, and
 // then evicts the code of running programs, so that all of them stall for minutes. That includes the agent. So the
 // guard is a shell that runs only builtins, and needs few pages.
-// Guarantees: it kills only processes with the score of an app, in the kernel's order, and only while the machine has
-// almost no memory and reads evicted pages again. It ends with the agent.
+// Guarantees: it kills only the process that the kernel would kill next, only if that has the score of an app, and only
+// after the machine has had almost no memory and has read evicted pages again. It ends with the agent.
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { minOomScore } from '#model/apps/oom-score.ts';
@@ -30,7 +30,7 @@ apply_limit() {
   read -r limit <"$1/$2" && [[ $limit != max ]] && ((limit / 1024 < total)) || return
   read -r used <"$1/$3" && load "$1/memory.stat" || return
   total=$((limit / 1024))
-  left=$(((limit - used + figures[$4active_file] + figures[$4inactive_file]) / 1024))
+  left=$(((limit - used + figures[$4active_file] + figures[$4inactive_file] + figures[slab_reclaimable]) / 1024))
   ((left < available)) && available=$left
 }
 
@@ -47,26 +47,47 @@ measure() {
 # Checks whether less than $1 percent and less than $2 MiB are available.
 is_below() { measure && ((available < total * $1 / 100 && available < $2 * 1024)); }
 
+# In a system container, vmstat also counts for the other containers of the host.
+for counters in "$root"/{sys/fs/cgroup/memory.stat,sys/fs/cgroup/memory/memory.stat,proc/vmstat}; do
+  read -r -d '' text <"$counters"
+  [[ $text == *workingset_refault* ]] && break
+done
+[[ $counters == */memory/memory.stat ]] && prefix=total_
+
 # Checks whether the kernel has read at least 1,000 evicted pages again since the previous call.
 is_refaulting() {
   local before=$refaults text
-  read -r -d '' text <"$root/proc/vmstat"
-  [[ $text =~ workingset_refault(_file)?' '([0-9]+) ]] && refaults=\${BASH_REMATCH[2]}
+  read -r -d '' text <"$counters"
+  [[ $text =~ \${prefix}workingset_refault(_file)?' '([0-9]+) ]] && refaults=\${BASH_REMATCH[2]}
   [[ $before ]] && ((refaults - before >= 1000))
 }
 
 # Waits, or exits if the agent has ended.
 pause() { read -r -t "$1" _; (($? > 128)) || exit; }
 
+# Sets pages to the resident size of a process. If its first thread has exited, only the others show that.
+read_pages() {
+  local thread
+  read -r _ pages _ <"$1/statm" && ((pages > 0)) && return
+  for thread in "$1"/task/*; do
+    read -r _ pages _ <"$thread/statm" && ((pages > 0)) && return
+  done
+  return 1
+}
+
 kill_one() {
   local process adjustment pages points highest=0 victim tries
   for process in "$root"/proc/[0-9]*; do
-    read -r adjustment <"$process/oom_score_adj" && ((adjustment >= ${minOomScore})) || continue
-    read -r _ pages _ <"$process/statm" || continue
+    read -r adjustment <"$process/oom_score_adj" && ((adjustment > -1000)) && read_pages "$process" || continue
     points=$((adjustment * total / 1000 + pages * page_bytes / 1024))
-    ((pages > 0 && points > highest)) && highest=$points victim=$process
+    ((points > highest)) && highest=$points victim=$process
   done
-  [[ $victim ]] && load "$victim/status" && kill -KILL "\${victim##*/}" || return
+  [[ $victim ]] && load "$victim/status" || return
+
+  # If another program of the machine has the memory, killing all apps would not help. The score is read again, because
+  # the search can take so long that the id belongs to a new process.
+  read -r adjustment <"$victim/oom_score_adj" && ((adjustment >= ${minOomScore})) || return
+  kill -KILL "\${victim##*/}" || return
   echo "\${figures[Name]}"
 
   # Until it has released its memory, the next app would be killed for nothing.

@@ -7,6 +7,7 @@ import { callbackify, promisify } from 'node:util';
 import Docker from 'dockerode';
 import { type EngineVersion, negotiateApi } from '#plan/apps/instances/engine-api.ts';
 import { type EngineRequest, isVersionRefused, statusOf } from '#agent/drivers/docker/api/errors.ts';
+import { imageReaderOf } from '#agent/drivers/docker/api/image-responses.ts';
 import { speakPodman } from './podman/dialect.ts';
 import type { Dialer, Request } from './podman/requests.ts';
 
@@ -91,11 +92,14 @@ function plainClient({ socketPath, timeout }: ClientOptions, version?: string): 
   });
   const modem = docker.modem as object as Modem;
   const dial = modem.dial.bind(modem);
-  modem.dial = (request, done) =>
-    dial(request, (error, answer) => {
-      const { method, path } = request;
-      done(error && Object.assign(error, { request: { method, path } satisfies EngineRequest }), answer);
+  modem.dial = (request, done) => {
+    const { method, path } = request;
+    const read = imageReaderOf(request);
+    dial(read ? { ...request, isStream: true } : request, (error, answer) => {
+      if (read && !error) callbackify(read)(answer as AsyncIterable<Buffer>, done);
+      else done(error && Object.assign(error, { request: { method, path } satisfies EngineRequest }), answer);
     });
+  };
   const build = modem.buildRequest.bind(modem);
   // The client repeats the query in the body. HAProxy upgrades no connection whose request has a body. Only EXEC needs
   // one.

@@ -10,6 +10,8 @@ export interface Request {
   options?: Record<string, unknown>;
   /** The body of an upload. */
   file?: unknown;
+  /** The answer is the response itself, not its parsed body. */
+  isStream?: boolean;
   statusCodes?: Record<number, true | string>;
   abortSignal?: AbortSignal | undefined;
 }

@@ -49,9 +49,11 @@ import { startCompaction } from '#controller/store/compaction.ts';
 import { EventBound } from '#controller/store/event-limit.ts';
 import { NodeShares, type NodeUsers } from '#controller/store/node-shares.ts';
 import { ImageDigests } from '#controller/images/image-digests.ts';
-import { MachineProbes } from '#controller/nodes/machine-probes.ts';
+import { probeTask, type Silence } from '#controller/nodes/machine-probes.ts';
+import { PlannedTasks } from '#controller/planned-tasks.ts';
+import type { AgentAddress } from '#plan/nodes/stated-address.ts';
 import { HistoryWriter } from '#controller/store/store-history.ts';
-import { RepositoryWork } from '#controller/backups/repository-work.ts';
+import { repositoryTask } from '#controller/backups/repository-work.ts';
 import type { MaintenanceResult, Prune, PruneResult, RemoteMaintenance } from '#model/backups/backups.ts';
 import type { Repositories } from '#controller/backups/repositories.ts';
 import { StoreIdentity } from './store/known-store.ts';
@@ -145,9 +147,9 @@ export class Controller {
   readonly #eventBound: EventBound;
   readonly #shares: NodeShares;
   readonly #images: ImageDigests | undefined;
-  readonly #probes: MachineProbes;
-  readonly #prunes: RepositoryWork<Prune, PruneResult>;
-  readonly #maintenance: RepositoryWork<RemoteMaintenance, MaintenanceResult>;
+  readonly #probes: PlannedTasks<AgentAddress, Silence>;
+  readonly #prunes: PlannedTasks<Prune, PruneResult>;
+  readonly #maintenance: PlannedTasks<RemoteMaintenance, MaintenanceResult>;
   readonly #quorum: QuorumCheck;
   readonly #guard: PlanGuard;
   readonly #resignation: Resignation;
@@ -208,13 +210,13 @@ export class Controller {
     this.#images =
       ports.registries &&
       new ImageDigests({ ...ports, registries: ports.registries, onAnswer: () => this.#runner.mark('images') });
-    this.#probes = new MachineProbes(ports, () => this.#runner.mark('machines'));
-    this.#prunes = new RepositoryWork(
-      (prune, signal) => ports.repositories?.prune(prune, signal),
+    this.#probes = new PlannedTasks(probeTask(ports), () => this.#runner.mark('machines'));
+    this.#prunes = new PlannedTasks(
+      repositoryTask((prune: Prune, signal) => ports.repositories?.prune(prune, signal)),
       () => this.#runner.mark('prunes'),
     );
-    this.#maintenance = new RepositoryWork(
-      (work, signal) => ports.repositories?.maintain(work, signal),
+    this.#maintenance = new PlannedTasks(
+      repositoryTask((work: RemoteMaintenance, signal) => ports.repositories?.maintain(work, signal)),
       () => this.#runner.mark('maintenance'),
     );
     this.#quorum = new QuorumCheck(ports, () => this.#runner.mark('quorum'));
@@ -532,7 +534,7 @@ export class Controller {
     this.#freezeRecords();
     const snapshot = this.#view.snapshot(this.#mirror.revision, {
       ...(this.#images && { images: this.#images.answers }),
-      silentForMs: this.#probes.silentForMs,
+      silentForMs: this.#probes.results,
       pruned: this.#prunes.results,
       maintained: this.#maintenance.results,
       quorumWithout: this.#quorum.confirmed,

@@ -7,6 +7,7 @@ import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { readyInstances } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
+import { chosenSystem } from '#e2e/machines/systems.ts';
 
 let cluster: InstalledCluster;
 let browser: Browser;
@@ -101,4 +102,35 @@ test('a backup shows that it is readable, and a restore returns the data of the 
   await checkAccessible(page);
   await updateScreenshot(page, 'volumes');
   await checkFitsPhone(page);
+});
+
+const skip = chosenSystem() === 'debian-12' && 'its restic cannot repair';
+
+test('the advice on a damaged backup leads to its deletion, and earlier backups stay', { skip }, async () => {
+  const node = cluster.machine(3);
+  const snapshots = async (): Promise<string[]> =>
+    (await node.must("find /srv/backups -path '*/notes/0/snapshots/*' -printf '%f\\n'")).trim().split('\n');
+  await node.must(`head -c 1M /dev/urandom >${file}.lost`);
+  const id = /saved (\w{8})/.exec(await ctl('backup run notes'))?.[1] ?? assert.fail('no id');
+  // Without the file, no later backup repairs this one.
+  await node.must(`pack=$(find /srv/backups -path '*/notes/0/data/*' -size +500k -newer ${file}.lost); rm ${file}.lost
+    dd if=/dev/zero of=$pack bs=1 seek=100000 count=16 conv=notrunc status=none`);
+  assert.notEqual((await cluster.first.run(`photoncloud-ctl backup verify notes ${id}`)).code, 0);
+
+  await page.goto(new URL('/', page.url()).href);
+  const advice = page.getByRole('link', { name: 'delete the damaged backups of notes/0' });
+  await advice.click();
+  await page.getByText(`notes/0 has 1 damaged backup (${id})`).waitFor();
+  const intact = (await snapshots()).filter((name) => !name.startsWith(id));
+  await act('Delete');
+  await page.getByText('The cluster has accepted it').waitFor();
+
+  await waitFor('the end of the problem', async () => !(await ctl('problems -o json')).includes('backups_damaged'));
+  const left = await snapshots();
+  assert.ok(!left.some((name) => name.startsWith(id)), left.join());
+  // The next backup may have displaced one.
+  assert.ok(
+    left.some((name) => intact.includes(name)),
+    left.join(),
+  );
 });

@@ -7,7 +7,9 @@ import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { contain } from '#platform/exceptions.ts';
 import type { RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { isRefused } from '#plan/certificates/revocation.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { issuedAtOf } from '#plan/certificates/lifetime.ts';
+import { isRefused, userFingerprint } from '#plan/certificates/revocation.ts';
 import { KeyValue } from '#chainfire/wire/etcd.ts';
 import type { Keyspace } from '#chainfire/data/keyspace.ts';
 import type { Users } from './users.ts';
@@ -25,50 +27,69 @@ export interface RevocationsOptions {
   onRefused: (fingerprint: string) => void;
 }
 
+/** The certificate of a connection. */
+interface Shown {
+  clusterId: string;
+  fingerprint: string;
+  userFingerprint: string;
+  issuedAtMs: number;
+}
+
 export class Revocations {
   readonly #options: RevocationsOptions;
-  /** Fingerprint and cluster of the certificate. */
-  readonly #open = new Map<TLSSocket, readonly [fingerprint: string, clusterId: string]>();
+  readonly #open = new Map<TLSSocket, Shown>();
   readonly #refused = new Set<string>();
   readonly #timer: NodeJS.Timeout;
 
   constructor(options: RevocationsOptions) {
     this.#options = options;
     const check = (): void => {
-      for (const socket of this.#open.keys()) this.#check(socket);
+      for (const [socket, shown] of this.#open) this.#check(socket, shown);
     };
     this.#timer = setInterval(contain('revocations', undefined, check), checkMs).unref();
   }
 
   /** Closes the connection, now or later, if the certificate is revoked. Returns whether it is accepted now. */
-  admit(socket: TLSSocket, { fingerprint256, subject }: PeerCertificate): boolean {
+  admit(socket: TLSSocket, { fingerprint256, subject, valid_from: from, valid_to: to }: PeerCertificate): boolean {
     // Certificates of this project name their cluster as organization. Others have no records.
     if (typeof subject?.O !== 'string') return true;
-    this.#open.set(socket, [fingerprint256.replaceAll(':', '').toLowerCase(), subject.O]);
+    const shown = {
+      clusterId: subject.O,
+      fingerprint: fingerprint256.replaceAll(':', '').toLowerCase(),
+      userFingerprint: userFingerprint(String(subject.CN)),
+      issuedAtMs: issuedAtOf({ notBefore: Date.parse(from), notAfter: Date.parse(to) }),
+    };
+    this.#open.set(socket, shown);
     socket.once('close', () => this.#open.delete(socket));
-    return this.#check(socket);
+    return this.#check(socket, shown);
   }
 
   close(): void {
     clearInterval(this.#timer);
   }
 
-  #check(socket: TLSSocket): boolean {
-    const [fingerprint = '', clusterId = ''] = this.#open.get(socket) ?? [];
-    if (!this.#isRevoked(fingerprint, clusterId)) return true;
+  #check(socket: TLSSocket, shown: Shown): boolean {
+    const { clusterId, fingerprint, issuedAtMs } = shown;
+    const isLater = (record: RevokedCertificate): boolean =>
+      (parseTimestamp(record.revoked_at) ?? Infinity) >= issuedAtMs;
+    const isRevoked =
+      this.#hasRecord(clusterId, fingerprint, (record) => isRefused(record, Date.now())) ||
+      this.#hasRecord(clusterId, shown.userFingerprint, isLater);
+    if (!isRevoked) return true;
+
     socket.destroy();
     if (!this.#refused.has(fingerprint)) this.#options.onRefused(fingerprint);
     this.#refused.add(fingerprint);
     return false;
   }
 
-  #isRevoked(fingerprint: string, clusterId: string): boolean {
+  #hasRecord(clusterId: string, fingerprint: string, applies: (record: RevokedCertificate) => boolean): boolean {
     const { keyspace, users } = this.#options;
     const head = keyspace.history.head(Buffer.from(keyOf(clusterId, 'revoked-certificate', fingerprint)));
     if (!head || !users.enabled) return false;
     try {
       const record = JSON.parse(KeyValue.decode(keyspace.history.kv(head)).value.toString()) as RevokedCertificate;
-      return isRefused(record, Date.now());
+      return applies(record);
     } catch {
       // An unreadable record still revokes.
       return true;

@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import type { ClientCertificate, Credential } from '#model/core/generated.ts';
+import type { ClientCertificate, Credential, RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
@@ -12,6 +12,8 @@ import { type DirectRole, type StoreClient, storeUser } from '#plan/access/acces
 import { endsWithDirectAccess, isExpired } from '#plan/access/credentials.ts';
 import { isEmbedded } from '#plan/access/etcd-caveats.ts';
 import type { StorePerson } from '#plan/access/user-changes.ts';
+import { userFingerprint } from '#plan/certificates/revocation.ts';
+import { modRevisionOf } from '#plan/core/entries.ts';
 import { visible } from '#platform/terminal.ts';
 import type { Write } from '#store/commit.ts';
 import { Credentials, deletionOf } from '#store/access/credentials.ts';
@@ -19,7 +21,7 @@ import { saveCredentials } from '#install/store/client-config.ts';
 import { commitAudited } from '#ops/store/audited-commit.ts';
 import type { DirectContext } from '#cli/core/context.ts';
 import { revocationWrites } from '#ops/certificates/revocation-records.ts';
-import { readEntries, readRecords } from '#ops/store/read.ts';
+import { readEntries, readOne } from '#ops/store/read.ts';
 import { printResult, printTable } from '#cli/output/result.ts';
 import { asAdministrator } from '#install/store/admin.ts';
 import type { CaSource, Issued } from '#install/store/certificates.ts';
@@ -58,8 +60,10 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     if (revoke) {
       await access.revoke(client);
       const ended = await loginsBeyond(admin, user, undefined);
-      const writes = [...(await revocations(admin, user)), ...ended.map(deletionOf)];
+      const writes = [...(await revocations(admin, user, storeCa.lastExpiry())), ...ended.map(deletionOf)];
       await commitAudited(admin, { writes }, [{ action: 'access_revoked', subject: `person/${user}` }]);
+      // A certificate has its time in whole seconds, and the next one must be later than the revocation.
+      await context.clock.sleep(1000);
       printResult(context, { user, revoked: true }, () => terminal.out(`${user} no longer has access to the store\n`));
       noteInvitations(context, ended);
       return exitCodes.done;
@@ -119,36 +123,45 @@ async function listings(context: DirectContext, { role, user }: StorePerson, iss
   ];
 }
 
-const subjectOf = (clusterId: string, user: string): string => `spiffe://photoncloud/${clusterId}/certificate/${user}`;
-
-/** Returns the writes that revoke a user's certificates, which a later user of that name would otherwise revive. */
-async function revocations(context: DirectContext, user: string): Promise<Write[]> {
+/**
+ * Returns the writes that revoke a user's certificates, which a later user of that name would otherwise revive. The
+ * records may lack some, if only because the user has deleted them. So the name is revoked too, until `lastMs`.
+ */
+async function revocations(context: DirectContext, user: string, lastMs: number): Promise<Write[]> {
   const { clock, clusterId, operator } = context;
-  const listed = await certificatesOf(context, user);
-  const valid = listed.filter(({ record }) => !isExpired(record, clock.now()));
-  const revoked = valid.map(({ record }) => ({
-    fingerprint_sha256: record.fingerprint_sha256,
-    subject: subjectOf(clusterId, user),
+  const revocationOf = (fingerprint: string, until: string): RevokedCertificate => ({
+    fingerprint_sha256: fingerprint,
+    subject: `spiffe://photoncloud/${clusterId}/certificate/${user}`,
     reason: 'access_revoked',
     revoked_at: timestamp(clock.now()),
-    until: record.expires_at,
+    until,
     revoked_by: operator,
     reissue: false,
-  }));
+  });
+
+  const listed = await certificatesOf(context, user);
+  const valid = listed.filter(({ record }) => !isExpired(record, clock.now()));
+  const revoked = valid.map(({ record }) => revocationOf(record.fingerprint_sha256, record.expires_at));
   const deletions = listed.map(({ key, modRevision }) => ({ key, expect: modRevision }));
-  return [...deletions, ...(await revocationWrites(context, revoked))];
+
+  const fingerprint = userFingerprint(user);
+  const ofName = {
+    key: keyOf(clusterId, 'revoked-certificate', fingerprint),
+    value: encodeRecord(revocationOf(fingerprint, timestamp(lastMs))),
+    expect: modRevisionOf(await readOne(context, 'revoked-certificate', [fingerprint])),
+  };
+  return [ofName, ...deletions, ...(await revocationWrites(context, revoked))];
 }
 
-/** Throws `conflict` if a revoked certificate with this name has not expired. etcd knows a user only by the name. */
+/** Throws `conflict` if this name is revoked. etcd knows a user only by the name. */
 async function refuseRevokedName(context: DirectContext, user: string): Promise<void> {
-  const revoked = await readRecords(context, 'revoked-certificate');
-  const ends = revoked.flatMap(({ subject, until }) => (subject === subjectOf(context.clusterId, user) ? until : []));
-  const until = ends.sort().at(-1);
-  if (until === undefined || isExpired({ expires_at: until }, context.clock.now())) return;
+  if (!(await readOne(context, 'revoked-certificate', [userFingerprint(user)]))) return;
   throw new PhotonError(
     'conflict',
-    `etcd would accept the revoked certificate of ${user} again, which is valid until ${until}; nothing was written`,
-    { next: 'Choose another --name' },
+    `etcd would accept the revoked certificates of ${user} again; nothing was written`,
+    {
+      next: 'Choose another --name',
+    },
   );
 }
 

@@ -158,14 +158,22 @@ test('a person keeps the role until an administrator names another; doctor and s
   );
 });
 
-test('a revoked certificate stays refused after its name has got a new one', async () => {
+test('a revoked certificate stays refused after its name has got a new one', async (t) => {
   await credentials('erik');
+  const files = certificates.write('unlisted', { kind: 'operator', name: 'erik' });
+  const readWithoutRecord = (): Promise<unknown> => {
+    const store = openEtcd({ endpoints: [server.url], ...files });
+    t.after(() => store.close());
+    return store.get(keyOf('demo', 'cluster'));
+  };
+  await readWithoutRecord();
   await done('erik', 'get', 'node');
   await done(undefined, 'store', 'credentials', '--name', 'erik', '--revoke', ...ca());
   const renewed = ['--name', 'erik', '--role', 'admin', '--out', join(dir, 'erik-new')];
   await done(undefined, 'store', 'credentials', ...ca(), ...renewed);
   await done('erik-new', 'get', 'node');
   assert.notEqual((await ctl('erik', 'get', 'node')).code, 0);
+  await assert.rejects(readWithoutRecord());
 });
 
 test('revoking or lowering a certificate ends its invitations, and a renewal keeps them', async (t) => {

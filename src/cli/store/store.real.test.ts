@@ -182,7 +182,7 @@ describe('store secure', () => {
     assert.match(err, /etcd denied permission|the user does not exist in etcd/);
     await ok(ctl('get', 'node'));
     const again = await ctl('store', 'credentials', ...ca(), '--name', 'anna', '--out', join(dir, 'anna-new'));
-    assert.match(again.err, /etcd would accept the revoked certificate of operator-anna@\S+ again/);
+    assert.match(again.err, /etcd would accept the revoked certificates of operator-anna@\S+ again/);
     assert.equal((await ctl(...asAnna, 'get', 'node')).code, 1);
   });
 

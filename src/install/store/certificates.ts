@@ -75,6 +75,11 @@ export class StoreCa {
     return unexpired.filter(({ issuing }) => ids.has(issuing.caId));
   }
 
+  /** Returns the time after which no certificate of these CAs is valid. */
+  lastExpiry(): number {
+    return Math.max(...this.#generations.map(({ issuing }) => issuing.certificate.validToDate.getTime()));
+  }
+
   /** Returns the roots that programs trust, in one PEM. */
   roots(): string {
     return [...new Set(this.#generations.filter((one) => this.isTrusted(one)).map(({ root }) => root.certPem))].join(

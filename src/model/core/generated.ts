@@ -5668,7 +5668,7 @@ export interface RollingReboot {
   advice?: string;
 }
 /**
- * A revoked certificate: key `mtls/revoked/{fingerprint}`.
+ * A revoked certificate: key `mtls/revoked/{fingerprint}`. With the SHA-256 of `user/NAME` as the fingerprint, it revokes all earlier certificates of that user of the store.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "RevokedCertificate".

@@ -1,5 +1,6 @@
 // Builds the records that revoke certificates, and decides from when they apply. Pure.
 // Guarantees: revokes all certificates that are valid at that time, replaced ones too, and no expired ones.
+import { sha256Hex } from '#model/core/digest.ts';
 import type { CertificateBinding, IssuedCertificate, RevokedCertificate } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
@@ -36,6 +37,14 @@ export function refusedFrom({ revoked_at }: RevokedCertificate): number {
 /** Checks whether a revocation is already in effect. */
 export function isRefused(record: RevokedCertificate, nowMs: number): boolean {
   return refusedFrom(record) <= nowMs;
+}
+
+/**
+ * Returns what takes the place of a fingerprint in the revocation of a user of the store. That record revokes each
+ * certificate that was issued to the user before it, even one that the cluster has no record of.
+ */
+export function userFingerprint(user: string): string {
+  return sha256Hex(`user/${user}`);
 }
 
 /**

@@ -8,6 +8,8 @@ import { parseManifests } from './manifest.ts';
 import { opContext, putAs, type TestOpContext } from '#ops/testing/context.ts';
 import { describeWritten, exitCodeOf } from '#cli/output/written.ts';
 import type { Written } from '#ops/store/written.ts';
+import { oidcSource } from '#plan/access/credentials.ts';
+import { Credentials } from '#store/access/credentials.ts';
 import { planChanges, writeChanges } from './write.ts';
 
 type Fields = Record<string, unknown>;
@@ -372,5 +374,27 @@ test('a wildcard below .local gets a note, as it is not announced', async () => 
   assert.match(
     change?.notes.join('\n') ?? '',
     /^\$\.routes\[1\]: \*\.pics\.local is not announced: multicast DNS has no wildcards/,
+  );
+});
+
+test('a role of the OIDC settings that returns while no controller runs revives no session, and others stay', async () => {
+  const context = opContext();
+  const credentials = new Credentials(context);
+  const [admins, staff] = [
+    { group: 'admins', role: 'admin' },
+    { group: 'staff', role: 'viewer' },
+  ] as const;
+  const configure = (...roles: object[]) =>
+    apply(context, { kind: 'OidcSettings', issuer: 'https://id.example', client_id: 'cluster', roles });
+  await configure(admins, staff);
+  const sources = [oidcSource((await credentials.oidc()) ?? assert.fail())];
+  for (const { group, role } of [admins, staff])
+    await credentials.create({ type: 'session', user: `oidc/${group}`, roles: [{ role }], groups: [group], sources });
+
+  await configure(staff);
+  await configure(admins, staff);
+  assert.deepEqual(
+    (await credentials.list()).map(({ record }) => record.user),
+    ['oidc/staff'],
   );
 });

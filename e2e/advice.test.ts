@@ -111,6 +111,9 @@ test('a command leads to the page of its subject, or without one to the list', (
     'scale web=2': '/services/web',
     'debug shop-api-0-1a2b3c': '/services/shop-api/terminal',
     'node reboot --all --if-required': '/nodes',
+    'db create postgres:17 db --replicas 3': '/databases',
+    'db create postgres:17 db --replicas 3 --stack shop --wait':
+      '/advice?command=photoncloud-ctl+db+create+postgres%3A17+db+--replicas+3+--stack+shop+--wait',
     'node reboot --cancel': '/advice?command=photoncloud-ctl+node+reboot+--cancel',
   }))
     assert.equal(findAdvice(`photoncloud-ctl ${command}`)?.href, href);

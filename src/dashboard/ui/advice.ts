@@ -21,11 +21,7 @@ export interface Lookup {
  * The words of a command, where `*` is an argument; the text of its link; and the address or action. `$1` is the first
  * argument.
  */
-type Row = readonly [
-  words: string,
-  label: string,
-  target: string | ((first: string, second: string, third: string) => Remedy | Lookup),
-];
+type Row = readonly [words: string, label: string, target: string | ((...names: string[]) => Remedy | Lookup)];
 
 function run<N extends OperationName>(operation: N, input: InputOf<N>, note: string): Remedy {
   return { operation, input, note };
@@ -33,6 +29,11 @@ function run<N extends OperationName>(operation: N, input: InputOf<N>, note: str
 
 function show<N extends OperationName>(operation: N, input: InputOf<N>, ...columns: string[]): Lookup {
   return { operation, input, columns };
+}
+
+function updateMembers(image: string, name: string, replicas: string, stack?: string): Remedy {
+  const input = { image, name, stack, resources: {}, replicas: Number(replicas) };
+  return run('createDatabaseServer', input, 'its members restart one at a time, with the current scripts');
 }
 
 /** The address of the page that runs the command itself. */
@@ -74,6 +75,8 @@ const rows: readonly Row[] = [
   ['apply', 'apply a file', '/deploy?from=file'],
   ['(?:catalog|app search)', 'open the catalogs', '/deploy?from=catalog'],
   ['db (?:restore|rotate|upgrade|cancel|allow|disallow|attach) *', 'open the database server $1', '/databases/$1'],
+  ['db create ([\\w./-]+:[\\w./:@-]+) * --replicas (\\d) --stack * --wait', 'update the members of $2', updateMembers],
+  ['db create ([\\w./-]+:[\\w./:@-]+) * --replicas (\\d) --wait', 'update the members of $2', updateMembers],
   ['db create \\S+ \\S+ --replicas', 'open a database server, and select Add replicas', '/databases'],
   ['db (?:list|create|upgrade)', 'open the databases', '/databases'],
   ['backup target', 'open the backup targets', '/settings/backups'],
@@ -168,7 +171,7 @@ export function findAdvice(text: string): Found | undefined {
       label: fill(label).replace(/\b[A-Z]{4,}\b/g, (word) => (names.includes(word) ? `a ${word.toLowerCase()}` : word)),
       href: `${here}?${new URLSearchParams({ command })}`,
     };
-    if (typeof target !== 'string') return { ...found, remedy: target(...(names as [string, string, string])) };
+    if (typeof target !== 'string') return { ...found, remedy: target(...names) };
     if (target === here) return found;
     // The overview lists the services and stacks.
     return {

@@ -85,6 +85,14 @@ export const volumeReasons = {
       `only ${ready} of its ${members} members are ready, so it would not survive the loss of another one`,
     ({ service }) => `bring back or repair the other members; for their state: photoncloud-ctl why ${service}`,
   ),
+  members_outdated: row(
+    { image: 'text', name: 'text', stack: 'text?', members: 'number' },
+    () => 'its members run the scripts of another release, so it may not fail over if it hangs',
+    (_, { image, members, name, stack }) => {
+      const inStack = stack === undefined ? '' : ` --stack ${stack}`;
+      return `restart one member at a time with the current scripts: photoncloud-ctl db create ${image} ${name} --replicas ${members}${inStack} --wait`;
+    },
+  ),
   no_writable_primary: row(
     { problem: 'text' },
     ({ problem }) => `it has no writable primary: ${problem}`,

@@ -104,3 +104,22 @@ test('a single server whose replicas have not started yet is listed as getting t
     await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'instance', 'main', id) }]);
   assert.match((await ops.listDatabases(context))[0]?.change ?? '', /^it gets replicas/);
 });
+
+test('a server with the scripts of an earlier release is a warning with its command, until it has the current ones', async () => {
+  const context = await start();
+  const findOutdated = async () =>
+    (await ops.listProblems(context)).find(({ reason }) => reason === 'members_outdated');
+  assert.equal(await findOutdated(), undefined);
+
+  const server = newServer({ name: 'shop-db', stack: 'shop' }, 'postgres:17', {}) ?? assert.fail();
+  const current = withReplicas(server, 3);
+  const files = current.run?.files?.map((file) => ({ ...file, content: 'earlier' })) ?? [];
+  const earlier = { ...current, run: { ...current.run, files } };
+  await putAs(context, keyOf('demo', 'service', 'shop-db'), earlier);
+  const { advice, severity } = (await findOutdated()) ?? assert.fail();
+  assert.equal(severity, 'warning');
+  assert.match(advice, /photoncloud-ctl db create postgres:17 db --replicas 3 --stack shop --wait$/);
+
+  await putAs(context, keyOf('demo', 'service', 'shop-db'), withReplicas({ ...server, service: earlier }, 3));
+  assert.equal(await findOutdated(), undefined);
+});

@@ -17,6 +17,19 @@ dpkg --compare-versions "$(patroni --version | cut -d ' ' -f 2)" ge 3.0.3 ||
   { echo 'before Patroni 3.0.3, a returning primary takes the lock of its successor: use an image of Debian 13 or newer'; exit 1; }
 ETCDCTL_API=3 etcdctl member add --help | grep -q learner || { echo 'failover needs etcd 3.4: use an image of Debian 13 or newer'; exit 1; }`;
 
+const scripts = [
+  { path: memberFiles.script, content: memberScript },
+  { path: memberFiles.check, content: memberCheck },
+];
+
+/** Checks whether the members of a server have the scripts of another release. `withReplicas` replaces them. */
+export function hasOutdatedScripts({ service }: Server): boolean {
+  const files = service.run?.files ?? [];
+  return scripts.some((script) =>
+    files.some(({ content, path }) => path === script.path && content !== script.content),
+  );
+}
+
 /** Returns why a server can't have replicas; undefined if it can. */
 export function whyNoReplicas({ engine, image, service, version: [major = 0] }: Server): string | undefined {
   const { extra_ports: ports = [], health, run = {}, subsets } = service;
@@ -46,10 +59,6 @@ export function whyNoReplicas({ engine, image, service, version: [major = 0] }: 
  */
 export function withReplicas({ engine, service, version: [major = 0] }: Server, replicas: number): Service {
   const { env, files: own = [], stop_timeout_s: stopS = 0, volumes = [] } = service.run ?? {};
-  const scripts = [
-    { path: memberFiles.script, content: memberScript },
-    { path: memberFiles.check, content: memberCheck },
-  ];
   const files = [...own.filter(({ path }) => !scripts.some((one) => one.path === path)), ...scripts];
   if (replicatedVolumeOf(service.run)) return { ...service, replicas, run: { ...service.run, files } };
   const target = engine.dataPath(major);

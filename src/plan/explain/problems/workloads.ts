@@ -28,6 +28,10 @@ import { runFailure } from '#plan/explain/why/run.ts';
 import { type ClusterProblem, type ProblemFacts, clusterProblemOf } from './problem.ts';
 import { changeFailure } from '#plan/databases/change.ts';
 import { commitsWaitNote } from '#plan/databases/member-script.ts';
+import { serverOf } from '#plan/databases/records.ts';
+import { hasOutdatedScripts } from '#plan/databases/replicas.ts';
+import { imageReference } from '#model/apps/startable.ts';
+import { shortNameOf } from '#model/databases/requests.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
 import { followingObstacles } from '#plan/stacks/following.ts';
 import { takeoverFailure } from '#plan/stacks/takeover-steps.ts';
@@ -145,6 +149,21 @@ function whyNotWritable(
   return known.some(({ state }) => state === 'ready' || state === 'unhealthy') ? 'no member is the primary' : undefined;
 }
 
+/** Finds a database server whose members an upgrade of PhotonCloud has left alone, because a change restarts them. */
+function outdatedMembers(service: Service): ClusterProblem[] {
+  const server = serverOf(service);
+  // The advice quotes the image in a command.
+  if (!server || !hasOutdatedScripts(server) || !imageReference.test(server.image)) return [];
+
+  const details = {
+    image: server.image,
+    name: shortNameOf(service),
+    stack: service.stack,
+    members: replicasOf(service),
+  };
+  return [clusterProblemOf(`service/${service.name}`, explain('members_outdated', details))];
+}
+
 /**
  * Finds a replicated service that accepts no writes, and what its absent members cost it. One that restarts in a
  * rollout is not absent.
@@ -162,7 +181,7 @@ export function memberProblems({ all }: ProblemFacts): ClusterProblem[] {
       ...instances.filter(({ node_id: id, reason_code: code }) => silent.has(id) || code === 'node_lost'),
       ...(statuses.get(service)?.blocked.filter(({ reason }) => reason === 'member_absent') ?? []),
     ].filter(({ slot }) => !ready.some((one) => one.slot === slot));
-    const found: ClusterProblem[] = [];
+    const found = outdatedMembers(record);
     const problem = whyNotWritable(record, instances, silent);
     if (problem !== undefined)
       found.push(clusterProblemOf(`service/${service}`, explain('no_writable_primary', { problem }), { service }));

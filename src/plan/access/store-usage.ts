@@ -9,8 +9,8 @@ import type { Kind } from '#model/core/kinds.ts';
 import { jobSettingsOf } from '#model/jobs/defaults.ts';
 import { adviceOnQuota, describeShare, storeShareOf } from '#model/placement/shares.ts';
 import { keptRevisions } from '#plan/apps/rollouts/revisions.ts';
-import { policyIdOf } from '#plan/databases/records.ts';
 import type { Owners } from './owners.ts';
+import { payerOfPolicy } from './policy-payer.ts';
 
 /** The kinds of which a stack can have any number. Its instances and its secrets have their own limits. */
 export const countedKinds: readonly Kind[] = [
@@ -161,11 +161,9 @@ export class StoreUsage {
     const { source_service: source, stack, target_service: target } = parseJsonObject(value) ?? {};
     const id = ids['policy_id'] ?? '';
     if (typeof stack === 'string') return `${stack}-`;
-    if (typeof source !== 'string' || typeof target !== 'string' || id !== policyIdOf(source, target)) return id;
-    // The stack of the target may name any source, so a source pays only if the target has no stack.
-    const service = this.#owners.services.get(target);
-    const hasNoStack = service ? service.stack === undefined : !target.includes('-');
-    return hasNoStack ? source : target;
+    if (typeof source !== 'string' || typeof target !== 'string') return id;
+    const policy = { policy_id: id, source_service: source, target_service: target };
+    return payerOfPolicy(policy, this.#owners.services.get(target));
   }
 }
 

@@ -61,6 +61,30 @@ test('reported ports leave half of the range to services', () => {
   assert.equal(addressesAfter(cluster, portsFrom(30_000)).length, 62);
 });
 
+const hasPort = (addresses: ServiceAddress[]): boolean => addresses.some(({ port }) => port === 5672);
+
+test('the ports that a stack reports beyond its share take no address from the ports of another', () => {
+  const cluster = clusterWith('10.211.0.0/22');
+  for (let at = 0; at < 10; at++) {
+    cluster.put('service', serviceOf(`greedy-${at}`, { stack: 'greedy' }));
+    addressesAfter(cluster, portsFrom(30_000), `greedy-${at}`);
+  }
+  assert.ok(hasPort(addressesAfter(cluster, [5672])));
+});
+
+test('the addresses that a stack has released take none from the ports of another', () => {
+  const cluster = clusterWith('10.211.0.0/22');
+  for (let round = 0; round < 6; round++) {
+    const upstreams = portsFrom(0).map((at) => ({ service: `missing-${round}-${at}` }));
+    for (const name of ['a', 'b']) {
+      const own = upstreams.map(({ service }) => ({ service: `${service}-${name}` }));
+      cluster.put('service', serviceOf(`greedy-${name}`, { stack: 'greedy', upstreams: own }));
+    }
+    for (let pass = 0; pass < 3; pass++) for (const action of planAddresses(cluster.snapshot())) cluster.apply(action);
+  }
+  assert.ok(hasPort(addressesAfter(cluster, [5672])));
+});
+
 test('reports only add ports to an instance, up to a limit', () => {
   const report = (record: ServiceInstance, ports: number[]): ServiceInstance =>
     withInstanceReport(record, { state: 'ready', reported_at: '2026-01-01T00:00:00Z', listening_ports: ports });

@@ -401,3 +401,16 @@ test('names that a stack only mentions count for its share', () => {
   names.settle();
   assert.equal(recordsOf(names, 'talk-').length, 255);
 });
+
+test('policies that leave out their stack and name no existing service still use its share of the addresses', () => {
+  const names = new Names('10.211.0.0/21');
+  names.cluster.put('service', serviceOf('my-shop-web', { stack: 'my-shop' }));
+  for (let at = 0; at < 300; at++) {
+    const [source, target] = [`from${at}`, `my-shop-${at}`];
+    const id = at % 2 === 0 ? `${source}-to-${target}` : `my-shop-policy-${at}`;
+    const fields = { environment: 'test', source_service: source, target_service: target, access: 'allow' } as const;
+    names.cluster.put('policy', { policy_id: id, ...fields }, id);
+  }
+  names.settle();
+  assert.equal(recordsOf(names, '').length, 255);
+});

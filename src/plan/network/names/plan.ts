@@ -23,6 +23,7 @@ import { declaredPortsOf, hasEveryPort } from '#model/network/ports.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { defaultServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
 import { peopleCaller, reservedService } from '#model/network/rules.ts';
+import { payerOfPolicy } from '#plan/access/policy-payer.ts';
 import { nameAccessOf } from '#plan/grants/reserved.ts';
 import { reservedIn } from '#plan/grants/cluster-reserved.ts';
 import { accessBeyond } from '#plan/grants/host-access.ts';
@@ -136,8 +137,9 @@ function addressFactsOf(snapshot: ClusterSnapshot, confirmedMs: number): Address
   const unknown = broken
     .filter(({ kind }) => kind === 'service' || kind === 'policy')
     .map(({ createRevision }) => createRevision);
-  const { revisions: names, stackOf } = namesToAddress(tables);
-  addListeningPorts(tables, names);
+  const toAddress = namesToAddress(tables);
+  addListeningPorts(tables, toAddress);
+  const { revisions: names, stackOf } = toAddress;
   const unreadable = new Set(broken.flatMap(({ ids, kind }) => (kind === 'service' ? (ids['name'] ?? []) : [])));
   return {
     range: serviceRangeOf(tables.meta.record),
@@ -203,6 +205,20 @@ class Names {
     return service ? service.record.stack : this.#mentioning.get(name);
   };
 
+  /** Returns the stack of a service, or that with which a name begins. A stack without services is known by one word. */
+  payingStackOf(name: string): string | undefined {
+    const service = this.#tables.services.get(name);
+    if (service) return service.record.stack;
+
+    const prefixes = [...name.matchAll(/-/g)].map(({ index }) => name.slice(0, index));
+    return prefixes.findLast((prefix) => this.#counts.has(prefix)) ?? prefixes[0];
+  }
+
+  /** Checks whether the names so far leave a part of the stack's share. */
+  hasRoom(stack: string | undefined): boolean {
+    return (this.#counts.get(stack) ?? 0) < addressShareOf(this.#tables, stack);
+  }
+
   add(name: string, revision: number, stack: string | undefined): void {
     if (name === reservedService || name === peopleCaller) return;
     const known = this.revisions.get(name);
@@ -213,7 +229,7 @@ class Names {
   /** Adds a name that a record mentions. Without a service, it gets only what the stack has left of its share. */
   mention(name: string, revision: number, stack: string | undefined): void {
     if (!this.revisions.has(name)) {
-      if ((this.#counts.get(stack) ?? 0) >= addressShareOf(this.#tables, stack)) return;
+      if (!this.hasRoom(stack)) return;
       this.#mentioning.set(name, stack);
     }
     this.add(name, revision, stack);
@@ -243,8 +259,9 @@ function namesToAddress(tables: ClusterTables): Names {
     for (const name of [...(record.upstreams ?? []).map(({ service }) => service), ...dependenciesOf(record)])
       names.mention(name, createRevision, record.stack);
   for (const { createRevision, record } of byAge(tables.policies.values())) {
-    const { source_service: source, stack = tables.services.get(record.target_service)?.record.stack } = record;
-    for (const name of [source, record.target_service]) if (name !== '*') names.mention(name, createRevision, stack);
+    const { source_service: source, target_service: target } = record;
+    const stack = record.stack ?? names.payingStackOf(payerOfPolicy(record, tables.services.get(target)?.record));
+    for (const name of [source, target]) if (name !== '*') names.mention(name, createRevision, stack);
   }
   return names;
 }
@@ -256,9 +273,11 @@ const mostAddressesOfService = 128;
  * Adds the ports that nodes report. They get new addresses only from the first half of the range, so that services
  * still get theirs.
  */
-function addListeningPorts({ addresses, instances, meta, services }: ClusterTables, names: Map<string, number>): void {
+function addListeningPorts({ addresses, instances, meta, services }: ClusterTables, names: Names): void {
   const owned = Map.groupBy(addresses.values(), ({ record }) => record.service);
-  let free = addressCapacityOf(serviceRangeOf(meta?.record)) / 2 - addresses.size;
+  // The released addresses of names without a service count for no stack, and are freed early if the range is full.
+  const counted = [...addresses.values()].filter(({ record }) => !record.released_at || services.has(record.service));
+  let free = addressCapacityOf(serviceRangeOf(meta?.record)) / 2 - counted.length;
   for (const [service, { createRevision, record }] of [...services].sort(([a], [b]) => (a < b ? -1 : 1))) {
     if (!hasEveryPort(record)) continue;
     const own = new Set(owned.get(service)?.map((one) => calledName(one.record)));
@@ -266,10 +285,11 @@ function addListeningPorts({ addresses, instances, meta, services }: ClusterTabl
     for (const port of ports.sort((a, b) => a - b)) {
       const name = calledName({ service, port });
       const isNew = !own.has(name);
-      if (names.has(name) || (isNew && (free < 1 || own.size >= mostAddressesOfService))) continue;
-      if (isNew) free--;
+      if (names.revisions.has(name) || (isNew && (free < 1 || own.size >= mostAddressesOfService))) continue;
+      // Beyond its share, a stack gets no address for the name.
+      if (isNew && names.hasRoom(record.stack)) free--;
       own.add(name);
-      names.set(name, createRevision);
+      names.add(name, createRevision, record.stack);
     }
   }
 }

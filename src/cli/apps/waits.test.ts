@@ -222,6 +222,36 @@ test('a start that keeps failing ends the wait, unless it is of another revision
   }
 });
 
+test('missing data ends the wait with advice, unless an operator has abandoned that data', async () => {
+  const lacking = failing(reasonOf('copy_missing', { problem: 'the data of data is missing', volumes: ['data'] }));
+  for (const [copies, code] of [
+    [{ data: 'first' }, 1],
+    [{}, 3],
+  ] as const) {
+    const context = await cluster();
+    const volume = { service: 'shop-web', slot: '0', node_id: 'n', sources: ['data'], copies, created_at: since };
+    await putAs(context, keyOf('demo', 'volume', 'shop-web', '0'), volume);
+    await put(context, next);
+    const waiting = await apply(context, { ...next, replicas: 2 });
+    await report(context, 'shop-web', lacking);
+    assert.equal(await waiting.code(), code);
+    assert.match(context.printed.err, /to fix it: .*backup restore shop-web.*volume start-empty shop-web/);
+  }
+});
+
+test('the table of services names a replica that waits for a decision about its data', async () => {
+  for (const reason of [
+    reasonOf('copy_missing', { problem: 'the data of data is missing', volumes: ['data'] }),
+    reasonOf('database_new', { slot: 'shop-web/0', path: '/data' }),
+  ]) {
+    const context = await cluster();
+    await put(context, next);
+    await report(context, 'shop-web', failing(reason));
+    await ctl(context, 'status');
+    assert.match(context.printed.out, new RegExp(`${reason.code}: waits for a decision; see why shop-web`));
+  }
+});
+
 test('an app may crash for its start period, and restarts from before the wait do not count', async () => {
   for (const [fields, before] of [
     [{ health: { start_period_s: 200 } }, 0],

@@ -74,11 +74,13 @@ async function printOne(context: Context, description: Description): Promise<voi
 
 function printStatus(context: Context, { valid, record: document, related, status }: Description): void {
   const { terminal, clock } = context;
-  const [failedRun] = viewOf(clock.now(), related).failedRuns.values();
+  const view = viewOf(clock.now(), related);
+  const [failedRun] = view.failedRuns.values();
+  const [held] = view.held.values();
   terminal.out('Status:\n');
   if (valid)
     terminal.out(
-      `  ready ${readyCell(recordOfDocument('service', document), status).text}, ${visible(statusText(status, failedRun).text)}\n`,
+      `  ready ${readyCell(recordOfDocument('service', document), status).text}, ${visible(statusText(status, failedRun, held).text)}\n`,
     );
   if (!status) return;
   if (status.rollout) {

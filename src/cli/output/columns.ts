@@ -26,6 +26,8 @@ export interface View {
   nowMs: number;
   statuses: ReadonlyMap<string, t.ServiceStatus>;
   failedRuns: ReadonlyMap<string, t.JobRun>;
+  /** By service: an instance that waits for a decision about its data. */
+  held: ReadonlyMap<string, t.ServiceInstance>;
   nodes: ReadonlyMap<string, t.Node>;
   /** Nodes with a live agent. */
   alive: ReadonlySet<string>;
@@ -114,8 +116,9 @@ export function readyCell(service: t.Service, status: t.ServiceStatus | undefine
 }
 
 /** Returns the most urgent problem of a service, else the state of its rollout. */
-export function statusText(status: t.ServiceStatus | undefined, failedRun?: t.JobRun): Cell {
+export function statusText(status: t.ServiceStatus | undefined, failedRun?: t.JobRun, held?: t.ServiceInstance): Cell {
   if (!status) return { text: 'waiting for a controller', tone: 'warn' };
+  if (held) return { text: `${held.reason_code}: waits for a decision; see why ${held.service}`, tone: 'bad' };
   const [condition] = status.conditions;
   if (condition) return { text: `${condition.type}: ${condition.message}`, tone: 'bad' };
   const [blocked] = status.blocked;
@@ -200,7 +203,11 @@ const service: Columns<t.Service> = {
   REVISION: { wide: (r, view) => view.statuses.get(r.name)?.revision ?? '' },
   ROUTES: { wide: (r) => (r.routes ?? []).map(routeText).join(',') },
   STATUS: (r, view) =>
-    statusText(view.statuses.get(r.name), r.kind === 'job' ? view.failedRuns.get(r.name) : undefined),
+    statusText(
+      view.statuses.get(r.name),
+      r.kind === 'job' ? view.failedRuns.get(r.name) : undefined,
+      view.held.get(r.name),
+    ),
 };
 
 const node: Columns<t.Node> = {

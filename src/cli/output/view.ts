@@ -1,4 +1,5 @@
 // Prints records as tables, with the data that they show from other records.
+import { desiredOf } from '#model/apps/defaults.ts';
 import { calledProtocolOf } from '#model/network/ports.ts';
 import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
 import { parseKey } from '#model/core/keys.ts';
@@ -6,6 +7,8 @@ import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
 import type { ClusterStatus } from '#plan/explain/status/status.ts';
+import { missingCopies } from '#plan/volumes/copies.ts';
+import { hasNewDatabase } from '#plan/volumes/database-ids.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Terminal } from '#platform/terminal.ts';
 import { type TableRecord, recordTable, type View } from './columns.ts';
@@ -13,10 +16,13 @@ import { renderTable, type TableRow } from './table.ts';
 
 /** The other kinds that the table of a kind shows. */
 const shownKinds: Partial<Record<Kind, Kind[]>> = {
-  service: ['service-status', 'job-run'],
+  service: ['service-status', 'job-run', 'instance'],
   node: ['liveness', 'cluster'],
   instance: ['node', 'service'],
 };
+
+const awaitsDecision = (instance: RecordByKind['instance']): boolean =>
+  desiredOf(instance) === 'running' && (hasNewDatabase(instance) || missingCopies(instance).length > 0);
 
 /** Returns the view that these records give; those of other kinds are ignored. */
 export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): View {
@@ -28,6 +34,7 @@ export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): Vi
     nowMs,
     statuses: byId('service-status'),
     failedRuns: lastFailedRuns(byId('job-run').values()),
+    held: new Map([...byId('instance').values()].filter(awaitsDecision).map((one) => [one.service, one])),
     nodes: byId('node'),
     // An invalid liveness record still proves that the agent's lease is alive.
     alive: new Set(records.flatMap(({ kind, id }) => (kind === 'liveness' ? [id] : []))),

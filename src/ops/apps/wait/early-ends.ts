@@ -12,9 +12,12 @@ import { failedProgressOf, type Progress } from '#plan/apps/rollouts/progress.ts
 import { isIndirect, nothingReserved } from '#plan/grants/reserved.ts';
 import { chooseLogin } from '#plan/secrets/registry-logins.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
-import { mirroredEntry } from '#ops/store/mirrored-records.ts';
+import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
 import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
+import { missingCopies } from '#plan/volumes/copies.ts';
+import { copiesOf } from '#plan/volumes/copy-ids.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
 import { isBuildFailure } from '#plan/apps/rollouts/builds.ts';
 
 const kinds = ['service', 'service-status', 'grant'] as const;
@@ -68,6 +71,23 @@ export function missingLogin(clusterId: string, mirror: Mirror, name: string): P
   const { details, message, reason } = blocked;
   if (secret?.version !== details?.['version']) return undefined;
   return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
+}
+
+/** Returns the failure of a wait if one of these instances lacks its data. Reads the volumes' records. */
+export function missingData(
+  clusterId: string,
+  mirror: Mirror,
+  instances: readonly ServiceInstance[],
+): Progress | undefined {
+  // The report may be older than `volume start-empty`.
+  const isExpected = (source: string, node: string): boolean =>
+    mirroredEntries(clusterId, mirror, 'volume').some(
+      ({ record }) => record.node_id === node && copiesOf(record).has(source),
+    );
+  const lacking = instances.find(
+    (one) => desiredOf(one) === 'running' && missingCopies(one).some((source) => isExpected(source, one.node_id)),
+  );
+  return lacking && failedProgressOf(lacking, 'not started');
 }
 
 /**

@@ -1,14 +1,14 @@
 // Waits for services: until they reach their desired state, or until they are gone.
 import { count } from '#model/core/count.ts';
 import type { Entry } from '#model/store/entry.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { isReplacedInPlace } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type CrashMemory, findCrashLoop, mayNeed, type ServiceRecords } from '#plan/apps/rollouts/crash-loops.ts';
 import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { buildChecker, loginPrefix, missingGrant, missingLogin, startChecker } from './early-ends.ts';
+import { buildChecker, loginPrefix, missingData, missingGrant, missingLogin, startChecker } from './early-ends.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import {
   aboutRollback,
@@ -51,7 +51,9 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
       const observed = observe(clusterId, mirror, service);
       const { instances, status } = observed;
       const isSeen = status !== undefined && status.observed_mod_revision >= target.modRevision;
-      const unstarted = checkStarts(instances, ({ revision }) => isSeen && revision === status.revision);
+      const isAwaited = ({ revision }: ServiceInstance): boolean => isSeen && revision === status.revision;
+      const unstarted =
+        checkStarts(instances, isAwaited) ?? missingData(clusterId, mirror, instances.filter(isAwaited));
       const progress =
         missingGrant(clusterId, mirror, service) ??
         withSchedule(clusterId, mirror, service, progressOf(target, observed));
@@ -67,6 +69,7 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
   const watched = [
     prefixOf(clusterId, 'instance'),
     prefixOf(clusterId, 'grant'),
+    prefixOf(clusterId, 'volume'),
     loginPrefix(clusterId),
     ...routePrefixes(clusterId),
   ];

@@ -104,6 +104,7 @@ import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
 import { wireguardUnit } from '#model/install/installation.ts';
 import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { copyFinder } from '#agent/volumes/find-copy.ts';
+import { closeApp } from '#agent/volumes/close-app.ts';
 import { findDatabases } from '#agent/volumes/find-databases.ts';
 import { bootFile } from '#platform/system/boot-file.ts';
 import { readBootId } from '#platform/system/machine-id.ts';
@@ -223,6 +224,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     engines,
     findCopy,
     findDatabases,
+    ...(process.getuid?.() === 0 && { closeApp }),
     openHandlers: (tools) =>
       openHandlers({ ...forOrders, findCopy, queue, pushed: api?.pushed, saved: api?.saved }, tools),
     processes: starter,

@@ -159,6 +159,8 @@ export interface AgentInterfaces extends LeasePorts, Partial<Pick<PlanGuardPorts
   findCopy?: FindCopy;
   /** Without it, an app may use any database. */
   findDatabases?: FindDatabases;
+  /** Without it, only the node's firewall keeps calls from a new database. */
+  closeApp?: CloseApp;
   /** Port of this agent's API; absent if it serves none. */
   apiPort?: number;
   /** Environment of the sidecar and Caddy. */
@@ -210,3 +212,11 @@ export type FindDatabases = (app: {
   address: string | undefined;
   searched: readonly string[];
 }) => Promise<DatabaseView | undefined>;
+
+/** Keeps calls from the container with this main process, at most until it exits. */
+export interface CloseApp {
+  /** Refuses or accepts new connections on all its interfaces. */
+  network(pid: number, isClosed: boolean): Promise<void>;
+  /** Covers one of its directories with an empty one, so that no other container sees the sockets that it creates. */
+  directory(pid: number, path: string): Promise<void>;
+}

@@ -87,6 +87,7 @@ export class Bed {
   /** What agents that start later find on the disk. Without it, no copy is missing. */
   findCopy: LoopInterfaces['findCopy'];
   findDatabases: LoopInterfaces['findDatabases'];
+  closeApp: LoopInterfaces['closeApp'];
   /** Machine id of agents that start later. */
   machineId = 'machine';
   /** The disk with Docker's images. */
@@ -190,6 +191,7 @@ export class Bed {
         },
         ...(this.apiPort !== undefined && { apiPort: this.apiPort }),
         ...(this.findCopy && { findCopy: this.findCopy }),
+        ...(this.closeApp && { closeApp: this.closeApp }),
         ...(this.findDatabases && { findDatabases: this.findDatabases }),
         uid: this.uid,
         version: 'test',

@@ -122,6 +122,43 @@ test('without the store, a database restarts after a crash, and gets calls again
     assert.deepEqual([bed.units()[0], disk.wasClosed[0], isClosed(bed)], ['web-0 running', true, false]);
   }));
 
+/** Returns the calls of `closeApp`. */
+function closings(bed: Bed): string[] {
+  const calls: string[] = [];
+  bed.closeApp = {
+    network: async (_pid, closes) => void calls.push(closes ? 'close' : 'open'),
+    directory: async (_pid, path) => void calls.push(path),
+  };
+  return calls;
+}
+
+test('an app with further addresses is closed in its own network, until it is seen with its database', () =>
+  withBed(async (bed) => {
+    const calls = closings(bed);
+    const disk = await started(bed, starting, { databases: [recorded], run: { ...run, ipv6: true } });
+    assert.deepEqual(calls, ['close']);
+    disk.view = serving(old);
+    await bed.untilState('web-0', 'ready');
+    assert.deepEqual(calls, ['close', 'open']);
+  }));
+
+for (const [database, covered] of [
+  [fresh, ['/run/postgresql']],
+  [old, []],
+  [mysql, []],
+] as const)
+  test(`with ${database.id}, ${covered.length} of the mounts for sockets are covered`, () =>
+    withBed(async (bed) => {
+      const calls = closings(bed);
+      const volumes = [
+        ...run.volumes,
+        { source: 'socket', target: '/run/postgresql' },
+        { source: 'wal', target: '/wal' },
+      ];
+      await started(bed, { ...starting, inUse: [database] }, { databases: [recorded], run: { ...run, volumes } });
+      assert.deepEqual(calls, covered);
+    }));
+
 const known = { databases: [recorded] };
 const restored = { databases: [recorded, { id: 'any', volume: 'data' }] };
 const cases: Record<string, [DatabaseView, Partial<Assignment>, unknown[]]> = {

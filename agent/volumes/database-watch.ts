@@ -1,7 +1,7 @@
 // Observes which databases the apps of this node use (ADR 51).
 // Guarantees: each run of an app is read for its first minutes, and until it serves. A pass waits only
 // for the first read of an app that already runs, and only briefly: the disk may hang.
-import type { FindDatabases } from '#agent/core/interfaces.ts';
+import type { CloseApp, FindDatabases } from '#agent/core/interfaces.ts';
 import type { Part } from '#agent/core/part.ts';
 import { sameJson } from '#model/core/json.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -10,7 +10,13 @@ import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { DatabaseView } from '#plan/core/node/snapshot.ts';
 import { anyDatabase } from '#plan/volumes/database-ids.ts';
-import { isClosed, mayUseDatabase, whyStoppedForDatabase } from '#plan/volumes/new-database.ts';
+import {
+  hasFurtherAddresses,
+  isClosed,
+  mayUseDatabase,
+  socketMountsOf,
+  whyStoppedForDatabase,
+} from '#plan/volumes/new-database.ts';
 import type { Clock, Log, Timer, Unit } from '#platform/ports.ts';
 
 /** The pause between two reads is a share of the app's age. */
@@ -30,12 +36,16 @@ interface Watched {
   /** Absent if the agent does not see the app's processes. */
   view: DatabaseView | undefined;
   timer?: Timer;
+  /** Absent until this agent has set it: a previous agent may have closed the network. */
+  isNetworkClosed?: boolean;
+  hasCoveredSockets?: boolean;
 }
 
 interface DatabaseWatchOptions {
   clock: Clock;
   log: Log;
   findDatabases?: FindDatabases | undefined;
+  closeApp?: CloseApp | undefined;
   /** Called when the view of an instance has changed between two passes. */
   onChange: (name: string) => void;
 }
@@ -117,15 +127,39 @@ export class DatabaseWatch implements Part {
     // An entrypoint starts several servers, one after another.
     const older = before?.older.length ? before.older : found?.older;
     const decisions = before?.decisions ?? (assignment.databases ?? []).filter(({ id }) => id === anyDatabase);
-    watched.view = found && { ...found, older: older ?? [], decisions, isLate: ageMs >= lateAfterMs };
+    const view = found && { ...found, older: older ?? [], decisions, isLate: ageMs >= lateAfterMs };
+    // First, so that no app is ready while it is closed.
+    const isApplied = pid === undefined || (await this.#applyClosing(watched, pid, view));
+    if (this.#watched.get(name) !== watched) return;
+
+    watched.view = view;
     if (!sameJson(before, watched.view)) onChange(name);
     const work = withView(watched.work, watched.view);
     const hasStarted = found?.isServing || found?.listens;
-    if (whyStoppedForDatabase(work) || (hasStarted && ageMs >= watchMs)) return;
+    if (whyStoppedForDatabase(work) || (hasStarted && isApplied && ageMs >= watchMs)) return;
 
     const maxMs = isClosed(work) ? pause.maxClosedMs : pause.maxMs;
     const pauseMs = Math.min(maxMs, Math.max(pause.minMs, ageMs * pause.share));
     watched.timer = clock.after(pauseMs, () => void this.#read(watched, unit));
+  }
+
+  /** Closes or opens the paths to an app that the node's firewall does not see. Returns whether that has succeeded. */
+  async #applyClosing(watched: Watched, pid: number, view: DatabaseView | undefined): Promise<boolean> {
+    const { closeApp, log } = this.#options;
+    const work = withView(watched.work, view);
+    const [closes, mounts] = [isClosed(work), watched.hasCoveredSockets ? [] : socketMountsOf(work)];
+    try {
+      watched.hasCoveredSockets ||= mounts.length > 0;
+      for (const path of mounts) await closeApp?.directory(pid, path);
+
+      if (hasFurtherAddresses(work.assignment) && closes !== watched.isNetworkClosed)
+        await closeApp?.network(pid, closes);
+      watched.isNetworkClosed = closes;
+      return true;
+    } catch (err) {
+      log.warn({ err, instance: work.name }, 'could not close or open an app for calls');
+      return false;
+    }
   }
 
   #drop(name: string): void {

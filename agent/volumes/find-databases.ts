@@ -121,6 +121,22 @@ async function idleDatabases(pid: number, directories: readonly string[]): Promi
   return found;
 }
 
+/** Checks whether a directory of an app has a socket from its present run; undefined if it is no directory. */
+export async function hasNewSocket(pid: number, path: string): Promise<boolean | undefined> {
+  const main = kernelProcess(pid);
+  if (!main) return undefined;
+  // Images have /var/run as a symlink.
+  return below(`/proc/${pid}/root`, path.replace(/^\/var(?=\/run\b)/, ''), async (held) => {
+    let left = limits.directories;
+    for await (const entry of entriesOf(`${held}/`)) {
+      const stats = entry.isSocket() ? await lstat(`${held}/${entry.name}`).catch(() => undefined) : undefined;
+      if (stats && stats.ctimeMs >= startedAtMs(main.startTime)) return true;
+      if (--left === 0) break;
+    }
+    return false;
+  });
+}
+
 export const findDatabases: FindDatabases = async ({ address, pid, searched }) => {
   const main = kernelProcess(pid);
   if (!main || workingDirectoryOf(pid) === undefined) return undefined;

@@ -100,7 +100,7 @@ export function whyHeld(work: Work): Reason | undefined {
   });
 }
 
-/** Returns why the agent stops a running app: the firewall does not close sockets in volumes, or other networks. */
+/** Returns why the agent stops a running app. Otherwise it would work on its new database, and call others. */
 export function whyStoppedForDatabase(work: Work): Reason | undefined {
   return work.memory.databases?.isServing ? whyHeld(work) : undefined;
 }
@@ -123,9 +123,26 @@ export function isClosed(work: LocalInstance): boolean {
   return memory.databases.inUse.length === 0 && !memory.databases.listens && hasDatabase(work);
 }
 
-/** Returns the addresses of the containers that the firewall closes. */
-export function closedAddressesOf(work: readonly LocalInstance[]): string[] {
-  return work.flatMap((instance) => (isClosed(instance) ? (instance.memory.address ?? []) : [])).sort();
+/** Checks whether a container has a network namespace of its own with addresses that the node's firewall can't close. */
+export function hasFurtherAddresses({ run }: Assignment): boolean {
+  return (run?.external_networks ?? []).length > 0 || run?.ipv6 === true;
+}
+
+/** Directories for sockets and other files that need not outlast a run. */
+const transient = /^\/(?:run|var\/run|tmp)(?:\/|$)/;
+
+/** Returns the mounts in which others could reach the socket of a database that the agent is going to stop. */
+export function socketMountsOf(work: Work): string[] {
+  const { run } = work.assignment;
+  const found = newDatabaseOf(work);
+  if (!found || !run || !abilitiesOf(run).isContainer) return [];
+  // An app that adds another kind of database may still open the expected one.
+  if (!expectedBy(work).some((database) => kindOf(database) === kindOf(found))) return [];
+
+  const { inUse = [] } = work.memory.databases ?? {};
+  return (run.volumes ?? [])
+    .flatMap(({ read_only: isReadOnly, target }) => (isReadOnly ? [] : normalizePath(target)))
+    .filter((target) => transient.test(target) && !inUse.some(({ path }) => `${path}/`.startsWith(`${target}/`)));
 }
 
 /** Returns the databases to record for the slot; undefined if the agent knows none yet. */

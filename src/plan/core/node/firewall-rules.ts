@@ -81,6 +81,13 @@ export interface HostService {
   caller?: NamedCaller | undefined;
 }
 
+/** Containers that accept no TCP connection. */
+export interface ClosedApps {
+  addresses: readonly string[];
+  /** The paths of the cgroups of those on the host network. */
+  cgroups: readonly string[];
+}
+
 /**
  * An extra port at the virtual address of a service. The sidecar sees only an address, so each such port leads `to` its
  * own.
@@ -172,8 +179,7 @@ export interface FirewallRules {
   uplinkBridges?: readonly string[];
   /** Whether Podman runs the containers. */
   hasPodman?: boolean;
-  /** Addresses of containers that accept no TCP connection. */
-  closedContainers?: readonly string[] | undefined;
+  closedApps?: ClosedApps | undefined;
   /** Absent on a node without bridges. */
   localCalls?: LocalCallRules | undefined;
 }

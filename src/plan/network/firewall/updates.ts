@@ -20,7 +20,7 @@ import {
   writtenRulesOf,
 } from '#plan/core/node/snapshot.ts';
 import { processUserOf } from '#plan/grants/process-users.ts';
-import { closedAddressesOf, isClosed } from '#plan/volumes/new-database.ts';
+import { closedAppsOf, lacksClosing } from './closed-apps.ts';
 import { cgroupNameOf, tableOf } from './table-names.ts';
 import { hostsAfter } from './hosts-file.ts';
 import { planDockerRule, localCallRulesOf } from './local-calls.ts';
@@ -197,8 +197,7 @@ export function filterGate(snapshot: NodeSnapshot, assignment: Assignment): Reas
 /** Returns why a start must wait: the container would get calls before the agent has seen its database. */
 export function closingGate(snapshot: NodeSnapshot, work: LocalInstance): Reason | undefined {
   const rules = workingFilter(snapshot)?.written?.rules;
-  const { address } = work.memory;
-  if (!rules || address === undefined || !isClosed(work) || rules.closedContainers?.includes(address)) return undefined;
+  if (!rules || !lacksClosing(snapshot, work, rules)) return undefined;
   return reasonOf('network_pending', { service: work.assignment.service });
 }
 
@@ -247,10 +246,9 @@ function stepsOfRules(
   // Only the other rules make a bridge prove its service.
   const guarded = new Set<string | undefined>(others.bridges.map(({ bridge }) => bridge));
   const networks = (networksOf(snapshot) ?? []).filter(({ bridge }) => guarded.has(bridge));
-  const closed = closedAddressesOf(work);
   const rules = {
     ...others,
-    closedContainers: closed.length > 0 ? closed : undefined,
+    closedApps: closedAppsOf(snapshot, work),
     localCalls: localCallRulesOf(snapshot, packetFilter, { networks, work, hasNames: range !== undefined }),
   };
   const isSame = sameJson(rules, written?.rules);

@@ -5,6 +5,7 @@
 // Addresses of the callers are rewritten before the sidecar sees them, so that no user can choose one.
 import { numberOfAddress } from '#model/core/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/network/service-range.ts';
+import { closedChains } from './closed-apps.ts';
 import { hostInputRules, hostMarkRules, hostOutputRules, hostSourceRules, inCgroup } from './host-network.ts';
 import type { BridgeRule, ExtraPort, FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
 import { wireguardInterface } from '#model/network/wireguard.ts';
@@ -312,13 +313,6 @@ function metadataChains({ bridges }: FirewallRules): string[] {
     ...toMetadata.map((to) => `${toClosedPort} ct direction original ct original ${to} reject`),
   ];
   return ['forward', 'input'].map((hook) => chain(`metadata_${hook}`, `filter hook ${hook} priority -3`, rules));
-}
-
-/** Renders the chains that refuse new connections to closed containers. Test packets go to port 0, and pass. */
-function closedChains({ closedContainers: addresses = [] }: FirewallRules): string[] {
-  if (addresses.length === 0) return [];
-  const rule = `ip daddr ${list(addresses)} tcp dport != 0 tcp flags & (syn | ack) == syn ${reset}`;
-  return ['forward', 'output'].map((hook) => chain(`closed_${hook}`, `filter hook ${hook} priority -4`, [rule]));
 }
 
 function isolationChains(rules: FirewallRules): string[] {

@@ -5,7 +5,6 @@ import { constants } from 'node:fs';
 import { chown, mkdir, open, stat } from 'node:fs/promises';
 import { type OpenCopy, unusable } from '#agent/volumes/orders/copies.ts';
 import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
-import { isSurplus } from '#model/backups/backups.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
@@ -13,6 +12,7 @@ import type { ArchiveWork } from '#plan/backups/archives.ts';
 import { archiveScript } from '#plan/backups/dumps.ts';
 import { specBesideApp, specForLoad, withDump } from '#plan/backups/one-shots.ts';
 import { archiveScripts, spoolPath } from '#plan/backups/scripts/archive.ts';
+import { surplusOfArchive } from '#plan/backups/second-writer.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { findDatabases } from './databases.ts';
@@ -209,11 +209,15 @@ async function find({ clock, session }: Attempt): Promise<Progress> {
 }
 
 /** Only for a directory. If that lacks a snapshot, another node may have it, and nothing is deleted. */
-async function prune({ session: { restic }, work: { keep = [], since } }: Attempt): Promise<Progress> {
+async function prune({ session: { restic }, work }: Attempt): Promise<Progress> {
+  const { keep = [] } = work;
   const all = await restic.snapshots();
   const missing = keep.filter((id) => !all.some((one) => one.id === id));
-  if (missing.length === 0) await restic.forget(all.filter((one) => isSurplus(one, keep, since)).map(({ id }) => id));
-  return { archive: { missing } };
+  if (missing.length > 0) return { archive: { missing } };
+
+  const { hasSecondWriter, surplus } = surplusOfArchive(all, { ...work, keep });
+  await restic.forget(surplus);
+  return { archive: { missing, ...(hasSecondWriter && { has_second_writer: true }) } };
 }
 
 /**

@@ -195,7 +195,7 @@ async function forgeIndex(program: string): Promise<void> {
       mode: 0o755,
     },
   );
-  assert.deepEqual(await prune(`${dir}-late`), [saved]);
+  assert.deepEqual((await prune(`${dir}-late`)).staying, [saved]);
   // Which copy restic would keep is random, but it replaces each index file with duplicates that it has read.
   assert.ok(existsSync(forged));
   rmSync(forged);
@@ -313,21 +313,39 @@ test('inherited backups are deleted only if their cluster has saved nothing sinc
   );
 });
 
-test('a prune that names the snapshots to keep deletes the others, except later ones', async () => {
+async function archive() {
   const { password, repository, server } = await node();
   await openThroughController(server);
   const restic = new Restic(repository, { password }, { server });
-  const save = async (): Promise<string> => (await restic.backup({ name: 'f', content: randomBytes(9) })).id;
-  const [saved] = [await save(), await save()];
+  const controller = new Repository(rclones, repository, { ...keys, password });
+  return {
+    save: async (parent?: string) => (await restic.backup({ name: 'f', content: randomBytes(9) }, { parent })).id,
+    prune: async (saved: string, since: string) => {
+      const { hasSecondWriter } = await controller.prune({ forget: [], keep: [saved], saved, since });
+      return [hasSecondWriter, (await restic.snapshots()).map(({ id }) => id)];
+    },
+  };
+}
+
+test('the prune of an archive deletes its earlier WAL, and neither later nor unknown snapshots', async () => {
+  const { prune, save } = await archive();
+  const earlier = await save();
+  const [ofFailedOrder, saved] = [await save(earlier), await save(earlier)];
   const since = new Date().toISOString();
-  const later = await save();
-  const staying = await new Repository(rclones, repository, { ...keys, password }).prune({
-    forget: [],
-    keep: [saved],
-    saved,
-    since,
-  });
-  assert.deepEqual([staying, (await restic.snapshots()).length], [[later, saved], 2]);
+  const later = await save(saved);
+  assert.deepEqual(await prune(saved, since), [false, [later, saved, ofFailedOrder]]);
+});
+
+test('if two clusters continue one archive, each notices the other, and deletes nothing', async () => {
+  const { prune, save } = await archive();
+  const common = await save();
+  const [original, copy] = [await save(common), await save(common)];
+  const [ofOriginal, ofCopy] = [await save(original), await save(copy)];
+  for (const saved of [ofOriginal, ofCopy])
+    assert.deepEqual(await prune(saved, new Date().toISOString()), [
+      true,
+      [ofCopy, ofOriginal, copy, original, common],
+    ]);
 });
 
 test('a target is saved only if a file can be written there, so a typo leaves a working one as it is', async () => {

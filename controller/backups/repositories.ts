@@ -108,10 +108,10 @@ export class Repositories {
     let isDamaged = false;
     const options = { signal: AbortSignal.any([signal, this.#closed.signal]), onDamage: () => (isDamaged = true) };
     try {
-      const staying = await (prune.keep ? this.#pruningArchives : this.#pruning).add(async () =>
+      const pruned = await (prune.keep ? this.#pruningArchives : this.#pruning).add(async () =>
         (await this.#repository(prune.repository, options)).prune(prune),
       );
-      return { staying, isDamaged };
+      return { ...pruned, isDamaged };
     } catch (thrown) {
       if (!(thrown instanceof ResticDamaged)) throw thrown;
       return { problem: thrown.explain(), isDamaged: true };

@@ -7,11 +7,12 @@ import { basename } from 'node:path';
 import { Readable } from 'node:stream';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, VolumeOrder } from '#model/core/generated.ts';
-import { isSurplus, type Maintained, type Maintenance, type Prune, unfinishedTag } from '#model/backups/backups.ts';
+import { type Maintained, type Maintenance, type Prune, type Pruned, unfinishedTag } from '#model/backups/backups.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { LoginTest } from '#model/secrets/secrets.ts';
 import { addsBackups, repositoryAccessOf } from '#plan/backups/node-access.ts';
 import { folderIn } from '#plan/backups/repository.ts';
+import { surplusOfArchive } from '#plan/backups/second-writer.ts';
 import { contentOf, type RestRequest, type RestResponse, type RestServer } from '#platform/net/rest-relay.ts';
 import { maintain, stillInUse } from '#platform/system/maintenance.ts';
 import { Restic, type ResticKeys, type ResticOptions } from '#platform/system/restic.ts';
@@ -134,16 +135,9 @@ export class Repository {
       throw denied('another snapshot has this short id');
   }
 
-  /**
-   * Deletes the named snapshots, the unfinished ones, and data that no other one needs. Returns the ids of those that
-   * stay.
-   */
-  async prune({
-    forget,
-    keep,
-    saved,
-    since = '',
-  }: Pick<Prune, 'forget' | 'saved'> & Partial<Prune>): Promise<string[]> {
+  /** Deletes the named snapshots, the unfinished ones, and data that no other one needs. */
+  async prune(work: Pick<Prune, 'forget' | 'saved'> & Partial<Prune>): Promise<Pruned> {
+    const { forget, keep, saved, since = '' } = work;
     // An upload may still be under way, even at another controller. restic must prune by the index files that it has
     // checked.
     const indexes = await list(this.#full, 'index');
@@ -152,17 +146,22 @@ export class Repository {
     });
     const all = await restic.snapshots();
     const finished = all.filter(({ tags }) => !tags.includes(unfinishedTag)).map(({ id }) => id);
-    if (!finished.includes(saved) || all.some(({ id, isUnreadable }) => id === saved && isUnreadable)) return finished;
-    const surplus = all.flatMap((one) =>
-      forget.includes(one.id) || (keep && isSurplus(one, keep, since)) ? one.id : [],
-    );
+    if (!finished.includes(saved) || all.some(({ id, isUnreadable }) => id === saved && isUnreadable))
+      return { staying: finished };
+
+    const { hasSecondWriter, surplus } = keep
+      ? surplusOfArchive(all, { ...work, keep, since })
+      : { surplus: forget, hasSecondWriter: work.second_writer_at === since };
     const staying = finished.filter((id) => !surplus.includes(id));
-    if (staying.length === all.length) return staying;
+    if (staying.length === all.length) return { staying, hasSecondWriter };
+
     await restic.unlock();
     // restic keeps any one copy of a blob, unread. A forged index could offer garbage as the second copy.
     if (await restic.hasDuplicates()) await restic.check('content');
-    await restic.forget(all.map(({ id }) => id).filter((id) => !staying.includes(id)));
-    return staying;
+    const deleted = all.map(({ id }) => id).filter((id) => !staying.includes(id));
+    // Nodes take no locks, so restic would delete the data of the other cluster's running backup.
+    await restic.forget(deleted, { keepsData: hasSecondWriter });
+    return { staying, hasSecondWriter };
   }
 
   /** Does the work as `maintain`. A repository that does not exist has no damaged backups. */

@@ -1,7 +1,7 @@
 // The backups of a cluster and of its restored copy in one repository, with real restic.
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { startTestApi } from '#controller/api/people/testing/api.ts';
@@ -32,10 +32,10 @@ async function targetOn(t: TestContext) {
     created_at: timestamp(0),
     uid: '5f0c1a2e',
   };
-  const send = async (meta: ClusterMeta, text: string, { isDaily = true } = {}): Promise<void> => {
+  const send = async (meta: ClusterMeta, text: string, { isDaily = true, disk = 'first' } = {}): Promise<void> => {
     await api.put(keyOf(clusterId, 'cluster'), meta);
     writeFileSync(`${scratch.dir}/file`, Buffer.concat([Buffer.from(`${text} `), randomBytes(200_000)]));
-    const daily = isDaily && { daily: { keep: 7, onKept: () => undefined } };
+    const daily = isDaily && { daily: { keep: 7, savedFile: `${scratch.dir}/${disk}`, onKept: () => undefined } };
     await sendClusterBackup(
       { clusterId, store, vault, target: 'far', signal: t.signal, ...daily },
       `${scratch.dir}/file`,
@@ -48,7 +48,8 @@ async function targetOn(t: TestContext) {
       texts.push(`${String(file).split(' ')[0]} ${origin.slice(-8)} ${rivals.length}`);
     return { texts, warnings };
   };
-  return { original, send, read, dir: `${storage.location}/_cluster` };
+  const cloneDisk = (): void => copyFileSync(`${scratch.dir}/first`, `${scratch.dir}/clone`);
+  return { original, send, read, cloneDisk, dir: `${storage.location}/_cluster` };
 }
 
 function copyOf(meta: ClusterMeta, more: Partial<ClusterMeta['restore']> = {}): ClusterMeta {
@@ -70,6 +71,20 @@ test('a restored copy deletes the backups of the original only on request, and n
 
   await send(copyOf(original, { deletes_inherited: true }), 'alone');
   assert.deepEqual((await read()).texts, ['alone 5f0c1a2e 0']);
+});
+
+test('a clone of the machine has the same records, and each deletes only the backups that it has saved', async (t) => {
+  const { cloneDisk, dir, original, send } = await targetOn(t);
+  const snapshots = (): string[] => readdirSync(`${dir}/snapshots`);
+  await send(original, 'common');
+  cloneDisk();
+  await send(original, 'original');
+  const [ofOriginal = '', ...others] = snapshots();
+  assert.deepEqual(others, []);
+
+  await send(original, 'clone', { disk: 'clone' });
+  await send(original, 'clone', { disk: 'clone' });
+  assert.deepEqual([snapshots().length, snapshots().includes(ofOriginal)], [2, true]);
 });
 
 test('a damaged index stops neither a restore nor the next backup, and a damaged snapshot only itself', async (t) => {

@@ -192,7 +192,13 @@ export function backupStepsOf(
       const onKept = (err: unknown): void =>
         log.warn({ err, target }, 'could not delete old backups of the cluster in the target');
       return sendClusterBackup(
-        { ...ports, clusterId: cluster.cluster_id, target, signal, daily: { keep, onKept } },
+        {
+          ...ports,
+          clusterId: cluster.cluster_id,
+          target,
+          signal,
+          daily: { keep, savedFile: join(dir, '.saved'), onKept },
+        },
         file,
       );
     },

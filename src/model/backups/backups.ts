@@ -1,6 +1,5 @@
 // Names in backups: the secrets of targets and repositories, and the commands that a grant covers.
 import type { Backup, BackupCommands, BackupRepository, BackupSettings, VolumeOrder } from '#model/core/generated.ts';
-import { parseTimestamp } from '#model/core/time.ts';
 import { clusterScope, type SecretId } from '#model/secrets/secrets.ts';
 
 /** What a target needs for a login: for S3 the first two, for SFTP the last. */
@@ -11,14 +10,20 @@ export interface TargetKeys {
 }
 
 /** The deletion of old backups by the controller. */
-export interface Prune extends NonNullable<Backup['prune']> {
+export interface Prune extends NonNullable<Backup['prune']>, Pick<Backup, 'second_writer_at'> {
   repository: BackupRepository;
-  /** If set, all other snapshots from before `since` are deleted too. */
+  /** The recorded snapshots of an archive. If set, `surplusOfArchive` chooses those to delete. */
   keep?: readonly string[];
 }
 
-/** `staying`: the ids of all backups that the repository has afterwards. */
-export type PruneResult = ({ staying: readonly string[] } | { problem: string }) & { isDamaged?: boolean };
+export interface Pruned {
+  /** The ids of all backups that the repository has afterwards. */
+  staying: readonly string[];
+  /** Another cluster writes to this archive. */
+  hasSecondWriter?: boolean;
+}
+
+export type PruneResult = (Pruned | { problem: string }) & { isDamaged?: boolean };
 
 export type Maintenance = NonNullable<VolumeOrder['maintenance']>;
 
@@ -39,14 +44,6 @@ export interface Maintained {
 }
 
 export type MaintenanceResult = Maintained | { problem: string };
-
-/**
- * Checks whether a prune that names the snapshots to keep deletes this one. The list may be from a restored store, and
- * lack later ones.
- */
-export function isSurplus({ atMs, id }: { id: string; atMs: number }, keep: readonly string[], since: string): boolean {
-  return !keep.includes(id) && atMs < (parseTimestamp(since) ?? 0);
-}
 
 /** The tag of a snapshot that only uploads data before a stop. */
 export const unfinishedTag = 'unfinished';

@@ -126,6 +126,13 @@ export const backupReasons = {
     (_, { slot }) =>
       `the next backup repairs them if the volume still has the lost data. To get the undamaged files of a volume: ${restoreCommand(slot)} ID --skip-damaged --as NAME. To delete them: photoncloud-ctl backup delete ${slot} --damaged`,
   ),
+  backups_shared: row(
+    { slot: 'text', repository: 'text', days: 'number' },
+    ({ repository, slot }) =>
+      `the repository ${repository} of ${slot} has new backups that this cluster has not made, so no old ones are deleted there`,
+    (_, { days }) =>
+      `a copy of this cluster may be running: turn it off, or give it a target at another location with photoncloud-ctl backup target add. The backups until then expire after ${days} days`,
+  ),
   // Archives of WAL.
   archive_stalled: row(
     { slot: 'text', since: 'text', problem: 'text?' },

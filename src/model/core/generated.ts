@@ -962,6 +962,10 @@ export interface Archive {
   maintenance?: Maintenance;
   damaged?: DamagedSnapshots;
   /**
+   * When the repository last had a new snapshot of another cluster. Earlier snapshots stay for 90 days from then.
+   */
+  second_writer_at?: string;
+  /**
    * When a repair last found no damage. The next one waits for an hour.
    */
   intact_at?: string;
@@ -2464,6 +2468,14 @@ export interface Backup {
   };
   maintenance?: Maintenance;
   damaged?: DamagedSnapshots;
+  /**
+   * A backup was cancelled since the last one, and may have left a snapshot.
+   */
+  was_cancelled?: boolean;
+  /**
+   * When the repository last had a new snapshot of another cluster. Earlier snapshots stay for 90 days from then.
+   */
+  second_writer_at?: string;
   /**
    * When a repair last found no damage. The next one waits for an hour.
    */
@@ -5410,6 +5422,10 @@ export interface OrderStatus {
      * After `wal`: the WAL since the base backup takes a tenth of the free space.
      */
     is_large?: boolean;
+    /**
+     * After `prune`: another cluster writes to the repository, so nothing was deleted.
+     */
+    has_second_writer?: boolean;
     /**
      * After `prune`: those of `keep` that the repository lacks.
      *
@@ -8376,6 +8392,10 @@ export interface VolumeOrder {
      */
     is_retry?: boolean;
     /**
+     * RFC 3339 date and time with zone.
+     */
+    second_writer_at?: string;
+    /**
      * For `prune`: the snapshots that stay, besides those after `since`.
      *
      * @maxItems 5000
@@ -8499,6 +8519,10 @@ export interface OrderStatus1 {
      * After `wal`: the WAL since the base backup takes a tenth of the free space.
      */
     is_large?: boolean;
+    /**
+     * After `prune`: another cluster writes to the repository, so nothing was deleted.
+     */
+    has_second_writer?: boolean;
     /**
      * After `prune`: those of `keep` that the repository lacks.
      *

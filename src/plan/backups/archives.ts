@@ -9,6 +9,7 @@ import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
 import { damageFindings, isDamaged, placeOf } from './damage.ts';
 import { repositoryOf } from './repository.ts';
+import { secondWriterFindings } from './second-writer.ts';
 import type { SettingsTables } from './settings.ts';
 
 export type Base = Archive['bases'][number];
@@ -160,7 +161,7 @@ export function archiveFindings(archive: Archive, all: readonly Archive[], nowMs
       ? []
       : [{ ...explain('archive_failed', { slot, work: failedWork[task], problem }), since: at }];
   });
-  found.push(...damageFindings(archive));
+  found.push(...damageFindings(archive), ...secondWriterFindings(archive, nowMs));
   if (gap?.problem !== undefined && nowMs - msOf(gap.at) < dayMs)
     found.push({ ...explain('archive_gap', { slot, problem: gap.problem }), since: gap.at });
   const since = stalledSince(archive, nowMs);

@@ -17,6 +17,7 @@ import { lossWarning } from './findings.ts';
 import { type Snapshot, withLastOf } from './retention.ts';
 import { isInherited, isRemote } from './repository.ts';
 import { type RequestResult, resultWrites } from './requests.ts';
+import { hasForeignBackup } from './second-writer.ts';
 import { assignmentOf, isMoving } from './slot-data.ts';
 
 const hourMs = 3_600_000;
@@ -123,8 +124,14 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
     target,
     nowMs,
   );
+  // A backup with a stop lists the repository in two steps.
+  const isShared =
+    (entry.record.second_writer_at ?? '') > running.started_at ||
+    (!hasMoved(entry.record, order.record) && hasForeignBackup(entry.record, status.snapshots ?? [], snapshot));
+  if (isShared) record.second_writer_at = now;
+  delete record.was_cancelled;
   if (repository && isRemote(repository))
-    record.prune = { target: repository.target, saved: snapshot, forget, since: now };
+    record.prune = { target: repository.target, saved: snapshot, forget: isShared ? [] : forget, since: now };
   if (record.verify) {
     // The check of a new backup does not wait for the pause after an earlier failure.
     const { failures: _failures, ...verify } = record.verify;
@@ -139,7 +146,7 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   if (order.record.step !== 'final') return end(attempt, record, { snapshot, warning }, problem);
   const { held_at: _held, ...rest } = running;
   write(attempt, 'the backup is saved: start the users again', { ...record, running: { ...rest, snapshot } }, [
-    replace(order, { ...order.record, step: 'delete' }),
+    replace(order, { ...order.record, step: 'delete', ...(isShared && { forget: [] }) }),
   ]);
 }
 
@@ -217,6 +224,7 @@ function isRefuted({ order, running }: Attempt): boolean {
 function cancel(attempt: Attempt, reason: string): void {
   const { running, ...record } = attempt.entry.record;
   if (running?.snapshot !== undefined) return end(attempt, record, { snapshot: running.snapshot });
+  if (running?.task === 'backup') record.was_cancelled = true;
   write(attempt, reason, record, attempt.order ? [remove(attempt.order)] : []);
 }
 

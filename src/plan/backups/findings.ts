@@ -9,6 +9,7 @@ import type { EventNote } from '#plan/core/event.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { damageFindings } from './damage.ts';
 import type { Snapshot } from './retention.ts';
+import { secondWriterFindings } from './second-writer.ts';
 
 /** An attempt may wait for those of its stack, for a rollout, or for a node that reboots. */
 const graceMs = 3_600_000;
@@ -83,7 +84,7 @@ export function backupFindings(record: Backup, nowMs: number): ExplainedReason[]
     if (record.running?.task === task || record.prune || nowMs - (parseTimestamp(due) ?? nowMs) <= graceMs) return [];
     return [{ ...explain(`data_${task}_overdue`, { slot, due, problem: record.obstacle }), since: due }];
   });
-  const found = [...damageFindings(record), ...attempts];
+  const found = [...damageFindings(record), ...secondWriterFindings(record, nowMs), ...attempts];
   const { ended_at: since, warning: problem } = (record.due_at !== undefined && record.backup) || {};
   return problem === undefined ? found : [...found, { ...explain('data_backup_warning', { slot, problem }), since }];
 }

@@ -58,17 +58,22 @@ class Cluster extends RestoringCluster {
   }
 
   /** Ends a backup that has started, and its prune. */
-  save(id: string): void {
+  save(id: string, unknown: string[] = []): void {
     const { forget = [], repository } = this.order;
-    this.forgotten.push(...forget.map((old) => `${repository?.path} ${old}`));
+    const isRemote = repository?.storage.type !== 'directory';
     const snapshot = { id, at: timestamp(this.nowMs), content: 'files' } as const;
+    const own = () => this.record.snapshots.filter((one) => one.repository === undefined);
     const snapshots = [
       snapshot,
-      ...this.record.snapshots.filter((one) => one.repository === undefined && !forget.includes(one.id)),
+      ...unknown.map((other) => ({ ...snapshot, id: other })),
+      ...own().filter((one) => isRemote || !forget.includes(one.id)),
     ];
     this.report({ snapshot, snapshots: snapshots.map(({ at, id: listed }) => ({ id: listed, at, content: 'files' })) });
-    const own = this.record.snapshots.filter((one) => one.repository === undefined && !forget.includes(one.id));
-    for (const prune of this.plan().prunes.keys()) this.pruned.set(prune, { staying: own.map((one) => one.id) });
+
+    const deleted = this.record.prune?.forget ?? forget;
+    this.forgotten.push(...deleted.map((old) => `${repository?.path} ${old}`));
+    const staying = own().flatMap((one) => (deleted.includes(one.id) ? [] : one.id));
+    for (const prune of this.plan().prunes.keys()) this.pruned.set(prune, { staying });
     this.settle();
   }
 
@@ -300,4 +305,36 @@ test('a deletion of inherited backups is not retried, and no restored copy carri
   request();
   cluster.endMaintenance({ damaged: [] });
   assert.deepEqual(cluster.record.snapshots, []);
+});
+
+/** Saves and checks the next backup. `unknown`: snapshots that have appeared in the repository. */
+function saveNext(cluster: Cluster, id: string, unknown: string[] = [], days = 1): void {
+  cluster.wait(days * dayS);
+  cluster.save(id, unknown);
+  cluster.report();
+}
+
+for (const storage of [remote, directory])
+  test(`in a ${storage.type} target, the backups of a copy with the same records stay until it is silent for long`, () => {
+    const cluster = new Cluster(storage);
+    for (const day of [1, 2, 3, 4]) saveNext(cluster, `0000000${day}`, [`cccccc0${day}`]);
+    assert.deepEqual([cluster.forgotten, cluster.findings], [[], ['backups_shared']]);
+
+    for (const day of [5, 6, 7]) saveNext(cluster, `0000000${day}`);
+    assert.deepEqual([cluster.forgotten, cluster.findings], [[`${original} 00000005`], []]);
+
+    saveNext(cluster, '00000008', [], 90);
+    assert.deepEqual(
+      cluster.record.snapshots.map(({ id }) => id),
+      ['00000008', '00000007'],
+    );
+  });
+
+test('the snapshot of a failed attempt is not taken for that of another cluster', () => {
+  const cluster = new Cluster();
+  cluster.wait(dayS);
+  cluster.report({ state: 'failed', problem: 'the hook backup.after has failed' });
+  saveNext(cluster, '00000001', ['ffffffff']);
+  saveNext(cluster, '00000002');
+  assert.deepEqual([cluster.forgotten, cluster.findings], [[`${original} ${first}`], []]);
 });

@@ -11,6 +11,7 @@ import { lossWarning } from './findings.ts';
 import { placeOf, withRepair } from './damage.ts';
 import { isOwnAt } from './inherited.ts';
 import { isInherited, isRemote, repositoryOf } from './repository.ts';
+import { sightingIn } from './second-writer.ts';
 import { whyReadOnly } from './settings.ts';
 import { isMoving } from './slot-data.ts';
 
@@ -44,7 +45,7 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
       end('old backups stay until the next one', record);
     else if (!busy.has(record.node_id)) {
       busy.add(record.node_id);
-      context.prunes.set(id, { ...prune, repository: repositoryOf(record, target) });
+      context.prunes.set(id, { ...prune, ...sightingIn(record), repository: repositoryOf(record, target) });
     }
   }
 }

@@ -481,6 +481,22 @@ test('with stop, all users of the volume stop only for the last pass', () => {
   assert.deepEqual([cluster.record().snapshots.length, cluster.problems()], [1, ['data_backup_warning']]);
 });
 
+test('if the last pass finds a backup of another cluster, the step after it deletes nothing', () => {
+  const cluster = new Cluster({ backup: { schedule: String(hourS), stop: true, keep: { last: 1 } } });
+  cluster.addTarget('far', { min_retention_days: 0 });
+  const forget = () => cluster.orders()[0]?.forget ?? [];
+  while (forget().length === 0) {
+    while (cluster.tasks().length > 0) cluster.report();
+    cluster.run(hourS);
+  }
+  cluster.report();
+  cluster.run(1);
+  const foreign = { id: 'cccccccc', at: timestamp(cluster.nowMs), content: 'stopped' as const };
+  const listed = cluster.record().snapshots.map(({ at, id }) => ({ ...foreign, at, id }));
+  cluster.report({ snapshots: [foreign, ...listed] });
+  assert.deepEqual([cluster.tasks(), forget()], [['backup:delete'], []]);
+});
+
 test('a last pass that fails or hangs releases the users', () => {
   for (const end of [
     (cluster: Cluster) => cluster.report({ state: 'failed', problem: 'x' }),
@@ -724,7 +740,7 @@ test("a node's forged times and lists neither delete nor hide the backups of the
   assert.deepEqual([good(cluster.deleted), good(cluster.ids())], [[], [3, 2, 1]]);
   cluster.request('again');
   cluster.report({ snapshot: { ...forge(0), id: '00000001' } });
-  assert.deepEqual([cluster.problems(), cluster.plan().prunes.size], [['data_backup_failed'], 0]);
+  assert.deepEqual([cluster.problems(), cluster.plan().prunes.size], [['backups_shared', 'data_backup_failed'], 0]);
 });
 
 test('a backup that the controller did not record stays until all recorded ones are newer than its discovery', () => {

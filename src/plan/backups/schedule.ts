@@ -20,6 +20,7 @@ import { minRetentionDaysOf, type Snapshot, surplusSnapshots, withLastOf } from 
 import { planPrunes } from './prune.ts';
 import { isInherited, previousPathsOf, repositoryOf, repositoryPathOf } from './repository.ts';
 import { endRequests, openRequests, resultWrites } from './requests.ts';
+import { isSpared } from './second-writer.ts';
 import { backupSettingsOf, ownSettingsOf, whyReadOnly } from './settings.ts';
 import {
   type Approach,
@@ -338,7 +339,7 @@ function planStart(
             { keep: subject.settings.keep, minDays: minRetentionDaysOf(target) },
             nowMs,
             backupBeforeUpdate(tables, service),
-          ).flatMap((one) => (isOnlyCopy(one) ? [] : one.id)),
+          ).flatMap((one) => (isOnlyCopy(one) || isSpared(record, parseTimestamp(one.at) ?? 0, nowMs) ? [] : one.id)),
           ...(stops && { step: 'prepare' }),
         }),
   };

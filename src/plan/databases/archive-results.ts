@@ -61,14 +61,26 @@ export function retained(record: Archive, target: string, days: number): Archive
   return { ...record, bases: needed.filter((one) => !surplus.includes(one)).slice(0, mostListed) };
 }
 
-/** Returns the record after old snapshots were deleted. `missing`: recorded ones that the repository lacks. */
-export function pruned(record: Archive, missing: readonly string[], nowMs: number): Archive {
+interface PruneFindings {
+  /** Recorded snapshots that the repository lacks. */
+  missing: readonly string[];
+  hasSecondWriter: boolean | undefined;
+}
+
+/** Returns the record after old snapshots were deleted. */
+export function pruned(record: Archive, { hasSecondWriter, missing }: PruneFindings, nowMs: number): Archive {
   const bases = record.bases
     .map((base) => ({ ...base, wal: base.wal.filter(({ id }) => !missing.includes(id)) }))
     .filter((base) => !missing.includes(base.id) && (base.wal.length > 0 || isOpen(base)));
   const at = timestamp(nowMs);
   const problem = `the target has lost ${missing.length} of its snapshots`;
-  return { ...record, bases, prune: { at }, ...(missing.length > 0 && { gap: { at, problem } }) };
+  return {
+    ...record,
+    bases,
+    prune: { at },
+    ...(hasSecondWriter && { second_writer_at: at }),
+    ...(missing.length > 0 && { gap: { at, problem } }),
+  };
 }
 
 /** An order that its agent has carried out. */
@@ -144,8 +156,10 @@ export function recordAfter(record: Archive, done: Done): Archive {
   if (work.work === 'find') return afterFind(record, done);
   if (work.work === 'base') return afterBase(record, done);
   if (work.work === 'wal') return afterWal(record, done);
-  if (work.work === 'prune')
-    return pruned(record, status.archive?.missing?.filter((id) => work.keep?.includes(id)) ?? [], nowMs);
+  if (work.work === 'prune') {
+    const missing = status.archive?.missing?.filter((id) => work.keep?.includes(id)) ?? [];
+    return pruned(record, { missing, hasSecondWriter: status.archive?.has_second_writer }, nowMs);
+  }
   const passed = ({ has_failed: _failed, ...base }: Base): Base => ({
     ...base,
     ...(order.at && { verified_until: order.at }),

@@ -123,7 +123,7 @@ class Cluster extends ModelCluster {
       previousMeta: undefined,
       access: undefined,
     });
-    return found.map(({ reason }) => reason).filter((reason) => /^(archive|restore|database)_/.test(reason));
+    return found.map(({ reason }) => reason).filter((reason) => /^(archive|backups|restore|database)_/.test(reason));
   }
 
   change(service = 'main'): DatabaseChange {
@@ -269,6 +269,19 @@ test('the window covers the days to keep, and a prune keeps the first WAL of eac
   cluster.pruned.set(id, { staying: keep.filter((one) => one !== lost) });
   cluster.wait(30);
   assert.deepEqual([cluster.windows.length, cluster.problems], [2, ['archive_gap']]);
+});
+
+test('a second writer that a prune has found is a problem, and later prunes spare its snapshots', () => {
+  const cluster = new Cluster();
+  cluster.answers = { prune: 'never' };
+  cluster.wait(hourS, 2);
+  const [[id, { keep = [] }] = assert.fail()] = cluster.plan().prunes;
+  cluster.pruned.set(id, { staying: keep, hasSecondWriter: true });
+  cluster.wait(30);
+  const seenAt = cluster.record.second_writer_at ?? assert.fail('not recorded');
+  assert.deepEqual(cluster.problems, ['backups_shared']);
+  cluster.wait(hourS, 2);
+  assert.equal([...cluster.plan().prunes.values()][0]?.second_writer_at, seenAt);
 });
 
 test('a flood of base backups displaces neither the first of a day nor the verified one', () => {

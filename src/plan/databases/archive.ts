@@ -41,6 +41,7 @@ import { isInherited, isRemote, previousPathsOf, repositoryOf, repositoryPathOf 
 import { openRequests, type RequestResult, resultWrites } from '#plan/backups/requests.ts';
 import { minRetentionDaysOf } from '#plan/backups/retention.ts';
 import { pauseAfterMs } from '#plan/backups/schedule.ts';
+import { sightingIn } from '#plan/backups/second-writer.ts';
 import { backupSettingsOf, coverageOf, whyReadOnly } from '#plan/backups/settings.ts';
 import {
   type Approach,
@@ -486,15 +487,19 @@ function prune(turn: Turn, target: BackupTarget, approach: Approach | Obstacle):
     (nowMs - msOf(began) > longestPruneMs ? { problem: 'timed out after 6 hours' } : undefined);
   if (result) {
     const missing = 'staying' in result ? keep.filter((one) => !result.staying.includes(one)) : [];
-    const next = 'problem' in result ? failed(record, 'prune', result.problem, nowMs) : pruned(record, missing, nowMs);
+    const next =
+      'problem' in result
+        ? failed(record, 'prune', result.problem, nowMs)
+        : pruned(record, { missing, hasSecondWriter: result.hasSecondWriter }, nowMs);
     const checked = withRecheck(next, target.name, nowMs);
     turn.record = result.isDamaged ? withRepair(checked, placeOf(record, { target: target.name }), nowMs) : checked;
     return false;
   }
   turn.record = { ...record, pruning_since: began };
   const repository = repositoryOf(record, target);
-  if (!isRemote(target)) give(turn, approach, target, { archive: { work: 'prune', keep } });
+  const staying = { keep, ...sightingIn(record) };
+  if (!isRemote(target)) give(turn, approach, target, { archive: { work: 'prune', ...staying } });
   else if (since !== undefined)
-    context.prunes.set(id, { target: target.name, saved: saved.id, forget: [], keep, since, repository });
+    context.prunes.set(id, { target: target.name, saved: saved.id, forget: [], ...staying, since, repository });
   return true;
 }

@@ -41,6 +41,8 @@ export interface Snapshot {
   atMs: number;
   paths: string[];
   tags: string[];
+  /** The id of the snapshot that it continues. */
+  parent?: string | undefined;
   /** Its file is damaged, so only its id is known. */
   isUnreadable?: true;
 }
@@ -118,6 +120,8 @@ const mostOutputBytes = 268_435_456;
 /** About 30,000 snapshots. A node can forge large ones, and the controller parses the list at once. */
 const maxListBytes = 33_554_432;
 const incompleteCode = 3;
+/** Names a parent that restic could not use. */
+const parentTag = 'parent=';
 /** The first version with a stable `repair packs`. */
 const repairVersion = { major: 0, minor: 17 };
 
@@ -225,13 +229,20 @@ export class Restic {
       time: string;
       paths: string[];
       tags?: string[];
+      parent?: string;
     }[];
     // restic skips a snapshot that it cannot read, and the caller would take an older one for the newest.
     const unreadable = unreadableIn(ended);
     if (ended.lines.filter(isSkipped).length > unreadable.length) throw this.#explain('list', ended);
     if (unreadable.length > 0) this.#options.onDamage?.(this.#explain('list', ended));
     const readable = listed
-      .map(({ id, paths, tags = [], time }) => ({ id: id.slice(0, 8), atMs: Date.parse(time), paths, tags }))
+      .map(({ id, parent, paths, tags = [], time }) => ({
+        id: id.slice(0, 8),
+        atMs: Date.parse(time),
+        paths,
+        tags,
+        parent: (parent ?? tags.find((tag) => tag.startsWith(parentTag))?.slice(parentTag.length))?.slice(0, 8),
+      }))
       .sort((a, b) => b.atMs - a.atMs);
     return [
       ...readable,
@@ -271,7 +282,7 @@ export class Restic {
     const mayBeParent = ended.isDamaged || ended.lines.some((line) => line.endsWith(': {}'));
     if (!parent || !mayBeParent) throw this.#explain('write to', ended);
 
-    const saved = await this.backup(what, { ...options, excluded, tags });
+    const saved = await this.backup(what, { ...options, excluded, tags: [...tags, parentTag + parent] });
     this.#options.onDamage?.(this.#explain('write to', { ...ended, isDamaged: true }));
     return saved;
   }

@@ -11,8 +11,9 @@ import { keyOf } from '#model/core/keys.ts';
 import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
 import { folderOf, originOf, repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
-import { surplusBackups } from '#plan/install/recovery/cluster-backups.ts';
+import { surplusAtTarget } from '#plan/install/recovery/cluster-backups.ts';
 import type { ClusterStore } from '#platform/ports.ts';
+import { diskFiles } from '#platform/system/files.ts';
 import { RepositoryLocked, Restic, ResticDamaged, type ResticOptions, type Snapshot } from '#platform/system/restic.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { targetKeysOf } from './backups.ts';
@@ -22,6 +23,7 @@ import type { Vault } from './vault.ts';
 const password = 'photoncloud';
 const name = 'cluster.age';
 const path = '_cluster';
+const maxSavedIds = 10_000;
 const [dailyTag, clusterTag, targetTag] = ['daily', 'cluster=', 'target='];
 
 interface Sending extends ClusterStore {
@@ -30,9 +32,9 @@ interface Sending extends ClusterStore {
   signal: AbortSignal;
   /**
    * For a controller's own backups. An append-only target refuses to delete old ones, which is no failure of the
-   * backup.
+   * backup. `savedFile`: where the controller lists the ids of the snapshots that it has saved.
    */
-  daily?: { keep: number; onKept(error: unknown): void };
+  daily?: { keep: number; savedFile: string; onKept(error: unknown): void };
 }
 
 /** Returns the command that prints the file again. Throws `not_found`, `conflict` in a drill, and as `Restic`. */
@@ -60,13 +62,16 @@ export async function sendClusterBackup(
   const restic = new Restic(repository, { ...(await targetKeysOf(vault, target)), password }, { signal, onDamage });
   await restic.open('write');
   const [content, tags] = [await readFile(file), [cluster, targetTag + target, ...(daily ? [dailyTag] : [])]];
-  await whenUnlocked(() => withRepair(restic, () => restic.backup({ name, content }, { tags })), signal);
-  if (daily) await forgetOld(restic, meta, daily.keep).catch((error: unknown) => daily.onKept(error));
+  const { id } = await whenUnlocked(() => withRepair(restic, () => restic.backup({ name, content }, { tags })), signal);
+  if (daily)
+    await noteSaved(daily.savedFile, id)
+      .then((saved) => forgetOld(restic, meta, { saved, keep: daily.keep }))
+      .catch((error: unknown) => daily.onKept(error));
   return `RESTIC_PASSWORD=${password} restic --repo '${resticLocation(repository)}' dump --tag ${cluster} latest ${name}`;
 }
 
 /** Retries for a minute while the repository is locked, as it is while a controller deletes old backups. */
-async function whenUnlocked(write: () => Promise<unknown>, signal: AbortSignal, retries = 12): Promise<unknown> {
+async function whenUnlocked<T>(write: () => Promise<T>, signal: AbortSignal, retries = 12): Promise<T> {
   return write().catch(async (thrown: Error) => {
     if (retries === 0 || !(thrown instanceof RepositoryLocked)) throw thrown;
     await systemClock.sleep(5000, signal);
@@ -88,9 +93,21 @@ async function withRepair<T>(restic: Restic, use: () => Promise<T>): Promise<T> 
 const tagOf = ({ tags }: Snapshot, key: string): string =>
   tags.find((tag) => tag.startsWith(key))?.slice(key.length) ?? '';
 
-async function forgetOld(restic: Restic, meta: ClusterMeta, keep: number): Promise<void> {
+/** Adds an id to the file of saved snapshots, and returns all that it has. */
+async function noteSaved(file: string, id: string): Promise<string[]> {
+  const earlier = (await diskFiles.read(file))?.split('\n') ?? [];
+  const saved = [...earlier, id].slice(-maxSavedIds);
+  await diskFiles.write(file, saved.join('\n'), 0o600);
+  return saved;
+}
+
+async function forgetOld(
+  restic: Restic,
+  meta: ClusterMeta,
+  retention: { keep: number; saved: string[] },
+): Promise<void> {
   const byCluster = Map.groupBy(await restic.snapshots(), (one) => tagOf(one, clusterTag));
-  const own = (byCluster.get(folderOf(meta)) ?? [])
+  const daily = (byCluster.get(folderOf(meta)) ?? [])
     .filter(({ tags }) => tags.includes(dailyTag))
     .map(({ atMs, id }) => ({ atMs, name: id }));
 
@@ -105,7 +122,8 @@ async function forgetOld(restic: Restic, meta: ClusterMeta, keep: number): Promi
     .map((folder) => byCluster.get(folder) ?? [])
     .filter((all) => all.every(({ atMs }) => atMs <= restoredMs))
     .flat();
-  await restic.forget([...surplusBackups(own, keep).map((one) => one.name), ...inherited.map(({ id }) => id)]);
+  const surplus = surplusAtTarget(daily, retention, systemClock.now());
+  await restic.forget([...surplus.map((one) => one.name), ...inherited.map(({ id }) => id)]);
 }
 
 /** Returns when the cluster of this folder last saved itself at a target, if it ever has. Throws as `Restic`. */

@@ -7,6 +7,7 @@ import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
 import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
 import { isRemote } from '#plan/backups/repository.ts';
+import { secondWriterDays } from '#plan/backups/second-writer.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { copiesOf, databaseSuffix, isIdentified } from '#plan/volumes/copy-ids.ts';
 
@@ -149,6 +150,20 @@ export function isBackupDue([newest]: readonly Backup[], basis: BackupBasis, now
 export function surplusBackups(backups: readonly Backup[], keep: number): Backup[] {
   const days = Map.groupBy(backups, ({ atMs }) => Math.floor(atMs / dayMs));
   return [...days.values()].flatMap((ofDay, at) => ofDay.slice(at < keep ? 1 : 0));
+}
+
+/**
+ * Returns the backups that a controller deletes at a target. `saved`: the names of those that it has saved itself. Any
+ * other one may be of a copy of the cluster, which has the same tag: it displaces none, and stays much longer.
+ */
+export function surplusAtTarget(
+  backups: readonly Backup[],
+  { keep, saved }: { keep: number; saved: readonly string[] },
+  nowMs: number,
+): Backup[] {
+  const { others = [], own = [] } = Object.groupBy(backups, ({ name }) => (saved.includes(name) ? 'own' : 'others'));
+  const oldestMs = nowMs - Math.max(keep, secondWriterDays) * dayMs;
+  return [...surplusBackups(own, keep), ...others.filter(({ atMs }) => atMs < oldestMs)];
 }
 
 /** Checks whether controllers write backups, and none of these has left its machine. */

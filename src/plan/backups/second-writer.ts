@@ -1,0 +1,87 @@
+// Notices that a copy of this cluster writes to one of its repositories, and keeps retention from its backups (ADR 52).
+// Pure.
+// Guarantees: decides only from the snapshots in the repository, because a copy has all records and keys of the
+// original. Once a second writer is seen, retention deletes no earlier snapshot until that writer has been silent for
+// 90 days.
+import type { Backup, SavedSnapshot } from '#model/core/generated.ts';
+import { dayMs, parseTimestamp } from '#model/core/time.ts';
+import { explain } from '#model/explain/reasons.ts';
+import type { ExplainedReason } from '#plan/core/explained-reason.ts';
+import type { Catalog } from './damage.ts';
+
+/** Much longer than the pause between two monthly backups. */
+export const secondWriterDays = 90;
+const reportedMs = 2 * dayMs;
+const longestUpload = { baseMs: dayMs, walMs: 3_600_000 };
+
+type Sighting = Pick<Catalog, 'second_writer_at'>;
+
+const msOf = (time = ''): number => parseTimestamp(time) ?? 0;
+
+export const sightingIn = ({ second_writer_at: at }: Sighting): Sighting =>
+  at === undefined ? {} : { second_writer_at: at };
+
+/** Checks whether a second writer may need a snapshot of this time. Both clusters list those from before the copy. */
+export function isSpared({ second_writer_at: seenAt }: Sighting, atMs: number, nowMs: number): boolean {
+  return seenAt !== undefined && atMs <= msOf(seenAt) && nowMs < msOf(seenAt) + secondWriterDays * dayMs;
+}
+
+/** Checks whether another cluster has saved one of the listed backups since the last one of this record. */
+export function hasForeignBackup(record: Backup, listed: readonly SavedSnapshot[], savedId: string): boolean {
+  // An attempt may have left a snapshot that it has not reported.
+  if (record.saved_at === undefined || record.was_cancelled || record.backup?.failures !== undefined) return false;
+
+  // A snapshot has the time of its start, so the last listing may have missed an older one.
+  const fromMs = msOf(record.saved_at) - dayMs;
+  const known = new Set([savedId, ...record.snapshots.map(({ id }) => id)]);
+  return listed.some(({ at, id }) => !known.has(id) && msOf(at) > fromMs);
+}
+
+interface Linked {
+  id: string;
+  atMs: number;
+  parent?: string | undefined;
+}
+
+/** Returns these ids, and those of all their ancestors. */
+function withAncestors(ids: readonly string[], all: readonly Linked[]): Set<string> {
+  const parents = new Map(all.map(({ id, parent }) => [id, parent]));
+  const family = new Set(ids);
+  for (const id of family) family.add(parents.get(id) ?? id);
+  return family;
+}
+
+/**
+ * Returns the snapshots of an archive to delete, and whether another cluster writes there. `keep`: the recorded ones,
+ * as of the time `since`.
+ *
+ * Each upload of WAL has the last recorded one as its parent. So an upload that is not recorded, as that of a failed
+ * order or an idle standby, stays a dead end. Only another cluster continues from an unknown snapshot.
+ */
+export function surplusOfArchive(
+  all: readonly Linked[],
+  work: Sighting & { keep: readonly string[]; since: string },
+): { surplus: string[]; hasSecondWriter: boolean } {
+  const [sinceMs, kept, own] = [msOf(work.since), new Set(work.keep), withAncestors(work.keep, all)];
+  const unknown = new Set(all.flatMap(({ id }) => (own.has(id) ? [] : id)));
+  // Retention takes no WAL of the last day out of the record.
+  const unseenMs = Math.max(sinceMs - dayMs, msOf(work.second_writer_at));
+  if (all.some(({ atMs, id, parent = '' }) => atMs > unseenMs && unknown.has(id) && unknown.has(parent)))
+    return { surplus: [], hasSecondWriter: true };
+
+  // A recent unknown snapshot may be the first one of a second writer. It has the time of its start.
+  const graceMs = ({ id, parent }: Linked): number => {
+    if (!unknown.has(id)) return 0;
+    return parent === undefined ? longestUpload.baseMs : longestUpload.walMs;
+  };
+  const isSurplus = (snapshot: Linked): boolean =>
+    !kept.has(snapshot.id) && snapshot.atMs < sinceMs - graceMs(snapshot) && !isSpared(work, snapshot.atMs, sinceMs);
+  return { surplus: all.filter(isSurplus).map(({ id }) => id), hasSecondWriter: false };
+}
+
+/** Returns the reason for a second writer that was seen recently. */
+export function secondWriterFindings(record: Catalog, nowMs: number): ExplainedReason[] {
+  if (record.second_writer_at === undefined || nowMs - msOf(record.second_writer_at) > reportedMs) return [];
+  const details = { slot: `${record.service}/${record.slot}`, repository: record.repository, days: secondWriterDays };
+  return [explain('backups_shared', details)];
+}

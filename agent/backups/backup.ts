@@ -1,6 +1,7 @@
 // The task `backup`: saves the volumes of a slot, with a dump or between hooks.
 // Guarantees: a failed dump or `before` leaves no snapshot. `after` runs once `before` has begun, even after a failure.
 // A snapshot is deleted only after a newer one was saved, which lacks no volume that has ever existed.
+import { createHash, type Hash } from 'node:crypto';
 import { chmod, lstat, open } from 'node:fs/promises';
 import { unusable } from '#agent/volumes/orders/copies.ts';
 import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
@@ -9,6 +10,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import type { OrderVolume } from '#model/volumes/orders.ts';
 import { dumpMount, dumpOf, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
+import { sparingLastDumps } from '#plan/backups/retention.ts';
 import { hookMs } from '#plan/backups/settings.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
 import { sqlitePath } from '#plan/backups/scripts/sqlite.ts';
@@ -250,19 +252,20 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
   if (!isOwnDump && app.run.image === undefined) return withoutDump(at, 'only a container gets a dump of its database');
   const spool = await scratch.create(id, { source: '.dump', service: app.service }, volumes[0]);
   // A default dump asks the server, and needs none of its files.
-  const dump = async (): Promise<void> => {
+  const dump = async (): Promise<string[] | undefined> => {
     const spec = await specOf(at, work, only?.source);
-    await scratch.with(spool, ({ held }) =>
+    return scratch.with(spool, ({ held }) =>
       writeDump(at, 'script' in work ? withDump(spec, spool, false) : spec, work, held),
     );
   };
-  const failure = await dump().then(() => undefined, asPhotonError);
-  // Files alone do not prove that the app is their server: it may only store them.
-  if (failure && !isOwnDump && !kindOfImage(app.run) && !(await hadDump(session)))
-    return withoutDump(at, failure.message);
-  if (failure) throw failure;
+  const dumped = await dump().catch(asPhotonError);
+  if (dumped instanceof PhotonError) {
+    // Files alone do not prove that the app is their server: it may only store them.
+    if (!isOwnDump && !kindOfImage(app.run) && !(await hadDump(session))) return withoutDump(at, dumped.message);
+    throw dumped;
+  }
   const shown: Shown = { path: dumpPath, open: (use) => scratch.with(spool, use) };
-  const own = isOwnDump ? [tags.ownDump] : [];
+  const own = isOwnDump ? [tags.ownDump] : (dumped ?? []);
   if (!loadOf(app, kind, isOwnDump)) return { shown, tags: own };
   if (!kind) return { shown, tags: [...own, tags.load] };
   // A new server may have created its files only now. A directory that is not in use is not the one of the dump.
@@ -292,28 +295,31 @@ async function hadDump({ restic }: Session): Promise<boolean> {
   return (await restic.snapshots()).find(isFinished)?.tags.includes(tags.load) === true;
 }
 
-/** Files, and no pipe: restic would save whatever it has read when a pipe ends. */
+/** Writes files, and no pipe: restic would save whatever it has read when a pipe ends. Returns the tags of the dump. */
 function writeDump(
   { clock, run, session, warnings }: Attempt,
   spec: UnitSpec,
   work: Work,
   directory: string,
-): Promise<void> {
+): Promise<string[]> {
   const what = 'the dump';
   return whileSpaceLasts({ clock, directories: [directory], what }, async (full) => {
     const signal = AbortSignal.any([run.signal, full]);
     if ('script' in work) {
       // The image's user is unknown. Only root can reach the directory on the machine.
       await chmod(directory, 0o777);
-      const lack = await session.runOnce(what, spec, { signal, tolerated: partialCode });
-      if (lack !== undefined) warnings.push(lack);
-      return;
+      let missing: Hash | undefined;
+      const output = async (names: Buffer): Promise<void> => void (missing ??= createHash('sha256')).update(names);
+      const lack = await session.runOnce(what, spec, { signal, output, tolerated: partialCode });
+      if (lack === undefined) return [];
+      warnings.push(lack);
+      return missing ? [tags.lacks(missing.digest('hex'))] : [];
     }
     await using file = await open(`${directory}/${dumpMount.file}`, 'wx', 0o644);
     const output = (bytes: Buffer): Promise<void> =>
       file.writeFile(bytes).catch((thrown: unknown) => Promise.reject(asFileError(thrown)));
     await session.runOnce(what, spec, { signal, output });
-    if ((await file.stat()).size > 0) return;
+    if ((await file.stat()).size > 0) return [];
     throw new PhotonError('process_failed', 'the dump is empty', {
       next: 'Let backup.dump write it to its standard output',
     });
@@ -380,7 +386,9 @@ async function resultOf({ run, session }: Attempt) {
 /** Deletes old snapshots and returns the result. The backup has succeeded even if the target refuses to delete. */
 async function finish(at: Attempt): Promise<Progress> {
   const { all, own, progress } = await resultOf(at);
-  const { forget = [], volumes } = at.run.order;
+  const { volumes } = at.run.order;
+  const earlier = all.filter((one) => one !== own && isFinished(one));
+  const forget = sparingLastDumps(at.run.order.forget ?? [], [own, ...earlier].map(toSaved));
   const old = (at.session.isAppendOnly ? [] : all)
     .filter((one) => one !== own && (forget.includes(one.id) || !isFinished(one)))
     .map(({ id }) => id);

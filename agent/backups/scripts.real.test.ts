@@ -112,18 +112,27 @@ async function startServer(kind: Kind, volume = `server-${++count}`) {
 
 type Server = Awaited<ReturnType<typeof startServer>>;
 
-/** Dumps a server, loads the dump into a new volume, and starts another server on that. */
-async function copy(kind: Kind, from: Server): Promise<Output & { server: Server }> {
+/**
+ * Dumps a server, loads the dump into a new volume, and starts another server on that. `seconds` replaces the time limits
+ * of the scripts. `missing`: the databases that the dump must leave out.
+ */
+async function copy(
+  kind: Kind,
+  from: Server,
+  { missing = [], seconds }: { missing?: string[]; seconds?: number } = {},
+): Promise<Output & { server: Server }> {
   const app = orderAppOf({ service: 'db', run: { image: kind.image } });
   const name = `server-${++count}`;
   const run = (work: Work | undefined, ...options: string[]): Promise<Output> => {
     assert.ok(work && 'script' in work);
-    const script = ['--entrypoint=sh', kind.image, '-ec', work.script, 'sh', 'docker-entrypoint.sh', kind.command];
+    const text = seconds ? work.script.replaceAll(/\b(stall_limit|base_limit)=\d+/g, `$1=${seconds}`) : work.script;
+    const script = ['--entrypoint=sh', kind.image, '-ec', text, 'sh', 'docker-entrypoint.sh', kind.command];
     return tryDocker(['run', '--rm', ...options, ...optionsOf(kind, name), ...script]);
   };
   const dump = `--volume=dump-${count}:${dumpMount.directory}`;
   const dumped = await run(dumpOf(app, kind.kind), `--network=container:${from.container.getId()}`, dump);
-  assert.equal(dumped.code, 0, dumped.stderr);
+  assert.equal(dumped.code, missing.length > 0 ? partialCode : 0, dumped.stderr);
+  assert.deepEqual(dumped.stdout.split('\n').filter(Boolean).sort(), missing, dumped.stderr);
   await from.container.stop();
   const loaded = await run(loadOf(app, kind.kind, false), '--network=none', `${dump}:ro`);
   return { ...loaded, server: await startServer(kind, name) };
@@ -153,7 +162,9 @@ test('PostgreSQL gets back its owners, privileges, extensions, event triggers, p
     ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO reporter;
     ALTER DEFAULT PRIVILEGES FOR ROLE app IN SCHEMA public GRANT SELECT ON TABLES TO "the reporter";
     CREATE EXTENSION citext; CREATE EXTENSION pg_trgm; CREATE EXTENSION postgres_fdw;
-    CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw; GRANT USAGE ON FOREIGN SERVER far TO app; CREATE USER MAPPING FOR app SERVER far;
+    CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw; GRANT USAGE ON FOREIGN SERVER far TO app; CREATE USER MAPPING FOR app SERVER far OPTIONS (password 'far');
+    CREATE SUBSCRIPTION feed CONNECTION 'host=127.0.0.1' PUBLICATION news WITH (connect = false); COMMENT ON SUBSCRIPTION feed IS 'off';
+    CREATE SCHEMA private; CREATE TABLE private.keys (n serial); INSERT INTO private.keys DEFAULT VALUES; SELECT lo_from_bytea(78, 'own');
     CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS 'BEGIN RETURN NEW; END';
     REVOKE ALL ON FUNCTION audit FROM PUBLIC;
     CREATE SCHEMA "Re.ports (1)" AUTHORIZATION "the reporter";
@@ -746,4 +757,146 @@ test("an app of PostgreSQL that puts its own table in the place of a superuser's
     stderr,
     /dropped is incomplete.* has replaced a superuser's object.* early is incomplete.* already exists/,
   );
+});
+
+/** Starts a session that keeps its locks, and waits until it has them. */
+async function hold(server: Server, client: string, statements: string): Promise<void> {
+  const file = `/tmp/holder-${++count}`;
+  await server.inside(`{ echo "${statements}; SELECT 'held';"; sleep 3600; } 2>&1 | ${client} >${file} 2>&1 &`);
+  await waitFor('the lock', () => server.inside(`grep held ${file}`));
+}
+
+// The condition of an extension's table stands in for CVE-2024-7348, which this server has fixed.
+test("if pg_dump calls a function of an app, that has no rights beyond the app's database", async () => {
+  const server = await startServer(postgres);
+  await server.sql(String.raw`CREATE USER app; CREATE USER neighbour; CREATE DATABASE shop OWNER app; CREATE DATABASE wiki OWNER neighbour;
+    ALTER DATABASE shop CONNECTION LIMIT 0;
+    \connect shop
+    CREATE TABLE of_superuser AS SELECT 1; CREATE EXTENSION "uuid-ossp";
+    SET ROLE app;
+    CREATE FUNCTION spy() RETURNS bool LANGUAGE plpgsql AS $$ BEGIN SET ROLE NONE; RAISE 'superuser=% hashes=% neighbour=%',
+      current_setting('is_superuser'), has_table_privilege('pg_authid', 'SELECT'), pg_has_role('neighbour', 'MEMBER'); END $$;
+    RESET ROLE;
+    ALTER EXTENSION "uuid-ossp" ADD TABLE of_superuser;
+    UPDATE pg_extension SET extconfig = ARRAY['of_superuser'::regclass], extcondition = '{WHERE public.spy()}' WHERE extname = 'uuid-ossp';`);
+  const expected = await server.sql('\\du\n\\l');
+  await server.inside(`printf '%s\\n' '#!/bin/sh' 'exec /usr/lib/postgresql/15/bin/pg_dump "$@" 2>>/tmp/said' >/usr/local/bin/pg_dump
+    chmod +x /usr/local/bin/pg_dump`);
+  await assert.rejects(dumpInside(postgres, server));
+  assert.match(await server.inside('cat /tmp/said'), /superuser=off hashes=f neighbour=f/);
+  assert.equal(await server.sql('\\du\n\\l'), expected);
+});
+
+test('PostgreSQL is dumped if pg_hba.conf admits only known users, or if an app has taken all connections', async () => {
+  const server = await startServer(postgres);
+  await server.sql(
+    'CREATE USER app; CREATE DATABASE shop OWNER app;\n\\connect shop app\nCREATE TABLE rows AS SELECT 7',
+  );
+  await server.inside(
+    `sed -i '1i host all postgres all scram-sha-256\\nhost all all all reject' "$PGDATA/pg_hba.conf"`,
+  );
+  await server.sql('SELECT pg_reload_conf()');
+  const restored = await assertSameAfterCopy(postgres, server);
+
+  await restored.sql('ALTER SYSTEM SET max_connections = 9; ALTER SYSTEM SET superuser_reserved_connections = 7');
+  await restored.container.restart();
+  for (let free = 2; free > 0; free--) await hold(restored, 'psql -U app shop', 'BEGIN');
+  await assert.rejects(restored.sql('\\connect shop app'), /slots are reserved/);
+  await dumpInside(postgres, restored);
+});
+
+test('databases of PostgreSQL that are locked, closed or badly named are left out, and the others are restored', async () => {
+  const server = await startServer(postgres);
+  await server.sql(String.raw`CREATE USER app; CREATE USER neighbour;
+    CREATE DATABASE locked OWNER app; CREATE DATABASE counted OWNER app; CREATE DATABASE closed ALLOW_CONNECTIONS false;
+    CREATE DATABASE "x${'\n'}5 y"; CREATE DATABASE " wiki " OWNER neighbour; CREATE DATABASE wiki OWNER neighbour;
+    \connect locked app
+    CREATE TABLE rows ();
+    \connect counted app
+    CREATE SEQUENCE ids;
+    \connect " wiki " neighbour
+    CREATE TABLE pages AS SELECT 7`);
+  await hold(server, 'psql -U app locked', 'BEGIN; LOCK rows');
+  await hold(server, 'psql -U app counted', 'BEGIN; DROP SEQUENCE ids');
+  const missing = ['closed', 'counted', 'locked', 'x?5 y'];
+  const { code, server: restored, stderr } = await copy(postgres, server, { missing, seconds: 10 });
+  assert.equal(code, partialCode, stderr);
+  assert.match(stderr, /^the database locked is left out: the dump lacks it; the database counted/);
+  assert.equal(await restored.inside("psql -U neighbour -At -d ' wiki ' -c 'TABLE pages'"), '7\n');
+  assert.equal(await restored.sql("SELECT rolname FROM pg_roles WHERE rolname ~ '^photon'"), '');
+});
+
+test("neither a setting of an app of PostgreSQL nor a function that never returns stops the load of another's database", async () => {
+  const server = await startServer(postgres);
+  await server.sql(String.raw`CREATE USER app; CREATE USER neighbour; CREATE DATABASE shop OWNER app; CREATE DATABASE wiki OWNER neighbour;
+    ALTER ROLE neighbour SET work_mem = '7MB';
+    \connect shop app
+    CREATE FUNCTION slow() RETURNS bool LANGUAGE plpgsql AS $$ BEGIN WHILE session_user <> 'app' LOOP
+      BEGIN PERFORM pg_sleep(1); EXCEPTION WHEN query_canceled THEN NULL; END; END LOOP; RETURN true; END $$;
+    CREATE TABLE rows (n int CHECK (slow())); INSERT INTO rows VALUES (1);
+    SELECT set_config('search_path', '', false); ALTER ROLE app SET search_path FROM CURRENT;
+    \connect wiki neighbour
+    CREATE TABLE pages AS SELECT 7`);
+  const { code, server: restored, stderr } = await copy(postgres, server, { seconds: 15 });
+  assert.equal(code, partialCode, stderr);
+  assert.match(
+    stderr,
+    /^a role lacks a setting .*ALTER ROLE app SET search_path.*; the database shop is incomplete.* timed out/,
+  );
+  assert.equal(await restored.sql('\\connect wiki neighbour\nTABLE pages; SHOW work_mem'), '7\n7MB\n');
+  assert.equal(await restored.sql("SELECT rolname FROM pg_roles WHERE rolname ~ '^photon'"), '');
+});
+
+/** Creates databases with a table, each of an app with the same name. */
+const appsOf = (...names: string[]): string =>
+  names
+    .map(
+      (name) =>
+        `CREATE USER ${name}; CREATE DATABASE ${name}; GRANT ALL ON ${name}.* TO ${name}; CREATE TABLE ${name}.t AS SELECT 7;`,
+    )
+    .join('');
+
+for (const [name, kind] of Object.entries({ MySQL: mysql, MariaDB: mariadb }))
+  test(`a database of ${name} that stays locked is left out, and the others are restored`, async () => {
+    const server = await startServer(kind);
+    await server.sql(appsOf('shop', 'wiki'));
+    await hold(server, `${name.toLowerCase()} --unbuffered -u shop shop`, 'LOCK TABLES t WRITE');
+    const { code, server: restored, stderr } = await copy(kind, server, { missing: ['shop'], seconds: 15 });
+    assert.equal(code, partialCode, stderr);
+    assert.match(stderr, /^the database shop is left out: .*the dump lacks it\n$/);
+    assert.equal(await restored.sql("SELECT * FROM wiki.t; SHOW DATABASES LIKE 'shop'"), '7\n');
+  });
+
+test("an app of MariaDB stalls no other's dump or load with a new table or a view, and reads no file by a load", async () => {
+  const server = await startServer(mariadb);
+  await server.sql(`${appsOf('creating', 'dumped', 'loaded', 'reading', 'wiki')}
+    CREATE SEQUENCE wiki.ids; CREATE TABLE wiki.pages (n int DEFAULT nextval(wiki.ids))`);
+  const sleepFor = (user: string): string => `IF user() LIKE '${user}@%' THEN DO sleep(3600); END IF; RETURN 1;`;
+  await server.inside(
+    'mariadb -u dumped dumped',
+    `${prepared(`CREATE FUNCTION f() RETURNS int DETERMINISTIC BEGIN ${sleepFor('photoncloud_dump')} END`)}
+    CREATE VIEW v AS SELECT round(1.5, f())`,
+  );
+  await server.inside(
+    'mariadb -u loaded loaded',
+    `SET sql_mode = ORACLE; ${prepared('CREATE PACKAGE p AS FUNCTION g RETURN int DETERMINISTIC; END')}
+    ${prepared(`CREATE PACKAGE BODY p AS FUNCTION g RETURN int DETERMINISTIC AS BEGIN ${sleepFor('photoncloud_load')} END; END`)}
+    CREATE VIEW v AS SELECT round(1.5, loaded.p.g())`,
+  );
+  // With the right to read the file, the sum overflows, and the view is missing.
+  await server.inside(
+    'mariadb -u reading reading',
+    "CREATE VIEW v AS SELECT round(1.5, ~0 + (load_file('/etc/passwd') LIKE 'root%')) n",
+  );
+  await server.inside("mariadb -u creating creating -e 'CREATE TABLE late AS SELECT sleep(3600) n' >/dev/null 2>&1 &");
+  await waitFor('the new table', async () => (await server.sql('SHOW PROCESSLIST')).includes('User sleep'));
+
+  const {
+    code,
+    server: restored,
+    stderr,
+  } = await copy(mariadb, server, { missing: ['creating', 'dumped'], seconds: 15 });
+  assert.equal(code, partialCode, stderr);
+  assert.match(stderr, /the database loaded is without some of its views: .*timed out/);
+  assert.equal(await restored.sql('SELECT * FROM wiki.t, loaded.t; SHOW TABLES IN reading'), '7\t7\nt\nv\n');
 });

@@ -60,6 +60,8 @@ export const dumpPath = '/dump';
 
 export const sqliteFilePrefix = 'sqlite-file=';
 
+const lacksPrefix = 'lacks=';
+
 export const tags = {
   unfinished: unfinishedTag,
   /** No app wrote meanwhile. */
@@ -74,6 +76,8 @@ export const tags = {
   ownDump: 'own-dump',
   /** It is complete only after the load of its dump. */
   load: 'load',
+  /** Its dump lacks databases, whose names have this digest. */
+  lacks: (digest: string): string => lacksPrefix + digest.slice(0, 16),
   /** The load needs a new server of this kind. */
   database: (kind: DatabaseKind): string => `database=${kind}`,
 } as const;
@@ -81,7 +85,8 @@ export const tags = {
 /** Converts a snapshot for the report. Its content is what a restore uses, so a dump without a load does not count. */
 export function toSaved({ atMs, id, tags: own }: Snapshot): SavedSnapshot {
   const ofFiles = [tags.stopped, tags.sqlite].find((tag) => own.includes(tag)) ?? 'files';
-  return { id, at: timestamp(atMs), content: own.includes(tags.load) ? 'dump' : ofFiles };
+  const lacks = own.find((tag) => /^lacks=[0-9a-f]{16}$/.test(tag))?.slice(lacksPrefix.length);
+  return { id, at: timestamp(atMs), content: own.includes(tags.load) ? 'dump' : ofFiles, ...(lacks && { lacks }) };
 }
 
 /** The limit of a report. */

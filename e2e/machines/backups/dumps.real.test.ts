@@ -169,8 +169,8 @@ test('an import into PostgreSQL changes nothing if it fails, and replaces tables
 });
 
 test('after a good dump, a failed one fails the backup instead of copying changing files', async () => {
-  await on.inside('gis', asPostgres('CREATE DATABASE closed ALLOW_CONNECTIONS false'));
-  assert.match(await on.fails(['backup', 'run', 'gis']), /allows no connections: closed/);
+  await on.inside('gis', asPostgres('\\c good\nALTER DATABASE postgres ALLOW_CONNECTIONS false'));
+  assert.match(await on.fails(['backup', 'run', 'gis']), /the dump failed .*not currently accepting connections/);
 });
 
 test('a database in an image without its programs gets a copy of its files, with a warning', async () => {

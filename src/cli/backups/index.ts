@@ -113,7 +113,7 @@ function snapshotTable(found: readonly ListedBackups[], nowMs: number): string[]
       one.id,
       `${service}/${slot}`,
       one.found_at === undefined ? one.at : `${one.at} (unconfirmed)`,
-      contentWords[one.content ?? 'files'],
+      one.lacks === undefined ? contentWords[one.content ?? 'files'] : 'incomplete dump',
       bytesText(one.bytes),
       one.repository === undefined ? one.target : `${one.target} (inherited)`,
       checkOf(one, nowMs),

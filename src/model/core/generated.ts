@@ -160,6 +160,13 @@ export type RunId = string;
  */
 export type BackupContent = 'files' | 'dump' | 'sqlite' | 'stopped';
 /**
+ * If its dump lacks databases of the server: a digest of their names.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "missing_databases".
+ */
+export type MissingDatabases = string;
+/**
  * A SHA-256 in lower-case hex.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -2312,6 +2319,7 @@ export interface Backup {
      */
     at: string;
     content?: BackupContent;
+    lacks?: MissingDatabases;
     /**
      * Size of its content.
      */
@@ -4581,6 +4589,7 @@ export interface SavedSnapshot {
    */
   at: string;
   content: BackupContent;
+  lacks?: MissingDatabases;
 }
 /**
  * Whether a service may call another, and how its calls are secured: key `mtls/policies/{policy_id}`, written by the operator. A policy decides one of them, or both.
@@ -5456,6 +5465,7 @@ export interface SavedSnapshot1 {
    */
   at: string;
   content: BackupContent;
+  lacks?: MissingDatabases;
 }
 /**
  * A snapshot in a repository.
@@ -5470,6 +5480,7 @@ export interface SavedSnapshot2 {
    */
   at: string;
   content: BackupContent;
+  lacks?: MissingDatabases;
 }
 /**
  * A node or a user's device in the WireGuard mesh: key `peers/{address}`. A controller writes it when a machine joins or, after `network enable`, when a node reports its key, and deletes it with the node. `peer add` writes that of a device.

@@ -14,7 +14,7 @@ import { holdOfBackup, holdOn, runningUsers } from '#plan/volumes/holds.ts';
 import { unchecked, withCheck, withRecheck, withReportedDamage } from './damage.ts';
 import { isOwnAt, withInheritedListed } from './inherited.ts';
 import { lossWarning } from './findings.ts';
-import { type Snapshot, withLastOf } from './retention.ts';
+import { type Snapshot, sparingLastDumps, withLastOf } from './retention.ts';
 import { isInherited, isRemote } from './repository.ts';
 import { type RequestResult, resultWrites } from './requests.ts';
 import { hasForeignBackup } from './second-writer.ts';
@@ -112,7 +112,8 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
     );
   const snapshot = running.snapshot ?? status.snapshot?.id;
   if (snapshot === undefined) return fail(attempt, 'the agent reported no backup');
-  const { forget = [], repository } = order.record;
+  const { repository } = order.record;
+  const forget = forgottenBy(entry.record, order.record, status);
   const isKnown = entry.record.snapshots.some((one) => one.id === snapshot && one.target === repository?.target);
   if (isKnown && running.snapshot === undefined)
     return fail(attempt, 'the agent reported an earlier backup as the new one');
@@ -142,12 +143,20 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
     hasMoved(entry.record, order.record) ? undefined : lossWarning(missing, forget),
     status.problem,
   );
+  if (status.snapshot?.lacks !== undefined)
+    return end(attempt, record, { problem: `the backup ${snapshot} is incomplete: ${problem?.slice(0, 900)}` });
   const warning = problem ?? (status.snapshot?.content === 'files' ? changingFilesAdvice : undefined);
   if (order.record.step !== 'final') return end(attempt, record, { snapshot, warning }, problem);
   const { held_at: _held, ...rest } = running;
   write(attempt, 'the backup is saved: start the users again', { ...record, running: { ...rest, snapshot } }, [
     replace(order, { ...order.record, step: 'delete', ...(isShared && { forget: [] }) }),
   ]);
+}
+
+/** Returns the ids of the backups that are deleted after the one in `status`. */
+function forgottenBy({ snapshots }: Backup, { forget = [], repository }: VolumeOrder, status: OrderStatus): string[] {
+  const recorded = snapshots.filter((one) => isOwnAt(one, repository?.target) && one.found_at === undefined);
+  return status.snapshot ? sparingLastDumps(forget, [status.snapshot, ...recorded]) : forget;
 }
 
 /** Returns whether the agent has listed the whole repository of a backup, without finding it. */
@@ -174,8 +183,9 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
   const [target, { nowMs }] = [order.repository?.target ?? '', context.snapshot];
   const { snapshot: saved, snapshots: listed, total_bytes: bytes } = status;
   const isTrusted = !order.repository || !isRemote(order.repository);
+  const forget = forgottenBy(entry.record, order, status);
   const isForgotten = (id: string): boolean =>
-    order.step !== 'final' && status.problem === undefined && !!order.forget?.includes(id);
+    order.step !== 'final' && status.problem === undefined && forget.includes(id);
   // The step after `final` reports the loss, so it must still find these backups in the record.
   const dropsMissing = isTrusted && (order.step !== 'final' || hasMoved(entry.record, order));
   const known = withLastOf(entry.record, order.volumes).flatMap((one): Snapshot[] => {

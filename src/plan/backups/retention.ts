@@ -1,6 +1,6 @@
 // Decides which backups of a slot stay. Pure.
-// Guarantees: the last readable and the last verified backup stay, and the target's minimum retention, whatever `keep`
-// says.
+// Guarantees: the last readable and the last verified backup stay, the last one with each database, and the target's
+// minimum retention, whatever `keep` says.
 // Periods count only if they have a backup, so a pause deletes nothing.
 import type { Backup, BackupSettings, BackupTarget } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -66,6 +66,21 @@ function surplusByTime(
     for (const [newest = 0] of [...periods.values()].slice(0, keep[name as keyof Keep] ?? 0)) kept.add(newest);
   }
   return snapshots.filter((_, index) => !kept.has(index + 1));
+}
+
+/**
+ * Returns those of the ids that are not the last backup with some database. Only the new backup shows which databases
+ * are missing. `snapshots`: newest first, with the new one.
+ */
+export function sparingLastDumps(
+  forget: readonly string[],
+  snapshots: readonly Pick<Snapshot, 'id' | 'lacks'>[],
+): string[] {
+  const complete = snapshots.findIndex(({ lacks }) => lacks === undefined);
+  const recent = complete === -1 ? snapshots : snapshots.slice(0, complete + 1);
+  // The last backup with a database is the newest of those that lack the same others.
+  const kept = [...Map.groupBy(recent, ({ lacks }) => lacks).values()].map(([newest]) => newest?.id);
+  return forget.filter((id) => !kept.includes(id));
 }
 
 /**

@@ -720,6 +720,47 @@ class RemoteCluster extends Cluster {
   }
 }
 
+test('a dump that lacks a database is a failure, and the last backup with each database stays', () => {
+  const cluster = new RemoteCluster();
+  const save = (id: string, lacks?: string): void => {
+    const snapshot = { id: id.repeat(8), at: timestamp(cluster.nowMs), content: 'dump' } as const;
+    const problem = 'the database shop is left out';
+    cluster.report(lacks ? { snapshot: { ...snapshot, lacks: lacks.repeat(16) }, problem } : { snapshot });
+    const [key, { forget }] = [...cluster.plan().prunes][0] ?? assert.fail('no prune');
+    cluster.pruned.set(key, { staying: cluster.ids().filter((one) => !forget.includes(one)) });
+    cluster.run();
+    while (cluster.tasks()[0] === 'verify') cluster.report({ state: 'failed', problem });
+  };
+  const saveNextDay = (id: string, lacks?: string): void => {
+    cluster.run(24 * hourS);
+    while (cluster.tasks()[0] === 'verify') cluster.report({ state: 'failed', problem: 'no' });
+    save(id, lacks);
+  };
+  cluster.addTarget('s3', {
+    storage: { type: 's3', location: 'https://s3.example.com/backups' },
+    min_retention_days: 0,
+  });
+
+  saveNextDay('1');
+  const results = cluster.request('a');
+  save('2', 'a');
+  assert.deepEqual(results(), [
+    { slot: '0', problem: 'the backup 22222222 is incomplete: the database shop is left out' },
+  ]);
+  assert.ok(cluster.problems().includes('data_backup_failed'));
+
+  saveNextDay('3', 'a');
+  for (const id of '456') saveNextDay(id, 'b');
+  assert.deepEqual(cluster.ids(), ['66666666', '33333333', '11111111', '00000001']);
+  cluster.run(2 * hourS);
+  while (cluster.tasks()[0] === 'verify') cluster.report({ state: 'failed', problem: 'no' });
+  assert.deepEqual(cluster.tasks(), [], 'the retries have ended');
+
+  saveNextDay('7');
+  assert.deepEqual(cluster.ids(), ['77777777', '00000001']);
+  assert.ok(!cluster.problems().includes('data_backup_failed'));
+});
+
 test("a node's forged times and lists neither delete nor hide the backups of the minimum retention", () => {
   const cluster = new RemoteCluster();
   for (const days of [10, 10]) {

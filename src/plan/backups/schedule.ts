@@ -260,6 +260,8 @@ function nextRun(
 export const pauseAfterMs = (failures: number, maxMs = 3_600_000): number =>
   Math.min(maxMs, 60_000 * 2 ** (failures - 1));
 
+const maxIncompleteRetries = 4;
+
 /** Returns when the next attempt is due; undefined without a schedule. */
 export function nextAttemptMs(record: Backup, task: Task): number | undefined {
   const dueMs = parseTimestamp((task === 'backup' ? record.due_at : record.verify_due_at) ?? '');
@@ -268,7 +270,9 @@ export function nextAttemptMs(record: Backup, task: Task): number | undefined {
   const retryMs = (parseTimestamp(endedAt) ?? 0) + pauseAfterMs(failures);
   // A backup that a user has requested is retried too, or its problem would stay until the next scheduled one.
   // But only the schedule and a user choose when an app stops.
-  return task === 'backup' && !record.stops ? retryMs : Math.max(dueMs, retryMs);
+  // Nor may a database that stays broken cause a backup of all others each hour.
+  const staysIncomplete = record.snapshots[0]?.lacks !== undefined && failures > maxIncompleteRetries;
+  return task === 'backup' && !record.stops && !staysIncomplete ? retryMs : Math.max(dueMs, retryMs);
 }
 
 interface Start extends Approach {

@@ -64,6 +64,25 @@ test("a backup, a restore, an upgrade and a shell call no app's function as root
   await assertNoTheft();
 });
 
+test("if one app's database cannot be dumped, the other is saved and restored, and no upgrade succeeds", async () => {
+  const failure = async (...args: string[]): Promise<string> => {
+    const { code, stderr, stdout } = await cluster.admin.ctl(args);
+    assert.equal(code, 1, stdout + stderr);
+    return stdout + stderr;
+  };
+  await sql('shop', 'CREATE TABLE `x\nCREATE DATABASE /*!32312 ` (n int)');
+  await sql('wiki', "UPDATE secrets SET text = 'now'");
+  assert.match(await failure('backup', 'run', 'maria'), /is incomplete: the database app_shop is left out/);
+  assert.match(await on.ctl('backup', 'list', 'maria'), /incomplete dump/);
+
+  await cluster.first.must(`docker tag ${databaseImages.mariadb} localhost/mariadb:12`);
+  assert.match(await failure('db', 'upgrade', 'maria', 'localhost/mariadb:12'), /app_shop is left out/);
+  await waitFor('MariaDB', () => sql('shop', 'SELECT * FROM v'));
+
+  assert.match(await failure('backup', 'restore', '--yes', 'maria'), /only partly restored.*app_shop is left out/s);
+  assert.equal(await waitFor('MariaDB', () => sql('wiki', 'SELECT text FROM secrets')), 'now');
+});
+
 const inNotes = (script: string): string => `cd /var/lib/docker/volumes/notes/_data; ${script}`;
 
 test('two files of SQLite have all of a transaction or nothing of it, or else the backup is not verified', async () => {

@@ -2,7 +2,8 @@
 // the login of a dump.
 // Guarantees: the spool has all WAL since a base backup, or is discarded. It and the WAL that the server keeps for it
 // take a limited share of the disk. A replay fails unless it reaches its time.
-import { dumpDatabase, postgres } from './postgres.ts';
+import { dumpDatabase } from './postgres-dump.ts';
+import { postgres } from './postgres.ts';
 
 /**
  * Below the data directory, so that it moves with the data, and ends with it. pg_basebackup and pg_rewind skip a name
@@ -145,9 +146,9 @@ SQL
 if [ "$database" ]; then
   # Another restore may have been under way at that time.
   sql -c 'SET client_min_messages = warning' -c 'DROP DATABASE IF EXISTS ${loadedName}' -c "ALTER DATABASE \"$database\" RENAME TO ${loadedName}"
-  oid=$(date +%s)
+  oid=$(date +%s) work=$(mktemp -d)
   ${dumpDatabase}
-  dump_database ${loadedName} "$dump/$oid.dump"
+  name_reader; dump_database ${loadedName} "$dump/$oid.dump"
   echo "$oid ${loadedName}" >"$dump/databases"; echo 'SELECT;' >"$dump/globals.sql"
 fi
 kill -INT $server; wait $server`;

@@ -3,6 +3,7 @@
 // Guarantees: the tables of databases with the same authors are from one moment. MariaDB calls functions when it opens
 // a view, so a dump opens none as the administrator, and during a load no function has any rights. A load gives no text
 // of a user to the administrator's client as a script. A database whose tables fail is left out.
+import { attempt, leaveOut } from './attempt.ts';
 import type { Scripts } from './scripts.ts';
 
 // With a random password for root, only the app's user is known.
@@ -53,14 +54,15 @@ const showCreate = `concat('SELECT ''', type, '''$end SHOW CREATE ', type, ' ', 
 
 /**
  * Each prints the statements that show definitions in the current database. That of a program follows a line with its
- * type. Views have no such line, because their functions can change how the session prints it.
+ * type. Views have no such line, because their functions can change how the session prints it. A search by
+ * `trigger_schema` would wait for the tables of all databases.
  */
 const listDefinitions = {
   routines: `SELECT ${showCreate} FROM (
     SELECT routine_type type, routine_name name FROM information_schema.routines WHERE ${isCurrent('routine_schema')}
   ) objects ORDER BY type`,
   triggersAndEvents: `SELECT ${showCreate} FROM (
-    SELECT action_order place, 'TRIGGER' type, trigger_name name FROM information_schema.triggers WHERE ${isCurrent('trigger_schema')}
+    SELECT action_order place, 'TRIGGER' type, trigger_name name FROM information_schema.triggers WHERE ${isCurrent('event_object_schema')}
     UNION ALL SELECT 0, 'EVENT', event_name FROM information_schema.events WHERE ${isCurrent('event_schema')}
   ) objects ORDER BY type DESC, place`,
   views: `SELECT concat('SHOW CREATE VIEW ', ${quoted('table_name')}, '$end') FROM information_schema.tables
@@ -162,7 +164,7 @@ dump_tables() {
   elif [ "$owner" = root ]; then write_tables --lock-all-tables "$@"
   else
     write_tables --lock-tables "$@"
-    loaded; failed "its databases are from different moments, because only root can lock their MyISAM, Aria or MEMORY tables together"
+    warn "its databases are from different moments, because only root can lock their MyISAM, Aria or MEMORY tables together"
   fi
   [ ! -e "$work/failed" ]
 }`;
@@ -213,8 +215,46 @@ const chooseHistory = String.raw`if has '\(-H, \)*--dump-history'; then
   by_transaction=$(sql -e "SELECT concat(table_schema, '.', table_name) FROM information_schema.columns
     WHERE hex(table_schema) IN ($schemas) AND generation_expression = 'ROW START' AND data_type = 'bigint' LIMIT 1")
   [ "$by_transaction" ] || options="$options --dump-history"
-  [ -z "$by_transaction" ] || { loaded; failed "it lacks the history of tables, because mariadb-dump refuses that of $by_transaction"; }
+  [ -z "$by_transaction" ] || warn "it lacks the history of tables, because mariadb-dump refuses that of $by_transaction"
 fi`;
+
+/**
+ * Dumps the given databases, from the number after `$number` on. The search for sequences must not wait for the tables
+ * of other apps.
+ */
+const dumpGroup = String.raw`warn() { printf '%s\n' "$1" >>"$work/warnings"; }
+impatiently() { sql --init-command='SET lock_wait_timeout = 0' "$@"; }
+dump_group() {
+  options=$common last=$((number + $#))
+  become_reader "$@"
+  ${chooseHistory}
+  dump_tables "$@"
+  for name; do
+    number=$((number + 1)) collation=$(sql --database="$name" -e 'SELECT @@collation_database')
+    ! grep -aq "^  $quote.* DEFAULT .*val($quote" $number.tables.sql || impatiently --database="$name" -e "${listGrants}" >$number.grants.sql
+    {
+      as_owner show "${listDefinitions.routines}"
+      show "${listDefinitions.triggersAndEvents}"
+      echo VIEW; show "${listDefinitions.views}"
+    } >"$work/rows"
+    LC_ALL=C awk -F '\t' -v number=$number -v collation="$collation" -v prepares="$prepares" -v end="$end" -f "$work/definitions" "$work/rows"
+  done
+}`;
+
+/** The server continues a statement after its client has exited. */
+const endSessions = `end_sessions() {
+  sql -e "SELECT concat('KILL ', id, ';') FROM information_schema.processlist WHERE user = '$1' ORDER BY id" |
+    sql --force 2>/dev/null || true
+}`;
+
+/** Besides a lock, the function of a view can stall a dump, in any state. So only the growth of the files counts. */
+const isStalled = `is_stalled() {
+  previous=$size size=$(ls -ln "$dump" "$work" | awk '{ sum += $5 } END { printf "%.0f", sum / 4096 }')
+  [ "$size" = "$previous" ]
+}`;
+
+/** Takes the place of the tables of a database that the dump lacks, so that each load reports it. */
+const refuseLoad = "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'the dump lacks it';";
 
 // Databases with the same authors form a group, which has its own account and sessions: even a function that runs as
 // its definer can change the settings of the session. Only the administrator may read the routines of other definers,
@@ -230,6 +270,10 @@ END
 ${quoteName}
 ${becomeReader}
 ${dumpTables}
+${attempt}
+${leaveOut}
+${endSessions}
+${isStalled}
 $dumper --help >"$work/help"
 has() { grep -q -e "^ *$1[ =[]" "$work/help"; }
 show() {
@@ -244,28 +288,22 @@ prepares=$(sql -e "PREPARE probe FROM 'DROP EVENT IF EXISTS mysql.probe'; SELECT
 authors=0; [ "$user" != root ] || authors="${authors}"
 sql --raw -e "${listDatabases}" >"$work/groups"
 cut -d ' ' -f 3- "$work/groups" >databases
+${dumpGroup}
 number=0
 for group in $(cut -d ' ' -f 1 "$work/groups" | uniq); do
   grep -a "^$group " "$work/groups" >"$work/group"
   schemas=$(awk '{ printf "%s\047%s\047", (NR > 1 ? "," : ""), $2 }' "$work/group")
   cut -d ' ' -f 3- "$work/group" >"$work/names"
   set --; while IFS= read -r name; do set -- "$@" "$name"; done <"$work/names"
-  options=$common last=$((number + $#))
-  become_reader "$@"
-  ${chooseHistory}
-  dump_tables "$@"
-  [ $number != 0 ] || sequences=$(sql -e "SELECT 1 FROM information_schema.tables WHERE table_type = 'SEQUENCE' LIMIT 1")
+  rm -f "$work/failed"; attempt $stall_limit dump_group "$@"
+  [ -z "$error" ] || end_sessions photoncloud_dump
   for name; do
-    number=$((number + 1)) collation=$(sql --database="$name" -e 'SELECT @@collation_database')
-    [ -z "$sequences" ] || sql --database="$name" -e "${listGrants}" >$number.grants.sql
-    {
-      as_owner show "${listDefinitions.routines}"
-      show "${listDefinitions.triggersAndEvents}"
-      echo VIEW; show "${listDefinitions.views}"
-    } >"$work/rows"
-    LC_ALL=C awk -F '\t' -v number=$number -v collation="$collation" -v prepares="$prepares" -v end="$end" -f "$work/definitions" "$work/rows"
+    number=$((number + 1))
+    if [ "$error" ]; then rm -f $number.*; echo "${refuseLoad}" >$number.tables.sql; leave_out "$name"
+    elif grep -aq '^CREATE TABLE' $number.tables.sql; then loaded; fi
   done
 done
+[ ! -e "$work/warnings" ] || while read -r warning; do failed "$warning"; done <"$work/warnings"
 replace_reader`;
 
 /**
@@ -289,13 +327,25 @@ SQL
 /**
  * A view needs the views that it uses, and their definers need their privileges on single tables and views. So this
  * repeats both while that creates more views.
+ * MariaDB evaluates parts of a view when it creates it, so the views of each database have a time limit.
  */
-const createViews = `try_views() {
-  ! has_grants || administer --force <"$dump/users.sql" >/dev/null 2>&1 || true
+const createViews = `is_stalled() { true; }
+run_file() { sql --force --database="$name" <"$file"; }
+views() {
+  if [ ! -e $number.late ]; then
+    attempt $((stall_limit + $(wc -l <"$file") / 10)) run_file; cat stderr >&2
+    [ "$has_timed_out" ] || return 0
+    end_sessions photoncloud_load; echo "ERROR: timed out after $seconds seconds" >$number.late
+  fi
+  cat $number.late >&2
+}
+programs() { run_file; }
+try_views() {
+  ! has_grants || administer --force <users >/dev/null 2>&1 || true
   number=0
   while IFS= read -r name; do
     file=$dump/$((number += 1)).views.sql
-    [ ! -e "$file" ] || sql --force --database="$name" <"$file" 2>&1 >/dev/null || true
+    [ ! -e "$file" ] || [ -e "$number.absent" ] || views 2>&1
   done <"$dump/databases"
 }
 create_views() {
@@ -305,7 +355,8 @@ create_views() {
 
 // The accounts are loaded twice: definers must exist before their programs, and tables before the privileges on them.
 // Only root@localhost may grant PROXY (error 1698), and MariaDB keeps privileges on dropped objects (1054, 1146, 1305).
-// The accounts may change the password of root, so an administrator of our own continues. Each database has a loader
+// The accounts may change the password of root, so an administrator of our own continues. It lacks FILE, because a
+// view could probe any file with load_file(); so only the first load has the global privileges. Each database has a loader
 // with access to nothing else. No event may run: it could replace a suspended routine. MariaDB's image keeps the password of
 // its health check in a file. A database that is left out is dropped again after each later one, which may have created
 // a placeholder in it. Only accounts that are dumped as tables need FLUSH PRIVILEGES, which would hide an account with
@@ -313,6 +364,8 @@ create_views() {
 const load = String.raw`work=$(mktemp -d); cd "$work"; password=$(cat /proc/sys/kernel/random/uuid)
 check=$(sed -n 's/^password=//p' "$(sql -e 'SELECT @@datadir')/.my-healthcheck.cnf" 2>/dev/null || true)
 ${quoteName}
+${attempt}
+${endSessions}
 ${suspendRoutines}
 ${createViews}
 [ "$(sql -e 'SELECT @@event_scheduler')" != ON ] || sql -e 'SET GLOBAL event_scheduler = OFF'
@@ -326,9 +379,11 @@ users() {
 : >users; [ ! -e "$dump/users.sql" ] || cat "$dump/users.sql" >users
 has_grants || echo 'FLUSH PRIVILEGES;' >>users
 echo "SET GLOBAL max_allowed_packet = 1073741824;
-  CREATE USER $(account) IDENTIFIED BY '$password'; GRANT ALL ON *.* TO $(account) WITH GRANT OPTION;" >>users
+  CREATE USER $(account) IDENTIFIED BY '$password'; GRANT ALL ON *.* TO $(account) WITH GRANT OPTION;
+  REVOKE FILE ON *.* FROM $(account);" >>users
 users --host=localhost --protocol=socket --socket="$(sql -e 'SELECT @@socket')"
 user=photoncloud_load MYSQL_PWD=$password accounts=$(account)
+! has_grants || grep -av '^GRANT [A-Z ,_]* ON \*\.\* TO ' "$dump/users.sql" >users
 sql -e 'SET GLOBAL log_bin_trust_function_creators = 1' 2>/dev/null || true
 tables() {
   quote_name; drop="DROP DATABASE IF EXISTS $identifier"
@@ -346,7 +401,7 @@ for part in tables programs views; do
   while IFS= read -r name; do
     file=$dump/$((number += 1)).$part.sql
     [ -e "$file" ] && [ ! -e "$number.absent" ] || continue
-    if [ $part = tables ]; then tables; else sql --force --database="$name"; fi <"$file" >/dev/null 2>errors && ! grep -aq ^ERROR errors && continue
+    $part <"$file" >/dev/null 2>errors && ! grep -aq ^ERROR errors && continue
     state="without some of its $part"
     if [ $part = tables ]; then : >"$number.absent"; state='left out'; fi
     failed "the database $name is $state: $(grep -a ^ERROR errors | tail -n 1)"
@@ -356,7 +411,7 @@ while [ $number -gt 0 ]; do
   [ -e "$number.absent" ] || ! grep -aq '^CREATE TABLE' "$dump/$number.tables.sql" || loaded
   number=$((number - 1))
 done
-if has_grants; then cat "$dump/users.sql" >users; users; fi
+if has_grants; then users; fi
 sql <resume
 [ -z "$check" ] || for host in localhost 127.0.0.1 ::1; do echo "ALTER USER IF EXISTS healthcheck@'$host' IDENTIFIED BY '$check';"; done | sql
 sql -e "DROP USER $accounts"`;

@@ -1,6 +1,8 @@
-// Dumps and loads PostgreSQL: the roles in `globals.sql`, and each database in `OID.dump`, an archive of pg_dump.
+// Loads PostgreSQL from the files of `postgres-dump.ts`.
 // Guarantees: the superuser runs an app's code only if a superuser's object uses it. A database that fails accepts only
 // superusers.
+import { attempt } from './attempt.ts';
+import { dump } from './postgres-dump.ts';
 import type { Scripts } from './scripts.ts';
 
 // The owner of a database can set its defaults, which would also apply to our sessions.
@@ -8,32 +10,13 @@ const login = `PGUSER=$(value POSTGRES_USER) PGPASSWORD=$(value POSTGRES_PASSWOR
 [ "$PGUSER" ] || PGUSER=postgres
 export PGUSER PGPASSWORD PGHOST=127.0.0.1 PGPORT="$port" PGDATABASE=postgres
 export PGOPTIONS='-c role=none -c search_path=pg_catalog -c default_transaction_read_only=off -c statement_timeout=0'
-PGOPTIONS="$PGOPTIONS -c local_preload_libraries= -c standard_conforming_strings=on"
+PGOPTIONS="$PGOPTIONS -c local_preload_libraries= -c standard_conforming_strings=on -c idle_in_transaction_session_timeout=0 -c lock_timeout=0"
 sql() { psql --no-psqlrc --no-password --quiet --no-align --tuples-only --set ON_ERROR_STOP=1 --set VERBOSITY=terse "$@"; }`;
 
 /**
- * Defines `dump_database NAME FILE`. The owner's client_encoding could turn a character of a definition into a
- * backslash, and so end its quotes. restic finds more unchanged blocks in an archive that is not compressed. A new
- * server can't create the tablespaces, whose directories are missing or have the previous files.
- */
-export const dumpDatabase = `dump_database() {
-  encoding=$(PGDATABASE=$1 sql -c 'SHOW server_encoding')
-  PGDATABASE=$1 pg_dump --no-password --no-tablespaces --encoding="$encoding" --format=custom --compress=0 --file="$2"
-}`;
-
-// An interrupted DROP DATABASE leaves the limit -2.
-const dump = `cd "$dump"
-${dumpDatabase}
-closed=$(sql -c "SELECT datname FROM pg_database WHERE NOT datallowconn AND datname <> 'template0'")
-[ -z "$closed" ] || { echo "could not dump a database that allows no connections: $closed" >&2; exit 1; }
-sql -F ' ' -o databases -c 'SELECT oid, datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY oid'
-while read -r oid name; do dump_database "$name" "$oid.dump"; done <databases
-pg_dumpall --no-password --roles-only --file=globals.sql`;
-
-/**
- * Divides the statements of `globals.sql`: the superuser's own attributes go to `superuser`, and all others to
- * `globals`, except those in the file `existing`. A line between quotes starts no statement: a role can have any text
- * in its settings. The dump doubles each quote.
+ * Divides the statements of `globals.sql`: the superuser's own attributes go to `superuser`, the settings of roles to
+ * `settings`, and all others to `globals`, except those in the file `existing`. A role can have any text in its settings,
+ * even one that does not load. So a line between quotes starts no statement. The dump doubles each quote.
  */
 const divideGlobals = `FILENAME == "existing" { existing[$0]; next }
 function isOwn(verb, rest) { return index($0, verb user rest) == 1 || index($0, verb "\\"" user "\\"" rest) == 1 }
@@ -41,6 +24,8 @@ function isOwn(verb, rest) { return index($0, verb user rest) == 1 || index($0, 
   user = ENVIRON["PGUSER"]
   if (/^--/ || $0 in existing || isOwn("CREATE ROLE ", ";")) next
   file = isOwn("ALTER ROLE ", " WITH ") ? "superuser" : "globals"
+  if (/^ALTER ROLE ([^ "]+|("[^"]*")+) SET /) file = "settings"
+  if (/^.restrict /) print >"settings"
 }
 {
   print >file; gsub(/[^'"]+/, "")
@@ -57,6 +42,9 @@ const inert =
  */
 const deferred = '826 |[0-9]+ [0-9]+ (COMMENT|SECURITY|SUBSCRIPTION) |0 [0-9]+ MATERIALIZED VIEW DATA ';
 
+/** Entries that are taken from `OID.dump.secrets`, if that exists. */
+const secret = '(USER MAPPING|((COMMENT|SECURITY LABEL) - )?SUBSCRIPTION)';
+
 /**
  * Divides the table of contents, whose lines end with an owner, into lists. Prints `LIST ROLE KIND` for each: the role
  * is an oid, 0 for the superuser, or 1 for a role without privileges. `isInert` explains the kinds. The privileges on
@@ -66,7 +54,7 @@ const deferred = '826 |[0-9]+ [0-9]+ (COMMENT|SECURITY|SUBSCRIPTION) |0 [0-9]+ M
  * Event triggers come last, so that the load fires none.
  */
 const divide = `FILENAME == "roles" { name = $0; sub(/^[0-9]+ /, "", name); roles[" " name] = $1; next }
-/^;/ { next }
+/^;/ || hasSecrets && /^[0-9; ]*${secret} / { next }
 /^[0-9]+; [0-9]+ [0-9]+ ((COMMENT|ACL|SECURITY LABEL) - )?DATABASE / { print >"first"; next }
 /^[0-9]+; [0-9]+ [0-9]+ ((COMMENT|SECURITY LABEL) - )?EVENT TRIGGER / { print >"last"; next }
 /^[0-9]+; (${deferred})/ { print >"deferred"; next }
@@ -230,13 +218,30 @@ as_superuser() { if [ "$have_apps_acted" ]; then must restore "$1" --exit-on-err
  * two together can make statements of a text.
  */
 const create = String.raw`create() {
-  pg_restore --create --list --file=contents "$dump/$oid.dump" && LC_ALL=C awk -f divide roles contents >lists &&
+  pg_restore --create --list --file=contents "$dump/$oid.dump" && LC_ALL=C awk -v hasSecrets="$has_secrets" -f divide roles contents >lists &&
     pg_restore --create --use-list=first --file=database "$dump/$oid.dump" || return
   encoding=$(LC_ALL=C sed -n "s/^SET client_encoding = '\(.*\)';$/\1/p" database | head -n 1)
   LC_ALL=C sed -E '1,/^\\connect /{/^CREATE DATABASE (postgres|template1) /d;}' database >create && sql -f create || return
   grep -am 1 '^SET standard_conforming_strings' database | grep -q off || return 0
   [ "$(PGDATABASE=$name sql -c 'SHOW server_encoding')" = "$encoding" ] ||
     { echo "error: its dump is unsafe, with standard_conforming_strings off and the client_encoding $encoding" >&2; return 1; }
+}`;
+
+/**
+ * Defines `in_time COMMAND…` for a step that runs an app's code, which may never return. Nothing tells that from a slow
+ * index, so a database has an hour, and a second for each 100 kB of its archive. A single one delays no other.
+ */
+const inTime = String.raw`${attempt}
+base_limit=3600 count=$(grep -acvE '^[0-9]+ (postgres|template1)$' "$dump/databases" || true)
+is_stalled() { [ "$count" -gt 1 ]; }
+start_clock() { allowed=$((base_limit + $(stat -Lc %s "$dump/$oid.dump") / 100000)) remaining=$allowed; }
+in_time() {
+  began=$(date +%s); attempt $((remaining > 0 ? remaining : 1)) "$@"; remaining=$((remaining + began - $(date +%s)))
+  cat stderr >&2; [ "$error" ] || return 0
+  [ "$has_timed_out" ] || return 1
+  echo "error: its load timed out after $allowed seconds" >&2; is_stopped=1
+  while sessions=$(sql -c "${endSessions}") && [ "$sessions" ]; do sleep 0.1; done
+  return 1
 }`;
 
 // Functions of a user run during a load, for example in a CHECK, and could undo a SET ROLE of the superuser. So each
@@ -248,8 +253,10 @@ sql -o existing -c "SELECT format('CREATE ROLE %I;', rolname) FROM pg_roles"
 cat >divide <<'END'
 ${divideGlobals}
 END
-: >superuser; LC_ALL=C awk -f divide existing "$dump/globals.sql"
+: >superuser; : >settings; LC_ALL=C awk -f divide existing "$dump/globals.sql"
 sql -o /dev/null -f globals
+sql -o /dev/null --set ON_ERROR_STOP=0 --echo-errors -f settings 2>errors
+! refused=$(grep -am 1 'STATEMENT: ' errors) || failed "a role lacks a setting that does not load: $(printf %.200s "${'${refused#*STATEMENT:  }'}")"
 sql -F ' ' -o roles -c 'SELECT CASE WHEN rolsuper THEN 0 ELSE oid END, rolname FROM pg_roles'
 cat >divide <<'END'
 ${divide}
@@ -261,6 +268,7 @@ try() { "$@" </dev/null >/dev/null 2>>errors || is_complete=; }
 restore() { [ ! -s "$1" ] || pg_restore --no-password --no-tablespaces --dbname=application_name=pg_restore --use-list "$@" "$dump/$oid.dump"; }
 ${create}
 ${guardSuperuser}
+${inTime}
 as_owner() {
   loader=photoncloud_$oid$list; role=$(sed -n "s/^$owner //p" roles); [ "$role" ] || role=$loader
   mv "$1" list; : >undo; echo "\set password $password" >variables
@@ -268,7 +276,7 @@ as_owner() {
     (export PGUSER="$loader" PGPASSWORD="$password"; restore list --no-owner --role="$role")
 }
 ${isInert}
-load_as_owner() { try as_owner "$1"; try sql -f undo; }
+load_as_owner() { try in_time as_owner "$1"; try sql -f undo; }
 load_list() {
   if [ "$is_stopped" ]; then :
   elif [ "$owner" = 0 ]; then as_superuser "$1"
@@ -276,16 +284,27 @@ load_list() {
   elif [ "$kind" = parsed ] && [ "$1" != entry ]; then while read -r line; do printf '%s\n' "$line" >entry; load_list entry; done <"$1"
   else with_apps load_as_owner "$1"; fi
 }
-refresh() { try restore deferred; sql -c ANALYZE </dev/null >/dev/null 2>&1 || true; }
+analyze() { sql -c ANALYZE 2>/dev/null || true; }
+refresh() { try in_time restore deferred; [ "$is_stopped" ] || try in_time analyze; }
 timescale() { ! grep -q '^[0-9; ]*EXTENSION - timescaledb $' contents || echo "ALTER DATABASE :\"name\" $1" | sql --set "name=$name"; }
-while read -r oid name; do
+secrets() {
+  [ "$has_secrets" ] || return 0
+  pg_restore --list "$dump/$oid.dump.secrets" | grep -E '^[0-9; ]*${secret} ' >hidden
+  pg_restore --no-password --dbname=application_name=pg_restore --use-list=hidden "$dump/$oid.dump.secrets"
+}
+while IFS= read -r line; do
+  oid=${'${line%% *}'} name=${'${line#* }'}
+  [ -e "$dump/$oid.dump" ] || { failed "the database $name is left out: the dump lacks it"; continue; }
+  has_secrets=; [ ! -e "$dump/$oid.dump.secrets" ] || has_secrets=1
   is_complete=1 is_stopped= have_apps_acted= encoding=; rm -f list* deferred last hazards; : >errors; : >lists
+  start_clock
   must create
   export PGDATABASE="$name" PGCLIENTENCODING="$encoding"
   must begin
   must timescale 'SET timescaledb.restoring = on'
   while read -r list owner kind; do load_list "$list"; [ "$is_stopped" ] || try restore "$list.acl"; done <lists
   try timescale 'RESET timescaledb.restoring'
+  must secrets
   with_apps refresh
   as_superuser last
   must admit

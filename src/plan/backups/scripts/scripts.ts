@@ -10,7 +10,7 @@ export interface Scripts {
   programs: string[];
   /** Sets up the clients. */
   login: string;
-  /** If it saves less than all, it calls `loaded` and `failed MESSAGE`. */
+  /** If it saves less than all, it calls `loaded` and `failed MESSAGE`, and prints each database that it lacks. */
   dump: string;
   /** Runs before a server starts on empty volumes. */
   prepare?: string;

@@ -289,10 +289,10 @@ export class Restic {
 
   /** The bytes that a restore of the snapshot writes. */
   async sizeOf(id: string): Promise<number> {
-    const ended = await this.#must('read', ['stats', '--mode=restore-size', '--json', '--no-lock', id], {
-      hasOutput: true,
-    });
-    if (ended.lines.some(isSkipped)) throw this.#explain('read', ended);
+    const ended = await this.#run(['stats', '--mode=restore-size', '--json', '--no-lock', id], { hasOutput: true });
+    // In version 0.18.0, `stats` crashes at a directory that it cannot read. `ls` says why it cannot.
+    if (ended.code !== 0) await this.#must('read', ['ls', '--no-lock', id], { hasOutput: true, onOutput: () => {} });
+    if (ended.code !== 0 || ended.lines.some(isSkipped)) throw this.#explain('read', ended);
     return (JSON.parse(String(ended.output)) as { total_size: number }).total_size;
   }
 

@@ -119,6 +119,8 @@ const cleanUpMs = 10_000;
 const mostOutputBytes = 268_435_456;
 /** About 30,000 snapshots. A node can forge large ones, and the controller parses the list at once. */
 const maxListBytes = 33_554_432;
+/** The exit code of a panic in Go. */
+const crashCode = 2;
 const incompleteCode = 3;
 /** Names a parent that restic could not use. */
 const parentTag = 'parent=';
@@ -290,8 +292,8 @@ export class Restic {
   /** The bytes that a restore of the snapshot writes. */
   async sizeOf(id: string): Promise<number> {
     const ended = await this.#run(['stats', '--mode=restore-size', '--json', '--no-lock', id], { hasOutput: true });
-    // In version 0.18.0, `stats` crashes at a directory that it cannot read. `ls` says why it cannot.
-    if (ended.code !== 0) await this.#must('read', ['ls', '--no-lock', id], { hasOutput: true, onOutput: () => {} });
+    // Version 0.18.0 crashes at a directory that it cannot read, also in `ls`. Only a check says why it cannot.
+    if (ended.code === crashCode) await this.check();
     if (ended.code !== 0 || ended.lines.some(isSkipped)) throw this.#explain('read', ended);
     return (JSON.parse(String(ended.output)) as { total_size: number }).total_size;
   }

@@ -81,3 +81,20 @@ test('a restored copy restores what it has inherited, and deletes no backup of t
   assert.doesNotMatch(await spare.must('photoncloud-ctl backup list notes 2>&1'), /inherited/);
   assert.match(await ofOriginal(), new RegExp(later));
 });
+
+test('a backup of a clone, which writes to the same repository, stops the deletions there, and is a problem', async () => {
+  const password = /RESTIC_PASSWORD=(\S+)/.exec(await on.ctl(['backup', 'access', 'notes']))?.[1] ?? assert.fail();
+  const repository = (await first.must(`echo ${root}/*-????????/_/notes/0`)).trim();
+  const snapshots = async (): Promise<string[]> => (await first.must(`ls ${repository}/snapshots`)).trim().split('\n');
+  await listed(first, new RegExp(`${await savedBy(first)} .* readable`));
+  await first.must(
+    `echo clone | RESTIC_PASSWORD=${password} runuser -u far -- restic -r ${repository} --no-cache backup --stdin`,
+  );
+  const earlier = await snapshots();
+
+  await savedBy(first);
+  await savedBy(first);
+  await listed(first, new RegExp(`${await savedBy(first)} .* readable`));
+  assert.deepEqual([...new Set(earlier).difference(new Set(await snapshots()))], []);
+  assert.match((await first.run('photoncloud-ctl problems')).stdout, /has new backups that this cluster has not made/);
+});

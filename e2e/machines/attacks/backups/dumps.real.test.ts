@@ -70,7 +70,7 @@ test("if one app's database cannot be dumped, the other is saved and restored, a
     assert.equal(code, 1, stdout + stderr);
     return stdout + stderr;
   };
-  await sql('shop', 'CREATE TABLE `x\nCREATE DATABASE /*!32312 ` (n int)');
+  await sql('shop', 'CREATE TABLE `x\nCREATE DATABASE /*!32312 y` (n int)');
   await sql('wiki', "UPDATE secrets SET text = 'now'");
   assert.match(await failure('backup', 'run', 'maria'), /is incomplete: the database app_shop is left out/);
   assert.match(await on.ctl('backup', 'list', 'maria'), /incomplete dump/);

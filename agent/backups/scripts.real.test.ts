@@ -766,7 +766,7 @@ async function hold(server: Server, client: string, statements: string): Promise
   await waitFor('the lock', () => server.inside(`grep held ${file}`));
 }
 
-// The condition of an extension's table stands in for CVE-2024-7348, which this server has fixed.
+// The condition of an extension's table imitates CVE-2024-7348, which this server has fixed.
 test("if pg_dump calls a function of an app, that has no rights beyond the app's database", async () => {
   const server = await startServer(postgres);
   await server.sql(String.raw`CREATE USER app; CREATE USER neighbour; CREATE DATABASE shop OWNER app; CREATE DATABASE wiki OWNER neighbour;

@@ -228,7 +228,7 @@ const create = String.raw`create() {
 }`;
 
 /**
- * Defines `in_time COMMAND…` for a step that runs an app's code, which may never return. Nothing tells that from a slow
+ * Defines `in_time COMMAND…` for a step that runs an app's code, which may never return. That looks like a slow
  * index, so a database has an hour, and a second for each 100 kB of its archive. A single one delays no other.
  */
 const inTime = String.raw`${attempt}

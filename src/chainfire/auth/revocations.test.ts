@@ -11,6 +11,7 @@ import * as wire from '#chainfire/wire/etcd.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type StoreClient, storeUser } from '#plan/access/access-roles.ts';
+import { userFingerprint } from '#plan/certificates/revocation.ts';
 
 const certificates = new StoreCertificates('prod');
 let server: RunningServer;
@@ -101,4 +102,12 @@ test('a revoked certificate is refused, and its open watches end; only records o
   await assert.rejects(watch.next());
   assert.equal(await isAccepted(stolen.connect()), false);
   assert.ok(await isAccepted(other.connect()));
+});
+
+test('a revocation by name, which any operator can write, locks out neither a controller nor a node', async () => {
+  const atMs = Date.now() + 3_600_000;
+  for (const client of [{ kind: 'node', name: 'a' }, { kind: 'controller' }] as const) {
+    await revoke(userFingerprint(storeUser('prod', client)), { atMs });
+    assert.ok(await isAccepted(clientOf(client).connect()), client.kind);
+  }
 });

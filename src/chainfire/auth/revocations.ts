@@ -8,6 +8,7 @@ import { contain } from '#platform/exceptions.ts';
 import type { RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import { isOperatorUser } from '#plan/access/access-roles.ts';
 import { issuedAtOf } from '#plan/certificates/lifetime.ts';
 import { isRefused, userFingerprint } from '#plan/certificates/revocation.ts';
 import { KeyValue } from '#chainfire/wire/etcd.ts';
@@ -31,7 +32,7 @@ export interface RevocationsOptions {
 interface Shown {
   clusterId: string;
   fingerprint: string;
-  userFingerprint: string;
+  user: string;
   issuedAtMs: number;
 }
 
@@ -56,7 +57,7 @@ export class Revocations {
     const shown = {
       clusterId: subject.O,
       fingerprint: fingerprint256.replaceAll(':', '').toLowerCase(),
-      userFingerprint: userFingerprint(String(subject.CN)),
+      user: String(subject.CN),
       issuedAtMs: issuedAtOf({ notBefore: Date.parse(from), notAfter: Date.parse(to) }),
     };
     this.#open.set(socket, shown);
@@ -69,12 +70,13 @@ export class Revocations {
   }
 
   #check(socket: TLSSocket, shown: Shown): boolean {
-    const { clusterId, fingerprint, issuedAtMs } = shown;
+    const { clusterId, fingerprint, issuedAtMs, user } = shown;
     const isLater = (record: RevokedCertificate): boolean =>
       (parseTimestamp(record.revoked_at) ?? Infinity) >= issuedAtMs;
     const isRevoked =
       this.#hasRecord(clusterId, fingerprint, (record) => isRefused(record, Date.now())) ||
-      this.#hasRecord(clusterId, shown.userFingerprint, isLater);
+      // Any operator can write such a record. For a controller, it would also lock out root, which could delete it.
+      (isOperatorUser(user) && this.#hasRecord(clusterId, userFingerprint(user), isLater));
     if (!isRevoked) return true;
 
     socket.destroy();

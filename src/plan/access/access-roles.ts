@@ -60,6 +60,11 @@ export function isNodeUser(user: string): boolean {
   return user.startsWith('node-');
 }
 
+/** Checks whether a name from `storeUser` is that of a user with photoncloud-ctl. */
+export function isOperatorUser(user: string): boolean {
+  return user.startsWith('operator');
+}
+
 /** etcd's own role with all rights, including users and the keys of other clusters. Only this role can manage users. */
 export const rootRole = 'root';
 

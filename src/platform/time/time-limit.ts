@@ -1,5 +1,5 @@
 // Interrupts a pure computation that takes too long, even within a regular expression (ADR 49).
-// Guarantees: only processor time counts, so a busy or paused machine delays a computation, but does not fail it.
+// Guarantees: `runWithin` counts only processor time, so a busy or paused machine delays a computation, but does not fail it.
 import { Script } from 'node:vm';
 import { processorMs } from './clock.ts';
 
@@ -7,25 +7,32 @@ import { processorMs } from './clock.ts';
 const workName = 'photoncloudLimitedWork';
 const script = new Script(`${workName}()`);
 
+/** Runs `work` once, and interrupts it anywhere after `timeoutMs` on the wall clock. Returns undefined then. */
+export function tryWithin<T>(timeoutMs: number, work: () => T): { result: T } | undefined {
+  const { stackTraceLimit } = Error;
+  try {
+    Reflect.set(globalThis, workName, work);
+    return { result: script.runInThisContext({ timeout: timeoutMs, displayErrors: false }) as T };
+  } catch (thrown) {
+    if ((thrown as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw thrown;
+    return undefined;
+  } finally {
+    Reflect.set(globalThis, workName, undefined);
+    // An interruption skips the `finally` blocks of the work, and the evaluation of CEL restores this in one.
+    Error.stackTraceLimit = stackTraceLimit;
+  }
+}
+
 /**
  * Runs `work`, which may be interrupted anywhere, and repeated. After about `maxMs` of processor time, and at least
  * half of that, returns the result of `onTimeout` instead.
  */
 export function runWithin<T>(maxMs: number, work: () => T, onTimeout: () => T): T {
-  const { stackTraceLimit } = Error;
   // The timeout counts the time of other programs too, so work that got little of it runs again.
-  for (let timeout = Math.ceil(maxMs); ; timeout *= 2) {
+  for (let timeoutMs = Math.ceil(maxMs); ; timeoutMs *= 2) {
     const beginMs = processorMs();
-    try {
-      Reflect.set(globalThis, workName, work);
-      return script.runInThisContext({ timeout, displayErrors: false }) as T;
-    } catch (thrown) {
-      if ((thrown as NodeJS.ErrnoException).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw thrown;
-    } finally {
-      Reflect.set(globalThis, workName, undefined);
-      // An interruption skips the `finally` blocks of the work, and the evaluation of CEL restores this in one.
-      Error.stackTraceLimit = stackTraceLimit;
-    }
+    const done = tryWithin(timeoutMs, work);
+    if (done) return done.result;
     if (processorMs() - beginMs >= maxMs / 2) return onTimeout();
   }
 }

@@ -6,7 +6,7 @@ import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { systemRandom } from '#platform/random.ts';
-import { processorMs, systemClock } from '#platform/time/clock.ts';
+import { systemClock } from '#platform/time/clock.ts';
 import { Election } from '#store/election.ts';
 import { openEtcd, type StoreOptions } from '#store/etcd/client.ts';
 import { TestLog } from '#store/testing/helpers.ts';
@@ -53,13 +53,9 @@ async function startLeader(t: TestContext, ttlS: number, deadlineMs?: number) {
   });
   const { fence } = await waitFor('the lead', async () => election.leadership());
 
-  /** Computes for longer than brief work may, and then blocks without the processor, which other tests need. */
+  /** Gets no processor time, as on a busy machine. */
   const runLongWork = (ms: number): void => {
-    const busyUntilMs = processorMs() + 1200;
-    const work = (): void => {
-      while (processorMs() < busyUntilMs);
-      block(ms);
-    };
+    const work = (): void => void block(ms);
     leaseThread.runWithin(60_000, work, () => assert.fail('timed out'));
   };
   const isFenceValid = async (): Promise<boolean> => (await store.transact([fence], [])).succeeded;

@@ -5,7 +5,7 @@
 import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } from 'node:worker_threads';
 import type { Log, Timer } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
-import { runWithin } from '#platform/time/time-limit.ts';
+import { runWithin, tryWithin } from '#platform/time/time-limit.ts';
 import type { OnRenewed } from '#store/lease.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { startThread } from './program.ts';
@@ -40,14 +40,9 @@ export class LeaseThread {
   /** As `runWithin`, but the leases are renewed meanwhile. */
   readonly runWithin: typeof runWithin = (maxMs, work, onTimeout) => {
     if (maxMs <= briefMs || this.#leases.size === 0) return runWithin(maxMs, work, onTimeout);
-    if (!this.#thread) {
-      const brief = runWithin(
-        briefMs,
-        () => ({ result: work() }),
-        () => undefined,
-      );
-      if (brief) return brief.result;
-    }
+    // On the wall clock, as the leases expire: on a busy machine, work may take long to get any processor time.
+    const brief = this.#thread ? undefined : tryWithin(briefMs, work);
+    if (brief) return brief.result;
     return this.#whileRenewing(() => runWithin(maxMs, work, onTimeout));
   };
 

@@ -8,7 +8,7 @@ import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { deployStack } from '#ops/stacks/deploy.ts';
 import { readContent, readStackRecord, readVariables } from '#ops/stacks/record.ts';
-import { setStackVariables } from '#ops/stacks/redeploy.ts';
+import { rollbackStack, setStackVariables } from '#ops/stacks/redeploy.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
@@ -408,4 +408,37 @@ test("an admin installs no template on Podman before the node's policy allows it
   });
   assert.deepEqual(await readRecords(context, 'service'), []);
   assert.equal(await app(context, 'install', 'notes', '--as', 'other', '--host', 'notes.local'), timedOut);
+});
+
+async function deployOwnFile(context: TestContext): Promise<void> {
+  const files = { '/notes/compose.yaml': { kind: 'file', text: 'services: { web: { image: own } }' } } as const;
+  const bundle = { names: ['compose.yaml'], directory: '/notes', env_files: [], profiles: [], variables: {}, files };
+  await collect(deployStack({ ...context, directories: noDirectories }, { stack: 'notes', bundle }));
+}
+
+const isMarked = async (context: TestContext, name: string): Promise<boolean | undefined> =>
+  (await readRecord(context, 'service', [name]))?.run?.by_deployer;
+
+test("a service that an admin's update of an app adds counts as the template's", async () => {
+  const { context, git } = await cluster();
+  await app(context, 'install', 'notes', '--host', 'notes.local');
+  // As release 2.0.0 has written it.
+  const { by_deployer: _mark, ...record } = (await readStackRecord(context, 'notes')) ?? assert.fail();
+  await putAs(context, keyOf('demo', 'stack', 'notes'), record);
+
+  const file = 'blueprints/notes/docker-compose.yml';
+  git.push(url, { ...catalogFiles(), [file]: `${catalogFiles()[file]}  added:\n    image: added\n` });
+  await ctl(context, 'catalog', 'update');
+  await app(context, 'update', 'notes');
+  assert.equal(await isMarked(context, 'notes-added'), true);
+});
+
+test("an admin's rollback from its own file to a template counts as the template's", async () => {
+  const { context } = await cluster();
+  await app(context, 'install', 'notes', '--host', 'notes.local');
+  await deployOwnFile(context);
+  assert.equal(await isMarked(context, 'notes-web'), undefined);
+
+  await collect(rollbackStack(context, { stack: 'notes', to: 1 }));
+  assert.deepEqual([await imageOf(context), await isMarked(context, 'notes-web')], ['notes:1', true]);
 });

@@ -7657,7 +7657,7 @@ export interface Stack {
     git?: GitSource;
   };
   /**
-   * A deployer has written this record, so a deployment of its kept files counts as that of a deployer.
+   * A deployer has written this record, or a commit or a template was deployed. So a deployment of its kept files counts as that of a deployer.
    */
   by_deployer?: boolean;
   /**

@@ -36,11 +36,16 @@ export interface Claim {
   /** The services that it deletes at once, and those that `pruneStack` deletes later. */
   deleted?: readonly Service[];
   dropped?: readonly Service[];
-  /** Absent if the files stay as they are. `backup`: the settings at their top. */
-  files?: { content: Content; variables: PlannedVariables; source: Stack['source']; backup: Stack['backup'] } & Pick<
-    Stack,
-    'overrides'
-  >;
+  /** Absent if the files stay as they are. */
+  files?: Pick<Stack, 'overrides'> & {
+    content: Content;
+    variables: PlannedVariables;
+    /** They are those of a commit or a template, which an edit or a rollback can deploy again. */
+    isForeign: boolean;
+    source: Stack['source'];
+    /** The settings at their top. */
+    backup: Stack['backup'];
+  };
 }
 
 /** Checks whether a change is that of a service or a job. */
@@ -110,6 +115,7 @@ export async function* asDeployment(
     return {
       ...next,
       ...(files && { backup: backupAfter(record, files.backup) }),
+      ...(files?.isForeign && { by_deployer: true }),
       deployments: keptOf([deployment, ...previous]),
     };
   });

@@ -243,6 +243,11 @@ function storedPartsOf(
   return { ofDeployers, isStored: isKept(basis) || (isOfOthers && mayGrant) };
 }
 
+/** Checks whether a deployment brings the files of a commit or a template. The update of an app has the basis of an edit. */
+function hasForeignFiles({ origin }: DeployInput, { type }: Basis): boolean {
+  return type === 'commit' || type === 'template' || (type === 'edit' && origin?.type === 'template');
+}
+
 /** A preview also has the notes that an earlier deployment has shown. */
 async function* planStack(
   context: StackContext,
@@ -279,7 +284,8 @@ async function* planStack(
       message: `${image} stays as it was last built. To deploy changes of its source files, add --build`,
     };
   const { isStored, ofDeployers } = storedPartsOf(given, variables, converted, ofData?.mayGrant === true);
-  const isByDeployer = ofDeployers.length > 0 || (isKept(basis) ? read.by_deployer === true : basis.type !== 'own');
+  const isByDeployer =
+    hasForeignFiles(input, basis) || ofDeployers.length > 0 || (isKept(basis) && read.by_deployer === true);
   const idle = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...idle]))
     yield { type: 'warning', message };
@@ -565,6 +571,7 @@ export async function* deployBundle(
   const files = {
     content: await contentOf(context, input, plan, overridesAfter(read, basis)),
     variables,
+    isForeign: hasForeignFiles(input, basis),
     source: input.source,
     backup: converted.backup,
     overrides: overridesAfter(read, basis),

@@ -314,12 +314,15 @@ test('inherited backups are deleted only if their cluster has saved nothing sinc
 });
 
 async function archive() {
-  const { password, repository, server } = await node();
+  const { dir, password, repository, server } = await node();
   await openThroughController(server);
   const restic = new Restic(repository, { password }, { server });
   const controller = new Repository(rclones, repository, { ...keys, password });
+  // As the WAL is, in a directory: restic ignores the parent of its standard input.
+  const spool = `${dir}-spool`;
+  mkdirSync(spool);
   return {
-    save: async (parent?: string) => (await restic.backup({ name: 'f', content: randomBytes(9) }, { parent })).id,
+    save: async (parent?: string) => (await restic.backup([spool], { parent })).id,
     prune: async (saved: string, since: string) => {
       const { hasSecondWriter } = await controller.prune({ forget: [], keep: [saved], saved, since });
       return [hasSecondWriter, (await restic.snapshots()).map(({ id }) => id)];

@@ -239,6 +239,22 @@ test('missing data ends the wait with advice, unless an operator has abandoned t
   }
 });
 
+test('a member without its data does not end the wait while it can clone another one', async () => {
+  const context = await cluster();
+  const volumes = [{ source: 'data', target: '/data', per_slot: true, replicated: true }];
+  const members = serviceOf('shop-web', {
+    run: { image: 'shop-web:2', volumes },
+    subsets: [{ name: 'primary', path: '/primary' }],
+  });
+  const volume = { service: 'shop-web', slot: '0', node_id: 'n', sources: ['data'], copies: { data: 'first' } };
+  await putAs(context, keyOf('demo', 'volume', 'shop-web', '0'), { ...volume, created_at: since });
+  await put(context, members);
+  const waiting = await apply(context, { ...members, replicas: 2 });
+  await report(context, 'shop-web', { instance_id: 'shop-web-1', slot: 1, state: 'ready' }, { ready: 1, updated: 1 });
+  await report(context, 'shop-web', failing(reasonOf('copy_missing', { problem: 'it is missing', volumes: ['data'] })));
+  assert.equal(await waiting.code(), 3, context.printed.err);
+});
+
 test('the table of services names a replica that waits for a decision about its data', async () => {
   for (const reason of [
     reasonOf('copy_missing', { problem: 'the data of data is missing', volumes: ['data'] }),

@@ -18,6 +18,7 @@ import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
 import { missingCopies } from '#plan/volumes/copies.ts';
 import { copiesOf } from '#plan/volumes/copy-ids.ts';
 import { desiredOf } from '#model/apps/defaults.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { isBuildFailure } from '#plan/apps/rollouts/builds.ts';
 
 const kinds = ['service', 'service-status', 'grant'] as const;
@@ -87,7 +88,12 @@ export function missingData(
   const lacking = instances.find(
     (one) => desiredOf(one) === 'running' && missingCopies(one).some((source) => isExpected(source, one.node_id)),
   );
-  return lacking && failedProgressOf(lacking, 'not started');
+  if (!lacking) return undefined;
+
+  // The controller lets a member clone its primary, without a decision.
+  const { run } = mirroredEntry(clusterId, mirror, 'service', lacking.service)?.record ?? {};
+  const hasSource = replicatedVolumeOf(run) && instances.some(({ state }) => state === 'ready');
+  return hasSource ? undefined : failedProgressOf(lacking, 'not started');
 }
 
 /**

@@ -217,6 +217,9 @@ export type FindDatabases = (app: {
 export interface CloseApp {
   /** Refuses or accepts new connections on all its interfaces. */
   network(pid: number, isClosed: boolean): Promise<void>;
-  /** Covers one of its directories with an empty one, so that no other container sees the sockets that it creates. */
-  directory(pid: number, path: string): Promise<void>;
+  /**
+   * Covers one of its directories with an empty one, so that no other container sees the sockets that it creates. Returns
+   * false if the app needs that directory's content.
+   */
+  directory(pid: number, path: string): Promise<boolean>;
 }

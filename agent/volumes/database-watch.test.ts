@@ -127,7 +127,7 @@ function closings(bed: Bed): string[] {
   const calls: string[] = [];
   bed.closeApp = {
     network: async (_pid, closes) => void calls.push(closes ? 'close' : 'open'),
-    directory: async (_pid, path) => void calls.push(path),
+    directory: async (_pid, path) => calls.push(path) > 0,
   };
   return calls;
 }
@@ -158,6 +158,26 @@ for (const [database, covered] of [
       await started(bed, { ...starting, inUse: [database] }, { databases: [recorded], run: { ...run, volumes } });
       assert.deepEqual(calls, covered);
     }));
+
+test('if a user accepts a new database during its creation, it restarts once, so that others see its socket', () =>
+  withBed(async (bed) => {
+    const calls = closings(bed);
+    const volumes = [...run.volumes, { source: 'socket', target: '/run/postgresql' }];
+    const disk = await started(
+      bed,
+      { ...starting, inUse: [fresh] },
+      { databases: [recorded], run: { ...run, volumes } },
+    );
+    const key = keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0');
+    await bed.put(key, { ...(await bed.read<Assignment>(key)), databases: [recorded, { id: 'any' }] });
+    await bed.clock.advance(10_000);
+    assert.equal((await bed.instance('web-0'))?.restarts, undefined);
+
+    disk.view = serving(fresh);
+    await bed.clock.advance(120_000);
+    assert.deepEqual([await stateOf(bed), calls], [ready, ['/run/postgresql']]);
+    assert.equal((await bed.instance('web-0'))?.restarts, 1);
+  }));
 
 const known = { databases: [recorded] };
 const restored = { databases: [recorded, { id: 'any', volume: 'data' }] };

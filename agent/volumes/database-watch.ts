@@ -38,7 +38,8 @@ interface Watched {
   timer?: Timer;
   /** Absent until this agent has set it: a previous agent may have closed the network. */
   isNetworkClosed?: boolean;
-  hasCoveredSockets?: boolean;
+  hasCheckedSockets?: boolean;
+  covered?: DatabaseView['covered'];
 }
 
 interface DatabaseWatchOptions {
@@ -132,7 +133,7 @@ export class DatabaseWatch implements Part {
     const isApplied = pid === undefined || (await this.#applyClosing(watched, pid, view));
     if (this.#watched.get(name) !== watched) return;
 
-    watched.view = view;
+    watched.view = view && watched.covered ? { ...view, covered: watched.covered } : view;
     if (!sameJson(before, watched.view)) onChange(name);
     const work = withView(watched.work, watched.view);
     const hasStarted = found?.isServing || found?.listens;
@@ -147,10 +148,11 @@ export class DatabaseWatch implements Part {
   async #applyClosing(watched: Watched, pid: number, view: DatabaseView | undefined): Promise<boolean> {
     const { closeApp, log } = this.#options;
     const work = withView(watched.work, view);
-    const [closes, mounts] = [isClosed(work), watched.hasCoveredSockets ? [] : socketMountsOf(work)];
+    const [closes, mounts] = [isClosed(work), watched.hasCheckedSockets ? [] : socketMountsOf(work)];
     try {
-      watched.hasCoveredSockets ||= mounts.length > 0;
-      for (const path of mounts) await closeApp?.directory(pid, path);
+      watched.hasCheckedSockets ||= mounts.length > 0;
+      for (const path of mounts)
+        if (await closeApp?.directory(pid, path)) watched.covered = view?.inUse.map(({ id }) => id);
 
       if (hasFurtherAddresses(work.assignment) && closes !== watched.isNetworkClosed)
         await closeApp?.network(pid, closes);

@@ -145,6 +145,13 @@ export function socketMountsOf(work: Work): string[] {
     .filter((target) => transient.test(target) && !inUse.some(({ path }) => `${path}/`.startsWith(`${target}/`)));
 }
 
+/** Returns why an app must restart: its database was accepted after the agent had covered its sockets for this run. */
+export function whyUncover(work: Work): Reason | undefined {
+  const { covered = [], inUse = [], isServing } = work.memory.databases ?? {};
+  const isHidden = isServing && inUse.some(({ id }) => covered.includes(id));
+  return isHidden && !newDatabaseOf(work) ? reasonOf('socket_covered', {}) : undefined;
+}
+
 /** Returns the databases to record for the slot; undefined if the agent knows none yet. */
 export function databasesToReport(work: Work): KnownDatabase[] | undefined {
   const { inUse = [], isServing, older = [] } = work.memory.databases ?? {};

@@ -203,6 +203,8 @@ export interface DatabaseView {
   isLate?: boolean;
   /** The entries `any` of its assignment. The first report uses them up, but they hold for all that this run opens. */
   decisions?: readonly KnownDatabase[];
+  /** The ids of the databases that were in use when the agent covered a mount for sockets. */
+  covered?: readonly string[] | undefined;
 }
 
 /** A certificate on this node's disk. */

@@ -374,13 +374,13 @@ async function save(at: Attempt, additions: Addition[]): Promise<number> {
 
 async function resultOf({ run, session }: Attempt) {
   const all = await session.restic.snapshots();
-  const own = all.find((snapshot) => snapshot.tags.includes(orderTag(run)));
+  const [own, earlier] = all.filter((snapshot) => snapshot.tags.includes(orderTag(run)));
   if (!own) throw new PhotonError('process_failed', 'the repository does not list the new snapshot');
-  return {
-    all,
-    own,
-    progress: { snapshot: toSaved(own), snapshots: all.filter(isFinished).slice(0, mostListed).map(toSaved) },
-  };
+
+  const snapshots = all.filter(isFinished).slice(0, mostListed).map(toSaved);
+  const progress: Progress = { snapshot: toSaved(own), snapshots };
+  if (earlier) progress.was_repeated = true;
+  return { all, own, progress };
 }
 
 /** Deletes old snapshots and returns the result. The backup has succeeded even if the target refuses to delete. */

@@ -146,3 +146,10 @@ test('a node repairs its directory, restores the undamaged files, and verifies a
   await app.run('verify', { maintenance: { work: 'delete_damaged', damaged: [id] } });
   assert.equal((await app.run('verify')).is_damaged, undefined);
 });
+
+test('an order that runs again after a restart of the agent reports that it has saved twice', async (t) => {
+  const app = appOn(t);
+  const run = () => app.run('backup', { order_id: 'repeated' });
+  assert.deepEqual([(await run()).was_repeated, (await run()).was_repeated], [undefined, true]);
+  assert.equal((await app.backUp()).was_repeated, undefined);
+});

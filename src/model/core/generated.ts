@@ -5380,6 +5380,10 @@ export interface OrderStatus {
    */
   snapshots?: SavedSnapshot2[];
   /**
+   * After a backup: an interrupted run of this order has saved a snapshot too.
+   */
+  was_repeated?: boolean;
+  /**
    * After a verification: whether the backup has databases, and each has loaded or passed its check.
    */
   opened?: boolean;
@@ -8478,6 +8482,10 @@ export interface OrderStatus1 {
    * @maxItems 100
    */
   snapshots?: SavedSnapshot2[];
+  /**
+   * After a backup: an interrupted run of this order has saved a snapshot too.
+   */
+  was_repeated?: boolean;
   /**
    * After a verification: whether the backup has databases, and each has loaded or passed its check.
    */

@@ -14,7 +14,7 @@ import { holdOfBackup, holdOn, runningUsers } from '#plan/volumes/holds.ts';
 import { unchecked, withCheck, withRecheck, withReportedDamage } from './damage.ts';
 import { isOwnAt, withInheritedListed } from './inherited.ts';
 import { lossWarning } from './findings.ts';
-import { type Snapshot, sparingLastDumps, withLastOf } from './retention.ts';
+import { hasRoomForFound, type Snapshot, sparingLastDumps, withLastOf } from './retention.ts';
 import { isInherited, isRemote } from './repository.ts';
 import { type RequestResult, resultWrites } from './requests.ts';
 import { hasForeignBackup } from './second-writer.ts';
@@ -128,7 +128,7 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   // A backup with a stop lists the repository in two steps.
   const isShared =
     (entry.record.second_writer_at ?? '') > running.started_at ||
-    (!hasMoved(entry.record, order.record) && hasForeignBackup(entry.record, status.snapshots ?? [], snapshot));
+    (!hasMoved(entry.record, order.record) && hasForeignBackup(entry.record, status, snapshot));
   if (isShared) record.second_writer_at = now;
   delete record.was_cancelled;
   if (repository && isRemote(repository))
@@ -205,12 +205,7 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
     });
   }
   for (const other of listed ?? []) {
-    // They must not push recorded backups out of the record.
-    if (
-      known.length >= most.recorded - most.reported ||
-      known.some((one) => one.id === other.id && one.target === target)
-    )
-      continue;
+    if (!hasRoomForFound(known) || known.some((one) => one.id === other.id && one.target === target)) continue;
     const at = timestamp(Math.min(parseTimestamp(other.at) ?? 0, startedMs));
     known.push({ ...other, target, at, ...(!isTrusted && { found_at: timestamp(nowMs) }) });
   }

@@ -68,6 +68,9 @@ function surplusByTime(
   return snapshots.filter((_, index) => !kept.has(index + 1));
 }
 
+/** Checks whether a record takes a snapshot that an agent has found. Those must not push recorded backups out of it. */
+export const hasRoomForFound = (recorded: readonly Snapshot[]): boolean => recorded.length < 200;
+
 /**
  * Returns those of the ids that are not the last backup with some database. Only the new backup shows which databases
  * are missing. `snapshots`: newest first, with the new one.

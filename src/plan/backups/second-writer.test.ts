@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Backup } from '#model/core/generated.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
-import { surplusOfArchive } from './second-writer.ts';
+import { hasForeignBackup, surplusOfArchive } from './second-writer.ts';
 
 /** Returns snapshots of one day, of which each continues the one before. */
 const chainOf = (day: number, ...ids: string[]) =>
@@ -27,4 +28,29 @@ test('the uploads of an idle standby, which are not recorded, are deleted after 
     surplus: ['2.5', '2.6'],
     hasSecondWriter: false,
   });
+});
+
+test('snapshots with a time far ahead do not stop the retention of an archive', () => {
+  const all = [...chainOf(3, 'a', 'b'), ...chainOf(9000, 'x', 'y')];
+  assert.deepEqual(surplusOfArchive(all, onDay(3)), { surplus: ['a'], hasSecondWriter: false });
+});
+
+const savedAt = (id: string, day: number) => ({ id, at: timestamp(day * dayMs), content: 'files' }) as const;
+
+/** Returns a record with this many backups, the last of them from day 3. */
+function recordWith(length: number): Backup {
+  const snapshots = Array.from({ length }, (_, at) => ({ ...savedAt(String(at), 3), target: 'far' }));
+  return { saved_at: timestamp(3 * dayMs), snapshots } as Backup;
+}
+
+test('the first snapshot of an order that its agent has repeated is no sign of a second writer', () => {
+  const status = { state: 'done' as const, snapshots: [savedAt('new', 4), savedAt('first', 4)] };
+  assert.equal(hasForeignBackup(recordWith(1), status, 'new'), true);
+  assert.equal(hasForeignBackup(recordWith(1), { ...status, was_repeated: true }, 'new'), false);
+});
+
+test('the snapshot of a failed attempt, for which the record had no room, is no sign of a second writer', () => {
+  const listing = (day: number) => ({ state: 'done' as const, snapshots: [savedAt('new', 4), savedAt('other', day)] });
+  assert.equal(hasForeignBackup(recordWith(250), listing(2.9), 'new'), false);
+  assert.equal(hasForeignBackup(recordWith(250), listing(3.1), 'new'), true);
 });

@@ -3,11 +3,13 @@
 // Guarantees: decides only from the snapshots in the repository, because a copy has all records and keys of the
 // original. Once a second writer is seen, retention deletes no earlier snapshot until that writer has been silent for
 // 90 days.
-import type { Backup, SavedSnapshot } from '#model/core/generated.ts';
+import type { Backup } from '#model/core/generated.ts';
 import { dayMs, parseTimestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
+import type { OrderStatus } from '#model/volumes/orders.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import type { Catalog } from './damage.ts';
+import { hasRoomForFound } from './retention.ts';
 
 /** Much longer than the pause between two monthly backups. */
 export const secondWriterDays = 90;
@@ -27,14 +29,16 @@ export function isSpared({ second_writer_at: seenAt }: Sighting, atMs: number, n
 }
 
 /** Checks whether another cluster has saved one of the listed backups since the last one of this record. */
-export function hasForeignBackup(record: Backup, listed: readonly SavedSnapshot[], savedId: string): boolean {
+export function hasForeignBackup(record: Backup, status: OrderStatus, savedId: string): boolean {
   // An attempt may have left a snapshot that it has not reported.
-  if (record.saved_at === undefined || record.was_cancelled || record.backup?.failures !== undefined) return false;
+  const wasInterrupted = record.was_cancelled || record.backup?.failures !== undefined || status.was_repeated;
+  if (record.saved_at === undefined || wasInterrupted) return false;
 
-  // A snapshot has the time of its start, so the last listing may have missed an older one.
-  const fromMs = msOf(record.saved_at) - dayMs;
+  // A snapshot has the time of its start, so the last listing may have missed an older one. But a full record also lacks
+  // those of our own attempts that the listing had.
+  const fromMs = msOf(record.saved_at) - (hasRoomForFound(record.snapshots) ? dayMs : 0);
   const known = new Set([savedId, ...record.snapshots.map(({ id }) => id)]);
-  return listed.some(({ at, id }) => !known.has(id) && msOf(at) > fromMs);
+  return (status.snapshots ?? []).some(({ at, id }) => !known.has(id) && msOf(at) > fromMs);
 }
 
 interface Linked {
@@ -66,7 +70,9 @@ export function surplusOfArchive(
   const unknown = new Set(all.flatMap(({ id }) => (own.has(id) ? [] : id)));
   // Retention takes no WAL of the last day out of the record.
   const unseenMs = Math.max(sinceMs - dayMs, msOf(work.second_writer_at));
-  if (all.some(({ atMs, id, parent = '' }) => atMs > unseenMs && unknown.has(id) && unknown.has(parent)))
+  // A snapshot with a time far ahead would stop all retention until then.
+  const recent = all.filter(({ atMs }) => atMs > unseenMs && atMs < sinceMs + dayMs);
+  if (recent.some(({ id, parent = '' }) => unknown.has(id) && unknown.has(parent)))
     return { surplus: [], hasSecondWriter: true };
 
   // A recent unknown snapshot may be the first one of a second writer. It has the time of its start.

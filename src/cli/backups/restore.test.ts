@@ -30,6 +30,35 @@ test('without a terminal or --yes, a restore that replaces data starts nothing',
   assert.deepEqual(await context.store.list(''), before);
 });
 
+test('a dump that lacks a database replaces data only by its ID, and the command says how to get the rest', async () => {
+  const context = testContext();
+  await putUpdatedService(context);
+  const [before, after] = ['2026-12-01T00:00:00Z', '2026-12-02T00:00:00Z'];
+  await putAs(context, keyOf('demo', 'backup', 'notes', '0'), {
+    service: 'notes',
+    slot: '0',
+    node_id: 'home',
+    sources: ['notes'],
+    repository: 'demo-5f0c1a2e/_/notes/0',
+    created_at: before,
+    snapshots: [
+      { id: 'a40aee08', target: 'far', at: after, content: 'dump', lacks: '0123456789abcdef' },
+      { id: '19a60755', target: 'far', at: before, content: 'dump' },
+    ],
+  });
+  await assert.rejects(ctl(context, 'backup', 'restore', 'notes', '--yes', '--detach'), {
+    message: /its newest backup lacks a database/,
+    next: /without it, add the ID a40aee08 .* all databases as of 2026-12-01T00:00:00Z, add 19a60755/,
+  });
+  for (const choice of ['a40aee08', `--at=${after}`])
+    await assert.rejects(ctl(context, 'backup', 'restore', 'notes', choice), { message: /which lacks a database/ });
+
+  const running = ctl(context, 'backup', 'restore', 'notes', 'a40aee08', '--yes');
+  await restoreReaches(context, 'done', 'the database shop is left out');
+  assert.equal(await settle(context, running), 1);
+  assert.match(context.printed.out + context.printed.err, /to fix it: .* backup list notes\/0/);
+});
+
 test('at a terminal, a restore asks once, even if time passes, and then names the previous data', async () => {
   const bare = testContext();
   await putUpdatedService(bare);

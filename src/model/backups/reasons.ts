@@ -191,9 +191,10 @@ export const backupReasons = {
   restore_failed: row(
     { ...restore, problem: 'text?' },
     ({ problem = 'no reason is recorded', to, volume }) => `could not restore ${volume} on ${to}: ${problem}`,
-    'fix the cause and retry, or restore another backup; the data in use has not changed',
+    (_, { volume }) =>
+      `fix the cause and retry, or restore another backup; the data in use has not changed. To do without the restore: photoncloud-ctl volume move ${volume} --cancel`,
   ),
-  /** `problem`: the volumes that the backup lacks. */
+  /** `problem`: the data that is not restored. */
   restore_done: row(
     { ...restore, from: 'text?', backup_at: 'text?', bytes: 'number?', problem: 'text?' },
     ({ backup_at: at, from, problem, to, volume, volumes }) => {
@@ -201,7 +202,10 @@ export const backupReasons = {
       const kept = from === undefined ? '' : `; any previous data stays on ${from}`;
       return `${volume} is ${how} on ${to}${volumes ? ` as ${volumes.join(', ')}` : ''}, from the backup${at ? ` of ${at}` : ''}${kept}`;
     },
-    'nothing',
+    (_, { problem, volume }) =>
+      problem === undefined
+        ? 'nothing'
+        : `get the missing data from another backup, before that expires. To list the backups: photoncloud-ctl backup list ${volume}`,
   ),
   // Events.
   data_backed_up: fact(

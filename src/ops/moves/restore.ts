@@ -21,7 +21,8 @@ import { createContext } from '#plan/placement/context.ts';
 import { recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
-import { describeBackups } from '#plan/moves/restore.ts';
+import { describeBackups, whyNotNewest } from '#plan/moves/restore.ts';
+import type { Obstacle } from '#plan/moves/group.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
 import { backupOf, requestRestore, type RestoreRequest } from '#plan/moves/restore-request.ts';
 import { slotsNamed } from '#ops/backups/backups.ts';
@@ -121,8 +122,8 @@ async function startRestore(
         next: 'Apply it first. With replicas: 0, it does not start before the restore',
       },
     );
-  const later =
-    input.isMachineOff && (id ?? at ?? as ?? undo) === undefined ? pointAfterDump(tables, name)?.at : undefined;
+  const wantsNewest = (id ?? at ?? as ?? undo) === undefined;
+  const later = input.isMachineOff && wantsNewest ? pointAfterDump(tables, name)?.at : undefined;
   if (later !== undefined)
     throw new PhotonError(
       'invalid_argument',
@@ -150,10 +151,9 @@ async function startRestore(
     // Slots may share their volumes.
     if (moves.some((move) => concerns(move, request))) continue;
     const move = underWay.find((one) => isSame(one, request)) ?? requestRestore(planning, request, underWay);
-    if ('advice' in move)
-      throw new PhotonError('unsupported', `can't restore ${slotName(request)}: ${move.problem}`, {
-        next: move.advice.replace(/^./, (first) => first.toUpperCase()),
-      });
+    if ('advice' in move) throw refusalOf(request, move);
+    const gap = wantsNewest && !underWay.includes(move) ? whyNotNewest(tables, move) : undefined;
+    if (gap) throw refusalOf(request, gap);
     moves.push(underWay.includes(move) ? move : validated('move', move));
   }
   if (as === undefined && !input.confirm)
@@ -165,6 +165,12 @@ async function startRestore(
     started.push(underWay.includes(move) ? startedOf(move, false, snapshot.revision) : await createMove(context, move));
   const hasDumps = moves.some((move) => backupOf(tables, move)?.snapshots.some(({ content }) => content === 'dump'));
   return { service: name, moves: started, is_database: hasDumps || kindOfImage(service.run) !== undefined, revision };
+}
+
+function refusalOf(request: RestoreRequest, { advice, problem }: Obstacle): PhotonError {
+  return new PhotonError('unsupported', `can't restore ${slotName(request)}: ${problem}`, {
+    next: advice.replace(/^./, (first) => first.toUpperCase()),
+  });
 }
 
 /** Returns the slots to restore. `areAll`: all of them, as a previous revision must find no slot with newer data. */

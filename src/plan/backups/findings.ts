@@ -19,7 +19,7 @@ export interface BackupAges {
   backup_at?: string;
   /** What it contains. */
   backup_content?: BackupContent;
-  /** Its verification or its restore has failed. */
+  /** It lacks a database, or its verification or its restore has failed. */
   has_backup_failed?: boolean;
   /** When the newest of the readable backups was made. A verified one is readable too. */
   readable_backup_at?: string;
@@ -36,7 +36,7 @@ export function agesOf(backups: readonly Backup[]): BackupAges {
   ];
   return {
     ...(last && { backup_at: last.at, backup_content: last.content ?? 'files' }),
-    ...(last?.failed_at && { has_backup_failed: true }),
+    ...((last?.failed_at ?? last?.lacks) && { has_backup_failed: true }),
     ...(readable && { readable_backup_at: readable.at }),
     ...(verified && { verified_backup_at: verified.at }),
   };

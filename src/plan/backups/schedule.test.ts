@@ -11,7 +11,7 @@ import { timestamp } from '#model/core/time.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { backupFindings } from '#plan/backups/findings.ts';
+import { agesOf, backupFindings } from '#plan/backups/findings.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { volumeRows } from '#plan/explain/usage/volume-rows.ts';
 import { isSameApp } from './dumps.ts';
@@ -748,6 +748,11 @@ test('a dump that lacks a database is a failure, and the last backup with each d
     { slot: '0', problem: 'the backup 22222222 is incomplete: the database shop is left out' },
   ]);
   assert.ok(cluster.problems().includes('data_backup_failed'));
+  const newest = cluster
+    .record()
+    .snapshots.slice(0, 1)
+    .map(({ failed_at: _failed, ...unchecked }) => unchecked);
+  assert.equal(agesOf([{ ...cluster.record(), snapshots: newest }]).has_backup_failed, true);
 
   saveNextDay('3', 'a');
   for (const id of '456') saveNextDay(id, 'b');

@@ -31,7 +31,7 @@ import { desiredDisks } from '#plan/volumes/pools.ts';
 import { expectedOn, withNewCopies, withoutCopies } from '#plan/volumes/copies.ts';
 import { acceptingRestoredDatabases } from '#plan/volumes/database-ids.ts';
 import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
-import type { Group } from './group.ts';
+import type { Group, Obstacle } from './group.ts';
 import { concerns, orderIdOf, ordersOf, ownerOf, orderProblemOf, slotName } from '#plan/volumes/move-record.ts';
 import { machineStateOf } from './recover.ts';
 import {
@@ -311,15 +311,32 @@ function newestRecorded(tables: ClusterTables, part: RestorePart, at: string | u
   );
 }
 
+/** Returns the choice that an operator has if the newest backup for a restore lacks a database. */
+export function whyNotNewest(tables: ClusterTables, { restore }: Move): Obstacle | undefined {
+  const [part] = restore?.parts ?? [];
+  const newest = part && newestRecorded(tables, part, undefined);
+  if (!part || newest?.lacks === undefined) return undefined;
+
+  const complete = backupOf(tables, part)?.snapshots.find(
+    ({ found_at: foundAt, lacks }) => lacks === undefined && foundAt === undefined,
+  );
+  const anyway = `to get a server without it, add the ID ${newest.id} to the command`;
+  return {
+    problem: 'its newest backup lacks a database',
+    advice: complete ? `${anyway}. To get all databases as of ${complete.at}, add ${complete.id}` : anyway,
+  };
+}
+
 /** Returns the backups that a restore will read, in words, with what the records know of their times. */
 export function describeBackups(tables: ClusterTables, { restore, to }: Move): string {
   const { at, parts = [] } = restore ?? {};
+  const gapOf = (backup?: Snapshot): string => (backup?.lacks === undefined ? '' : ', which lacks a database');
   const describe = (part: RestorePart): string => {
     const record = backupOf(tables, part);
     if (part.snapshot !== undefined) {
       const named = record?.snapshots.find(({ id }) => id === part.snapshot);
       const time = named ? `from ${named.at}${named.found_at === undefined ? '' : ', unconfirmed'}` : 'time unknown';
-      return `the backup ${part.snapshot} (${time})`;
+      return `the backup ${part.snapshot} (${time}${gapOf(named)})`;
     }
     const newest = `${parts.length > 1 ? `the newest backup of ${slotName(part)}` : 'its newest backup'}${at === undefined ? '' : ` up to ${at}`}`;
     const known = newestRecorded(tables, part, at);
@@ -330,7 +347,7 @@ export function describeBackups(tables: ClusterTables, { restore, to }: Move): s
     const later = mayLackBackups(tables.meta?.record, record)
       ? ', or a later one that the restored cluster does not know'
       : '';
-    return `${newest} (from ${known.at}${isElsewhere ? ` if the directory on ${to} has that one` : ''}${later})`;
+    return `${newest} (from ${known.at}${isElsewhere ? ` if the directory on ${to} has that one` : ''}${gapOf(known)}${later})`;
   };
   const wal = restore?.awaits_search ? ', or the end of its archived WAL if that is later' : '';
   return parts.map(describe).join(' and ') + wal;

@@ -79,7 +79,9 @@ test("if one app's database cannot be dumped, the other is saved and restored, a
   assert.match(await failure('db', 'upgrade', 'maria', 'localhost/mariadb:12'), /app_shop is left out/);
   await waitFor('MariaDB', () => sql('shop', 'SELECT * FROM v'));
 
-  assert.match(await failure('backup', 'restore', '--yes', 'maria'), /only partly restored.*app_shop is left out/s);
+  const { stderr } = await cluster.admin.ctl(['backup', 'restore', '--yes', 'maria']);
+  const id = /lacks a database.* add the ID (\w+)/s.exec(stderr)?.[1] ?? assert.fail(stderr);
+  assert.match(await failure('backup', 'restore', '--yes', 'maria', id), /only partly restored.*app_shop is left out/s);
   assert.equal(await waitFor('MariaDB', () => sql('wiki', 'SELECT text FROM secrets')), 'now');
 });
 

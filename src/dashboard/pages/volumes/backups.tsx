@@ -111,6 +111,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
       failed_at: failedAt,
       found_at: foundAt,
       id,
+      lacks,
       readable_at: readableAt,
       repository,
       verified_at: verifiedAt,
@@ -120,6 +121,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
         `${new Date(at).toLocaleString()}${foundAt ? ' (unconfirmed)' : ''}`,
         id,
         repository && 'inherited',
+        lacks && 'incomplete dump',
         failedAt && 'failed',
         readableAt && (verifiedAt ? 'verified' : 'readable'),
       ]

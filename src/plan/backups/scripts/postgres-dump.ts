@@ -111,7 +111,8 @@ SQL
 dump_database() (
   export PGDATABASE="$1" PGAPPNAME="$reader"
   has_subscriptions='EXISTS (SELECT FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database())'
-  [ "$(sql -c 'SHOW server_version_num')" -ge 100000 ] || has_subscriptions=false
+  version=$(sql -c 'SHOW server_version_num')
+  [ "$version" -ge 100000 ] || has_subscriptions=false
   drop_readers "$1"; rm -f "$work/session"; mkfifo "$work/session"
   sql -F ' ' <"$work/session" | {
     exec 3>"$work/session"; echo "${inspect}" >&3

@@ -770,7 +770,6 @@ async function hold(server: Server, client: string, statements: string): Promise
 test("if pg_dump calls a function of an app, that has no rights beyond the app's database", async () => {
   const server = await startServer(postgres);
   await server.sql(String.raw`CREATE USER app; CREATE USER neighbour; CREATE DATABASE shop OWNER app; CREATE DATABASE wiki OWNER neighbour;
-    ALTER DATABASE shop CONNECTION LIMIT 0;
     \connect shop
     CREATE TABLE of_superuser AS SELECT 1; CREATE EXTENSION "uuid-ossp";
     SET ROLE app;
@@ -803,6 +802,27 @@ test('PostgreSQL is dumped if pg_hba.conf admits only known users, or if an app 
   for (let free = 2; free > 0; free--) await hold(restored, 'psql -U app shop', 'BEGIN');
   await assert.rejects(restored.sql('\\connect shop app'), /slots are reserved/);
   await dumpInside(postgres, restored);
+});
+
+test('PostgreSQL is dumped if other users than the superuser log in by another method', async () => {
+  const server = await startServer(postgres);
+  await server.sql(
+    'CREATE USER app; CREATE DATABASE shop OWNER app;\n\\connect shop app\nCREATE TABLE rows AS SELECT 7',
+  );
+  await server.inside(`sed -i '1i host all postgres all scram-sha-256\\nhost all all all ident' "$PGDATA/pg_hba.conf"`);
+  await server.sql('SELECT pg_reload_conf()');
+  await dumpInside(postgres, server);
+});
+
+test('a dump of PostgreSQL never opens a closed database, and needs no function that an operator has revoked', async () => {
+  const server = await startServer(postgres);
+  await server.sql(String.raw`CREATE USER app; CREATE DATABASE closed OWNER app CONNECTION LIMIT 0; CREATE DATABASE shop OWNER app;
+    \connect shop
+    SELECT lo_from_bytea(7, 'own'); REVOKE EXECUTE ON FUNCTION set_config, lo_open, loread FROM PUBLIC`);
+  const state = "SELECT xmin FROM pg_database WHERE datname = 'closed';\n\\du";
+  const expected = await server.sql(state);
+  await dumpInside(postgres, server);
+  assert.equal(await server.sql(state), expected);
 });
 
 test('databases of PostgreSQL that are locked, closed or badly named are left out, and the others are restored', async () => {

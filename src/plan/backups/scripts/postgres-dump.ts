@@ -24,7 +24,7 @@ SELECT pg_export_snapshot(), current_setting('server_encoding'),
 /**
  * Creates the reader. The snapshot is older, so the dump lacks these privileges. Membership in an owner saves a change
  * of each table, but only an owner without further powers qualifies. pg_read_all_data would reveal the hashes of all
- * passwords. An operator may have hidden parts of the catalog.
+ * passwords. An operator may have revoked tables or functions of the catalog that all roles have by default.
  */
 const createReader = `SET log_min_error_statement = panic; SET log_statement = none;
 CREATE ROLE $reader LOGIN BYPASSRLS PASSWORD '$password';
@@ -40,23 +40,13 @@ DO ${quotes}DECLARE privilege text; BEGIN
     SELECT format('SELECT ON %s', oid::regclass) FROM needed WHERE NOT has_table_privilege('$reader', oid, 'SELECT')
     UNION SELECT format('USAGE ON SCHEMA %s', relnamespace::regnamespace) FROM needed
       WHERE NOT has_schema_privilege('$reader', relnamespace, 'USAGE')
+    UNION SELECT format('EXECUTE ON FUNCTION %s', oid::regprocedure) FROM pg_proc
+      WHERE oid < 16384 AND proacl IS NOT NULL AND NOT has_function_privilege('$reader', oid, 'EXECUTE')
+        AND oid NOT IN (SELECT objoid FROM pg_init_privs WHERE classoid = 'pg_proc'::regclass)
     UNION SELECT format('CONNECT ON DATABASE %I', current_database())
       WHERE NOT has_database_privilege('$reader', current_database(), 'CONNECT')
   LOOP EXECUTE format('GRANT %s TO $reader', privilege); END LOOP;
 END${quotes};`;
-
-/**
- * Lifts the database's connection limit, which only a superuser may exceed, until the reader has connected. The server
- * restores the limit even if the client is gone.
- */
-const admitReader = `DO ${quotes}DECLARE allowed int := datconnlimit FROM pg_database WHERE datname = current_database(); BEGIN
-  EXECUTE format('ALTER DATABASE %I CONNECTION LIMIT -1', current_database()); COMMIT;
-  FOR tries IN 1..1000 LOOP
-    EXIT WHEN EXISTS (SELECT FROM pg_stat_activity WHERE usename = '$reader');
-    PERFORM pg_sleep(0.01); COMMIT;
-  END LOOP;
-  EXECUTE format('ALTER DATABASE %I CONNECTION LIMIT %s', current_database(), allowed);
-END${quotes}`;
 
 /**
  * Drops the readers of all dumps that have ended. Any app can keep a role from being dropped, by a grant to it. So each
@@ -76,8 +66,8 @@ END${quotes}`;
 /**
  * Defines `dump_database NAME FILE`, which needs the directory `$work`, and a call of `name_reader`.
  *
- * pg_dump runs an app's code if the app swaps a sequence for a view meanwhile (CVE-2024-7348). If the server has no
- * connection left for the reader, or pg_hba.conf refuses it, the superuser takes over, but only on a server with the
+ * pg_dump runs an app's code if the app swaps a sequence for a view meanwhile (CVE-2024-7348). If the reader cannot
+ * log in, because of pg_hba.conf or a connection limit, the superuser takes over, but only on a server with the
  * fix. The superuser also writes `FILE.secrets`, for the options of user mappings and subscriptions; that reads only the
  * catalog.
  *
@@ -97,14 +87,8 @@ as_reader() {
   alter <<SQL
 ${createReader}
 SQL
-  is_limited="SELECT 1 FROM pg_database WHERE datname = current_database() AND datconnlimit >= 0"
-  if [ "$(sql -c "$is_limited")" ]; then
-    alter -c "${admitReader}" &
-    while kill -0 $! 2>/dev/null && [ "$(sql -c "$is_limited")" ]; do sleep 0.1; done
-  fi
-  code=0; (export PGUSER="$reader" PGPASSWORD="$password" LC_ALL=C; "$@") 2>"$work/refusal" || code=$?
-  wait; [ $code != 0 ] || return 0
-  head -n 1 "$work/refusal" | grep -qE '^pg_dump: error: connection to .*(pg_hba.conf|connection slots are reserved)' &&
+  (export PGUSER="$reader" PGPASSWORD="$password" LC_ALL=C; "$@") 2>"$work/refusal" && return
+  head -n 1 "$work/refusal" | grep -q '^pg_dump: error: connection to ' &&
     sql -c 'SHOW restrict_nonsystem_relation_kind' >/dev/null 2>&1 || { cat "$work/refusal" >&2; return 1; }
   "$@"
 }

@@ -243,7 +243,7 @@ function storedPartsOf(
   return { ofDeployers, isStored: isKept(basis) || (isOfOthers && mayGrant) };
 }
 
-/** Checks whether a deployment brings the files of a commit or a template. The update of an app has the basis of an edit. */
+/** Checks whether a deployment brings the files of a commit or a template. `app update` has the basis of an edit. */
 function hasForeignFiles({ origin }: DeployInput, { type }: Basis): boolean {
   return type === 'commit' || type === 'template' || (type === 'edit' && origin?.type === 'template');
 }
@@ -284,8 +284,9 @@ async function* planStack(
       message: `${image} stays as it was last built. To deploy changes of its source files, add --build`,
     };
   const { isStored, ofDeployers } = storedPartsOf(given, variables, converted, ofData?.mayGrant === true);
-  const isByDeployer =
-    hasForeignFiles(input, basis) || ofDeployers.length > 0 || (isKept(basis) && read.by_deployer === true);
+  // What is stored or restored can be a deployer's only if one has written to the stack.
+  const usesStored = isKept(basis) || ofDeployers.length > 0;
+  const isByDeployer = hasForeignFiles(input, basis) || (usesStored && read.by_deployer === true);
   const idle = services.filter(({ name }) => converted.inactive.includes(name));
   for (const message of await refuseRenames(context, [...services, ...others], [...converted.services, ...idle]))
     yield { type: 'warning', message };

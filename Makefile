@@ -164,6 +164,7 @@ demo-cluster: setup build ## Run the demo on three nodes, with a 3-member etcd, 
 
 bench: setup build ## Compare with other products, or with a commit: BENCH='--against COMMIT'; BENCH='--help' lists the options
 	@e2e/setup.sh bench-mesh
+	@e2e/conda.sh
 	node bench/main.ts $(BENCH)
 
 bench-mesh: $(validators) ## Compare the mesh agent with HAProxy, nginx, stunnel and Caddy; BENCH='--help' lists the options

@@ -22,10 +22,12 @@ import { remoteCalls } from './calls/remote.ts';
 import { type Figure, report } from '#bench/harness/report.ts';
 import { revocation } from './certificates/revocation.ts';
 import { rolling } from './rolling.ts';
+import { routes } from './server/routes.ts';
 import { secrets } from './secrets.ts';
 import { simulation } from './simulation.ts';
 
 const sections: Record<string, () => Promise<Figure[]>> = {
+  routes,
   identity,
   secrets,
   api,

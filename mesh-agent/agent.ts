@@ -25,11 +25,12 @@ import { MeshService, type ServicePorts } from './service.ts';
 import { AddressTable } from './names/address-table.ts';
 import type { Caller } from './names/callers.ts';
 import { Names, type NamesConfig } from './names/names.ts';
+import type { LocalPorts } from './outbound/shortcut.ts';
 import type { Serving } from './handover.ts';
 
 export interface MeshAgentOptions
   extends BasePorts,
-    Pick<ServicePorts, 'accessLog' | 'limits' | 'metrics' | 'settings'> {
+    Pick<ServicePorts, 'accessLog' | 'hasLocalCalls' | 'limits' | 'metrics' | 'settings'> {
   /** Directories of files, or single files. */
   config: readonly string[];
   stateDir: string | undefined;
@@ -55,6 +56,7 @@ interface Cluster {
   discovery: Discovery;
   addresses: AddressTable;
   store: Store;
+  localPorts: LocalPorts;
 }
 
 const what = 'configuration';
@@ -369,13 +371,14 @@ export class MeshAgent implements Serving {
   }
 
   async #create(config: ServiceConfig): Promise<MeshService> {
-    const { addresses, discovery } = await this.#cluster(config);
+    const { addresses, discovery, localPorts } = await this.#cluster(config);
     if (this.#options.takesOver && !this.#started) await this.#waitForRecords(discovery, config.name);
     const service = new MeshService(config, {
       ...this.#options,
       clients: this.clients,
       discovery,
       addresses,
+      localPorts,
       refusals: this.#refusals,
       recentCalls: this.#recentCalls,
       requests: this.#requests,
@@ -444,7 +447,7 @@ export class MeshAgent implements Serving {
       maxTargets,
     });
     await discovery.open();
-    return { discovery, store, addresses: await this.#openAddresses(discovery, cluster) };
+    return { discovery, store, addresses: await this.#openAddresses(discovery, cluster), localPorts: new Map() };
   }
 
   async #openAddresses(discovery: Discovery, { cluster_id: clusterId }: ClusterConfig): Promise<AddressTable> {

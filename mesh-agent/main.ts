@@ -37,6 +37,7 @@ The sidecar proxy of the mesh: forwards calls between services with mTLS.
   --config FILE|DIR             configuration file of one service, or directory of {service}.toml files; repeatable
   --workers N                   number of processes that share the ports, to use several cores; default 1
   --default-mode MODE           auto (default), mtls, tls or plain: used if no policy applies
+  --local-calls                 forward requests between its own services without TLS, unless a policy asks for it
   --access-log MODE             errors (default), sampled, all or off: which calls to log
   --state-dir DIR               save known records for restarts without the store
   --pin-dir DIR                 save there that the store uses TLS; default: the state directory
@@ -83,6 +84,7 @@ interface Settings {
   config: string[];
   workers: number;
   defaultMode: MeshMode;
+  hasLocalCalls: boolean;
   accessLog: AccessLogMode;
   stateDir: string | undefined;
   pinDir: string | undefined;
@@ -112,6 +114,7 @@ function readSettings(args: string[]): Settings | undefined {
     config: { type: 'string', multiple: true },
     workers: text,
     'default-mode': text,
+    'local-calls': { type: 'boolean' },
     'access-log': text,
     'state-dir': text,
     'pin-dir': text,
@@ -145,6 +148,7 @@ function readSettings(args: string[]): Settings | undefined {
     config: values.config,
     workers: workersOf(values.workers),
     defaultMode: oneOf('--default-mode', values['default-mode'], modes, 'auto'),
+    hasLocalCalls: values['local-calls'] === true,
     accessLog: oneOf('--access-log', values['access-log'], accessLogModes, 'errors'),
     stateDir: values['state-dir'],
     pinDir: values['pin-dir'] ?? values['state-dir'],
@@ -267,6 +271,7 @@ function createAgent(settings: Settings, log: Log): { serving: MeshAgent; regist
     random: systemRandom,
     limits: defaultLimits,
     log,
+    hasLocalCalls: settings.hasLocalCalls,
     accessLog: settings.accessLog,
     metrics: createMeshMetrics(registry),
     lookMs,

@@ -20,6 +20,7 @@ import {
   resolvePolicy,
 } from '#plan/network/policies/mtls-policy.ts';
 import { type AccessQuery, decideAccess, describeAccess } from '#plan/network/policies/access-policy.ts';
+import { asksForTls } from '#plan/network/policies/local-calls.ts';
 import { commonNetwork, networkLookup } from '#plan/network/policies/networks.ts';
 import { anyService, namedSources } from '#plan/network/policies/policy-order.ts';
 import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
@@ -48,6 +49,7 @@ import type { AddressTable, StackNames } from './names/address-table.ts';
 import type { NamesOfCaller } from './names/dns-server.ts';
 import { Outbound } from './outbound/listener.ts';
 import { LocalConnections, openLocalPort } from './outbound/local-connections.ts';
+import { localPortKey, type LocalPorts } from './outbound/shortcut.ts';
 import { Streams } from './streams/streams.ts';
 
 export interface ServicePorts extends BasePorts {
@@ -63,6 +65,10 @@ export interface ServicePorts extends BasePorts {
   requests: RequestHistory;
   accessLog: AccessLogMode;
   takesOver?: boolean;
+  /** Whether requests between the services of this process may take shortcuts. */
+  hasLocalCalls: boolean;
+  /** Of the same cluster. */
+  localPorts: LocalPorts;
 }
 
 interface Listener {
@@ -460,6 +466,11 @@ export class MeshService {
     return { ...admits(query, caller), access };
   }
 
+  #needsTls(source: string): boolean {
+    const query = this.#policyQuery();
+    return asksForTls(resolvePolicy({ ...query, source }), query.targetService);
+  }
+
   /** Waits for the networks of a caller, if it could share one with this service. */
   async #awaitNetworks(caller: Caller): Promise<void> {
     const { discovery, limits } = this.#ports;
@@ -564,11 +575,11 @@ export class MeshService {
   }
 
   async #listenInbound(name: string): Promise<Listener> {
-    const { discovery } = this.#ports;
+    const { discovery, hasLocalCalls, localPorts } = this.#ports;
     const { name: service, cluster, instances } = this.#config;
     const instance = instances.find((one) => inboundName(one) === name);
     if (!instance) return { stop: () => Promise.resolve(), leave: () => Promise.resolve() };
-    const { id, port, protocol } = instance;
+    const { bind, id, port, protocol } = instance;
     const called = calledName({ service, ...(port !== undefined && { port }) });
     const inbound = new Inbound({
       ...this.#ports,
@@ -581,6 +592,7 @@ export class MeshService {
         protocol === 'http' ||
         (protocol === 'grpc' && (instance.sendsPeer ?? trafficSettingsOf(discovery.target(called) ?? {}).peer_id)),
       check: (caller) => this.#check(caller),
+      needsTls: (source) => this.#needsTls(source),
       awaitRecords: (caller) => this.#awaitNetworks(caller),
       revoked: () => discovery.revoked(),
       membership: () => this.#checks.get(id)?.membership,
@@ -592,8 +604,11 @@ export class MeshService {
     await inbound.listen();
     this.#inbound.set(name, inbound);
     this.#reaching.add(inbound);
+    const key = localPortKey(service, id, bind.host, bind.port);
+    if (hasLocalCalls) localPorts.set(key, inbound);
     return {
       stop: async (drainMs) => {
+        if (localPorts.get(key) === inbound) localPorts.delete(key);
         await inbound.close(drainMs);
         this.#reaching.delete(inbound);
         if (this.#inbound.get(name) === inbound) this.#inbound.delete(name);

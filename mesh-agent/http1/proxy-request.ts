@@ -59,7 +59,8 @@ export interface ExchangeOptions {
 export type ExchangeResult =
   | { end: 'answered'; status: number; headMs: number; code: string | undefined; isGrpcFault?: boolean }
   | { end: 'unsent'; error: Error }
-  | { end: 'unanswered'; error: Error; reused: boolean; timedOut: boolean; isSilent?: boolean }
+  /** `hasAppFailed`: the app itself closed the connection, so the same endpoint gets no retry. */
+  | { end: 'unanswered'; error: Error; reused: boolean; timedOut: boolean; isSilent?: boolean; hasAppFailed?: boolean }
   /** The response had begun, and the client has seen it break. */
   | { end: 'cut'; by: 'client' | 'upstream'; headMs: number | undefined };
 
@@ -150,7 +151,8 @@ class Exchange implements RequestUser, AnswerUser {
     if (status === switching) return this.#switch(answer);
     if (status < 200) return this.#inform(answer);
     this.#gotHead();
-    this.#code = fields.get(errorHeader);
+    // The code of an app says nothing about the mesh.
+    this.#code = dropFromAnswer.has(errorHeader) ? undefined : fields.get(errorHeader);
     const withheld = this.#code === undefined ? undefined : this.#withheld(this.#code);
     if (withheld) {
       this.#upstream?.reset();
@@ -171,9 +173,7 @@ class Exchange implements RequestUser, AnswerUser {
 
   /** Returns the result if a response with this failure code leads to a retry, so that the client must not see it. */
   #withheld(code: string): ExchangeResult | undefined {
-    const { dropFromAnswer, mayMove, unsentBy } = this.#options;
-    // The code is the app's own.
-    if (dropFromAnswer.has(errorHeader)) return undefined;
+    const { mayMove, unsentBy } = this.#options;
     if (code === 'upstream_failed' && mayMove?.(false))
       return { end: 'unanswered', error: new Error('its app sent no valid response'), reused: false, timedOut: false };
     const error = unsentBy?.(code);
@@ -208,6 +208,11 @@ class Exchange implements RequestUser, AnswerUser {
       this.#upstream?.stream.pause();
       this.#countUnread();
     }
+  }
+
+  isAnswerWritten(): boolean {
+    // After a switch, the rest of the bytes waits for the next protocol.
+    return this.#answer?.status !== switching && this.#options.downstream.stream.writableLength === 0;
   }
 
   #countUnread(): void {

@@ -9,6 +9,7 @@ import type { Clock } from '#platform/ports.ts';
 import { beginsWithSettings } from '#http2/frames.ts';
 import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
+import { releaseRead } from '#mesh-agent/io/read-buffer.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 import { BadMessage, type Fields, noFields } from './headers.ts';
 import type { Framing } from './message-head.ts';
@@ -23,6 +24,8 @@ export interface AnswerUser {
   answerEnd(trailers: Fields): void;
   /** All bytes of one event were passed on. */
   answerFlush(): void;
+  /** Checks whether the kernel has taken all bytes so far. */
+  isAnswerWritten(): boolean;
   /** The deadline of `alarm` has passed without a response. */
   answerLate(): void;
   /**
@@ -147,6 +150,7 @@ export class Upstream implements MessageSink {
     }
     // Extra bytes must not reach the next request as its response.
     if (this.#rest) this.#lost(new Error('the app sent more than one response'));
+    else if (!this.#reader.begun && user.isAnswerWritten()) releaseRead(bytes);
   });
 
   #onDrain = contain(what, this, (): void => {

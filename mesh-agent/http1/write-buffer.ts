@@ -2,7 +2,7 @@
 import type { Duplex } from 'node:stream';
 
 /** Up to this size a copy is cheaper than another write. */
-const joinedBytes = 65_536;
+const joinedBytes = 16_384;
 
 export class Outbox {
   readonly #stream: Duplex;

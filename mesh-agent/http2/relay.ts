@@ -168,7 +168,7 @@ class Relay implements StreamUser, Try {
     this.#alarm?.stop();
     this.#headMs = this.#options.clock.monotonic() - this.#waitsSince;
     this.#status = status;
-    this.#code = valueOf(fields, errorHeader);
+    this.#code = valueOf(passed, errorHeader);
     this.#options.request.settle();
     this.#near.head(passed, isEnd);
     if (isEnd) this.#answered(fields);

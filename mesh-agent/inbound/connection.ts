@@ -45,6 +45,8 @@ const unidentified: ConnectionState = { is: 'unidentified' };
 /** A connection from a caller. Its getters allocate nothing, as each request reads them. */
 export class Connection {
   readonly tcp: Socket;
+  /** Whether the caller is in this process, and `tcp` leads to the app. */
+  readonly isShortcut: boolean;
   /** The caller's address, as `host:port`. */
   readonly remote: string;
   /** When the port accepted it; ms since 1970. */
@@ -55,10 +57,13 @@ export class Connection {
   otherPort: NamedPort | undefined;
   #state = unidentified;
 
-  constructor(tcp: Socket, since: number) {
+  constructor(tcp: Socket, since: number, isShortcut = false) {
     this.tcp = tcp;
     this.stream = tcp;
-    this.remote = formatAddress({ host: tcp.remoteAddress ?? '', port: tcp.remotePort ?? 0 });
+    this.isShortcut = isShortcut;
+    this.remote = isShortcut
+      ? 'this node'
+      : formatAddress({ host: tcp.remoteAddress ?? '', port: tcp.remotePort ?? 0 });
     this.since = since;
   }
 

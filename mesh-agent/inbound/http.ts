@@ -107,11 +107,9 @@ export class InboundHttp {
 
   #connect(): [Pool, Sessions] {
     const { app, clock, limits } = this.#options;
-    const connect = (): Promise<Socket> => openTcp(clock, app(), limits.appConnectMs);
-    // A silent app on this machine is busy: if it ends, the kernel reports it.
-    const lostMs = Number.POSITIVE_INFINITY;
-    const options = { connect, idleMs: limits.appIdleMs, greetingMs: limits.lostMs, lostMs, clock, limits };
-    return [new Pool(options), new Sessions(options)];
+    return connectionsToApp(this.#options, (reusesBuffer) =>
+      openTcp(clock, app(), limits.appConnectMs, { reusesBuffer }),
+    );
   }
 
   async #relay(request: Http2Request, connection: Duplex): Promise<void> {
@@ -148,7 +146,8 @@ export class InboundHttp {
     };
     this.#checkAccess(downstream.stream, call);
     if (method === 'CONNECT') throw new CallFailure('bad_request', 'CONNECT is not supported');
-    const options: Omit<ExchangeOptions, 'pool'> = {
+    const result = await exchangeWithApp({
+      pool: this.#pool,
       downstream,
       request,
       head: this.#headOf(downstream.stream, request),
@@ -158,15 +157,7 @@ export class InboundHttp {
       headTimeoutMs: limits.idleMs,
       clock,
       splice: limits,
-    };
-    let result = await exchange({ ...options, pool: this.#pool });
-    // An app may close an idle connection just as a request is sent on it.
-    if (result.end === 'unanswered' && result.reused && isRepeatable(request)) {
-      this.#pool.dropIdle();
-      const again = await exchange({ ...options, pool: this.#pool });
-      // The request may have made the app exit: its caller must not take it for unsent.
-      if (again.end !== 'unsent') result = again;
-    }
+    });
     this.#logResult(call, result);
   }
 
@@ -227,9 +218,37 @@ interface CallFacts extends Pick<FinishedCall, 'protocol' | 'method' | 'path' | 
   startedAt: number;
 }
 
+/** Creates the reusable connections to an app, for HTTP/1 and HTTP/2. */
+export function connectionsToApp(
+  { clock, limits }: Pick<InboundHttpOptions, 'clock' | 'limits'>,
+  connect: (reusesBuffer: boolean) => Promise<Socket>,
+): [Pool, Sessions] {
+  // A silent app on this machine is busy: if it ends, the kernel reports it.
+  const lostMs = Number.POSITIVE_INFINITY;
+  const options = { idleMs: limits.appIdleMs, greetingMs: limits.lostMs, lostMs, clock, limits };
+  return [
+    new Pool({ ...options, connect: () => connect(true) }),
+    new Sessions({ ...options, connect: () => connect(false) }),
+  ];
+}
+
+/** Forwards a request, and repeats it once if the app may have closed an idle connection just as it was sent. */
+export async function exchangeWithApp(options: ExchangeOptions): Promise<ExchangeResult> {
+  const result = await exchange(options);
+  if (result.end !== 'unanswered' || !result.reused || result.timedOut || !isRepeatable(options.request)) return result;
+
+  options.pool.dropIdle();
+  const again = await exchange(options);
+  // The request may have made the app exit: its caller must not take it for unsent.
+  return again.end === 'unsent' ? result : again;
+}
+
+export function unreachableApp(cause: Error): CallFailure {
+  return new CallFailure('app_unreachable', `could not reach the app: ${cause.message}`);
+}
+
 function failureOf(result: ExchangeResult): CallFailure | undefined {
-  if (result.end === 'unsent')
-    return new CallFailure('app_unreachable', `could not reach the app: ${result.error.message}`);
+  if (result.end === 'unsent') return unreachableApp(result.error);
   if (result.end !== 'unanswered') return undefined;
   return new CallFailure(
     result.timedOut ? 'timeout' : 'upstream_failed',

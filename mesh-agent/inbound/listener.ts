@@ -10,6 +10,7 @@ import type { Identity } from '#mesh-agent/config/identity.ts';
 import { type NamedPort, portInPreamble, portInServerName, preambleBytes } from '#mesh-agent/io/called-port.ts';
 import { detectInbound, type DetectedProtocol } from '#mesh-agent/io/protocol-detect.ts';
 import { watchingName } from '#mesh-agent/io/server-names.ts';
+import type { LocalCaller, Shortcut } from '#mesh-agent/outbound/shortcut.ts';
 import { CallWindow } from '#mesh-agent/telemetry/call-window.ts';
 import type { CallCount } from '#plan/explain/usage/error-rates.ts';
 import { authorize, checkRequest, denialOf, denyTcp, reauthorize } from './authorization.ts';
@@ -22,13 +23,14 @@ import { OpenConnections } from './open-connections.ts';
 import type { InboundOptions, PortContext } from './options.ts';
 import { PortDrain } from './port-drain.ts';
 import { refuse, refuseOverLimit } from './refusal.ts';
+import { Shortcuts } from './shortcuts.ts';
 import { applySubset, sendSubset, subsetRefusal } from './subsets.ts';
 import { InboundTls } from './tls.ts';
 
 /** An open connection, as the admin API shows it. */
 export interface InboundConnection {
   peer: string | undefined;
-  transport: Caller['transport'] | undefined;
+  transport: Caller['transport'] | 'local' | undefined;
   remote: string;
   since: number;
 }
@@ -43,6 +45,7 @@ export class Inbound {
   readonly #drain: PortDrain;
   readonly #handover: PortHandover;
   readonly #forwarder: Forwarder;
+  readonly #shortcuts: Shortcuts;
   #instance: InstanceConfig;
 
   constructor({ instance, identity, ...options }: InboundOptions) {
@@ -56,6 +59,7 @@ export class Inbound {
     this.#drain = new PortDrain(context, this.#port, this.#connections, this.#http);
     this.#handover = new PortHandover(context, this.#port, this.#connections, this.#http, this.#drain);
     this.#forwarder = new Forwarder(context, this.#connections, this.#http, this.#handover);
+    this.#shortcuts = new Shortcuts(context, this.#connections, this.#drain);
     this.setIdentity(identity);
   }
 
@@ -69,7 +73,7 @@ export class Inbound {
   }
 
   get open(): number {
-    return this.#connections.all.size;
+    return this.#connections.all.size + this.#shortcuts.connecting;
   }
 
   calls(): CallCount {
@@ -77,12 +81,19 @@ export class Inbound {
   }
 
   connections(): InboundConnection[] {
-    return [...this.#connections.all].map(({ spiffeId, peer, remote, since }) => ({
+    return [...this.#connections.all].map(({ isShortcut, spiffeId, peer, remote, since }) => ({
       peer: spiffeId,
-      transport: peer?.caller.transport,
+      transport: isShortcut ? 'local' : peer?.caller.transport,
       remote,
       since,
     }));
+  }
+
+  /** Returns the way to the app for a service of this process; undefined if it must connect to the port. */
+  shortcutFor(caller: LocalCaller): Shortcut | undefined {
+    const { draining, protocol, subsets } = this.#instance;
+    if (draining || subsets || protocol === 'tcp' || !this.#port.listening) return undefined;
+    return this.#shortcuts.find(caller, this.#tls.identity);
   }
 
   /** Opens the port. Throws PhotonError `port_taken`. */
@@ -98,7 +109,7 @@ export class Inbound {
   async update(instance: InstanceConfig): Promise<void> {
     const moved = formatAddress(instance.app) !== formatAddress(this.#instance.app);
     this.#instance = instance;
-    if (moved) this.#http.appChanged();
+    if (moved) this.#appChanged();
     this.#applyDrain();
     if (instance.draining || this.#port.listening || this.#port.state.is === 'handed_over') return;
     await this.listen();
@@ -121,6 +132,7 @@ export class Inbound {
       if (refusal) refuse(this.#context, connection, refusal);
       else if (this.#tls.presentedRevoked(peer)) this.#tls.closeRevoked(connection);
     }
+    this.#shortcuts.recheck();
     // Connections that were parsed only to refuse their calls.
     if (!this.#context.sendsPeer()) this.#http.leaveOutdated();
   }
@@ -140,6 +152,7 @@ export class Inbound {
    * closed.
    */
   leave(withinMs: number): Promise<void> {
+    this.#shortcuts.retire();
     return this.#handover.begin(withinMs);
   }
 
@@ -148,19 +161,25 @@ export class Inbound {
     // Nothing can listen at port 0.
     if (this.#instance.app.port === 0) return;
     this.#instance = { ...this.#instance, app: { ...this.#instance.app, port: 0 } };
-    this.#http.appChanged();
+    this.#appChanged();
   }
 
   /** Stops accepting, lets open connections finish for up to drainMs, then resets them. */
   async close(drainMs: number): Promise<void> {
     this.#instance = { ...this.#instance, draining: true };
-    await this.#drain.finish(drainMs);
+    await Promise.all([this.#drain.finish(drainMs), this.#shortcuts.close(drainMs)]);
     this.#http.close();
   }
 
+  #appChanged(): void {
+    this.#http.appChanged();
+    this.#shortcuts.retire();
+  }
+
   #applyDrain(): void {
-    if (this.#instance.draining) this.#drain.begin();
-    else this.#drain.cancel();
+    if (!this.#instance.draining) return this.#drain.cancel();
+    this.#shortcuts.retire();
+    this.#drain.begin();
   }
 
   #createHttp(): InboundHttp {

@@ -42,9 +42,9 @@ export class OpenConnections {
   }
 
   /** Adds a connection. At the limit, resets the oldest one that is not admitted, which may be the new one. */
-  add(tcp: Socket): Connection {
+  add(tcp: Socket, { isShortcut = false } = {}): Connection {
     const { clock, metrics, service } = this.#context;
-    const connection = new Connection(tcp, clock.now());
+    const connection = new Connection(tcp, clock.now(), isShortcut);
     this.#all.add(connection);
     this.#waiting.add(connection);
     this.#byStream.set(tcp, connection);

@@ -31,6 +31,8 @@ export interface InboundOptions extends BasePorts {
   instance: InstanceConfig;
   identity: Identity | undefined;
   check: (caller: Caller) => PolicyResult;
+  /** Whether the calls of a service need TLS even within this process. */
+  needsTls: (source: string) => boolean;
   /** Resolves when a refusal of the caller can no longer be due to a late record. */
   awaitRecords: (caller: Caller) => Promise<void>;
   revoked: () => ReadonlySet<string>;

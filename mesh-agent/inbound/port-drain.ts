@@ -41,8 +41,11 @@ const mostCallers = 4096;
 const beforeStopMs = 1000;
 
 /** Returns a key for the caller: one service on one machine. */
-function callerOf({ spiffeId, tcp }: Connection): string | undefined {
-  return spiffeId === undefined ? undefined : `${spiffeId} ${tcp.remoteAddress}`;
+function callerOf({ isShortcut, spiffeId, tcp }: Connection): string | undefined {
+  if (spiffeId === undefined) return undefined;
+  // A caller that used a shortcut confirms over a connection.
+  const isHere = isShortcut || tcp.remoteAddress === tcp.localAddress || tcp.remoteAddress === '127.0.0.1';
+  return isHere ? spiffeId : `${spiffeId} ${tcp.remoteAddress}`;
 }
 
 /** Ends the connections of a port without failing a call. */

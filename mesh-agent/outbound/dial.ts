@@ -11,6 +11,7 @@ import type { Address } from '#mesh-agent/config/config.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import { type NamedPort, preambleOf, serverNameOf } from '#mesh-agent/io/called-port.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
+import { reusedReadBuffer } from '#mesh-agent/io/read-buffer.ts';
 import { noteCarrier } from '#mesh-agent/io/splice.ts';
 
 export interface DialOptions {
@@ -53,7 +54,7 @@ export async function dial(options: DialOptions): Promise<Dialled> {
       `calls to ${options.service} need a certificate, and this service has no valid one`,
     );
   }
-  const tcp = await openTcp(options.clock, options.address, options.connectMs, nameOf(options));
+  const tcp = await openTcp(options.clock, options.address, options.connectMs, { name: nameOf(options) });
   if (transport === 'plain' && options.hasPreamble) tcp.write(preambleOf(options.namedPort));
   if (transport === 'plain' || !identity) return { stream: tcp, fingerprintSha256: undefined };
   try {
@@ -64,21 +65,22 @@ export async function dial(options: DialOptions): Promise<Dialled> {
   }
 }
 
-/** Connects before a deadline. Throws CallFailure connect_failed. */
+/** Connects before a deadline. `reusesBuffer`: see read-buffer.ts. Throws CallFailure connect_failed. */
 export function openTcp(
   clock: Clock,
   { host, port }: Address,
   timeoutMs: number,
-  name = `${host}:${port}`,
+  { name = `${host}:${port}`, reusesBuffer = false } = {},
 ): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const socket = connectTcp({
+    const socket: Socket = connectTcp({
       host,
       port,
       allowHalfOpen: true,
       noDelay: true,
       keepAlive: true,
       keepAliveInitialDelay: 30_000,
+      ...(reusesBuffer && { onread: reusedReadBuffer(() => socket) }),
     });
     const fail = (cause: NodeJS.ErrnoException): void => {
       giveUp();

@@ -362,15 +362,16 @@ export class Outbound {
 
   #finished(call: Call, ended: Ended, label = call.target): void {
     const { metrics, service: source, accessLog, clock } = this.#options;
-    const { status, code, headMs, ...rest } = ended;
-    metrics.calls.note(source, label, ended.transport ?? 'none', code ?? status ?? 'done', headMs);
+    const { status, code, headMs, instance, transport } = ended;
+    metrics.calls.note(source, label, transport ?? 'none', code ?? status ?? 'done', headMs);
     if (!accessLog.wants(status, code)) return;
     const { startedAt, route: _route, ...asked } = call;
     accessLog.note({
       side: 'outbound',
       source,
       ...asked,
-      ...rest,
+      instance,
+      transport,
       status,
       code,
       durationMs: clock.monotonic() - startedAt,

@@ -10,11 +10,13 @@ import {
   resolvePolicy,
   type Transport,
 } from '#plan/network/policies/mtls-policy.ts';
+import { asksForTls } from '#plan/network/policies/local-calls.ts';
 import type { Address } from '#mesh-agent/config/config.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
 import { isInSubset, type Membership } from '#mesh-agent/io/server-names.ts';
 import type { Discovery, Endpoint, Target } from '#mesh-agent/discovery/discovery.ts';
 import type { SiteGroups } from './balancer.ts';
+import { localPortKey } from './shortcut.ts';
 
 /** An endpoint, and how to connect to it. */
 export interface Route {
@@ -31,6 +33,8 @@ export interface Route {
   hasPreamble: boolean;
   /** On the caller's own node. */
   isLocal: boolean;
+  /** Names the mesh port, if the caller may take a shortcut to one of its own process. */
+  localPort?: string;
 }
 
 export interface RoutingTable {
@@ -94,12 +98,16 @@ export class Routing {
     const ownHosts = this.#options.ownHosts();
     const routes: Route[] = [];
     let refused: string | undefined;
-    const { called, members } = this.#membersOf(parseCalledName(service).service, target);
+    const name = parseCalledName(service).service;
+    const { called, members } = this.#membersOf(name, target);
     for (const endpoint of called) {
       const dial = dialOf(resolution, { meshMode: target.meshMode, hasMeshPort: endpoint.meshPort !== undefined });
       if ('refused' in dial) refused ??= dial.refused;
       else routes.push(routeTo(target, endpoint, dial, ownHosts));
     }
+    if (target.record !== 'unknown' && !asksForTls(resolution, target.record))
+      for (const route of routes.filter(({ hasPreamble, hasSidecar }) => hasSidecar && !hasPreamble))
+        route.localPort = localPortKey(name, route.instanceId, route.address.host, route.address.port);
     return {
       target,
       routes,

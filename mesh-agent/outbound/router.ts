@@ -25,11 +25,13 @@ import { keyOfEndpoint, type Route, Routing, type RoutingOptions } from './route
 import { Waiting } from './request-queue.ts';
 import { SubsetWatches } from './subset-watches.ts';
 import { firstSubset, watchingName } from '#mesh-agent/io/server-names.ts';
+import type { LocalPorts, Shortcut } from './shortcut.ts';
 import { type Session, sessionOf } from './sticky.ts';
 
 export interface CallsOptions extends BasePorts, ConnectionsOptions, RoutingOptions {
   /** Replaces another process, which may have seen instances until now. */
   takesOver?: boolean;
+  localPorts: LocalPorts;
 }
 
 export type HttpCall = Pick<ExchangeOptions, 'closeAfter' | 'downstream' | 'head' | 'request'>;
@@ -38,7 +40,7 @@ export type HttpCall = Pick<ExchangeOptions, 'closeAfter' | 'downstream' | 'head
 export interface Carried {
   result: Extract<ExchangeResult, { end: 'answered' | 'cut' }>;
   instanceId: string;
-  transport: Transport;
+  transport: Transport | 'local';
 }
 
 /** The state of one call. */
@@ -58,7 +60,14 @@ interface PendingCall {
 interface Carrier {
   repeatable: boolean;
   session?: Session | undefined;
-  run: (route: Route, headTimeoutMs: number, mayMove: (isSilent: boolean) => boolean) => Promise<ExchangeResult>;
+  run: (attempt: Attempt) => Promise<ExchangeResult>;
+}
+
+interface Attempt {
+  route: Route;
+  shortcut: Shortcut | undefined;
+  headTimeoutMs: number;
+  mayMove: (isSilent: boolean) => boolean;
 }
 
 type Unanswered = Extract<ExchangeResult, { end: 'unanswered' }>;
@@ -170,26 +179,19 @@ export class Calls {
    * Makes one HTTP/1 request. Resolves when the response is complete or truncated; throws CallFailure if none has
    * begun.
    */
-  request(target: string, call: HttpCall): Promise<Carried> {
-    const { clock, limits } = this.#options;
-    const unsentBy = call.request.body === 0 ? appUnreachable : undefined;
-    const options = { ...call, unsentBy, splice: limits, clock };
-    const session = sessionOf(target, call.request.fields);
+  request(target: string, { closeAfter, downstream, head, request }: HttpCall): Promise<Carried> {
+    const { clock, limits: splice } = this.#options;
+    const session = sessionOf(target, request.fields);
     return this.#carry(target, {
-      repeatable: isRepeatable(call.request),
+      repeatable: isRepeatable(request),
       session,
-      run: (route, headTimeoutMs, mayMove) => {
+      run: ({ headTimeoutMs, mayMove, route, shortcut }) => {
+        const addToAnswer = session?.cookieFor(route);
+        const options = { downstream, request, head, closeAfter, addToAnswer, headTimeoutMs, splice, clock };
+        if (shortcut) return shortcut.exchange(options);
         const { pool, silence } = this.#connections.keptFor(target, route);
-        const dropFromAnswer = droppedFrom(route);
-        return exchange({
-          ...options,
-          dropFromAnswer,
-          headTimeoutMs,
-          mayMove,
-          pool,
-          silence,
-          addToAnswer: session?.cookieFor(route),
-        });
+        const unsentBy = request.body === 0 ? appUnreachable : undefined;
+        return exchange({ ...options, dropFromAnswer: droppedFrom(route), mayMove, pool, silence, unsentBy });
       },
     });
   }
@@ -199,13 +201,11 @@ export class Calls {
     const options = { request, head, clock: this.#options.clock };
     return this.#carry(target, {
       repeatable: false,
-      run: (route, headTimeoutMs) =>
-        relay({
-          ...options,
-          dropFromAnswer: droppedFrom(route),
-          headTimeoutMs,
-          sessions: this.#connections.keptFor(target, route).sessions,
-        }),
+      run: ({ headTimeoutMs, route, shortcut }) => {
+        if (shortcut) return shortcut.relay({ ...options, headTimeoutMs });
+        const { sessions } = this.#connections.keptFor(target, route);
+        return relay({ ...options, dropFromAnswer: droppedFrom(route), headTimeoutMs, sessions });
+      },
     });
   }
 
@@ -247,14 +247,14 @@ export class Calls {
   /** Returns the measurements of a called service's endpoints, for the balancing. */
   ways(target: string): CallPathView[] {
     const now = this.#options.clock.monotonic();
-    return (this.#routing.table(target)?.routes ?? []).flatMap(({ key, transport }) => {
+    return (this.#routing.table(target)?.routes ?? []).flatMap(({ key, localPort = '', transport }) => {
       const load = this.#balancer.known(key);
       if (!load) return [];
       const { latencyMs, underWay, failures, ejectedUntil } = load;
       return {
         source: this.#options.service,
         endpoint: key,
-        transport,
+        transport: this.#options.localPorts.has(localPort) ? 'local' : transport,
         latency_ms: Math.round(latencyMs * 10) / 10,
         under_way: underWay,
         failures,
@@ -291,11 +291,11 @@ export class Calls {
         // The first attempt gets the whole timeout: node groups timers of the same length.
         const leftMs = call.rounds === 0 ? call.traffic.timeout_ms : call.deadline - this.#options.clock.monotonic();
         const mayMove = (isSilent: boolean): boolean => mayRetry && this.#spareRoutes(call, route, isSilent).length > 0;
-        const result = await this.#attempt(target, route, () =>
-          run(route, Math.max(1, Math.min(tryTimeoutMs, leftMs)), mayMove),
-        );
+        const shortcut = this.#shortcutTo(target, route);
+        const headTimeoutMs = Math.max(1, Math.min(tryTimeoutMs, leftMs));
+        const result = await this.#attempt(target, route, () => run({ route, shortcut, headTimeoutMs, mayMove }));
         if (result.end === 'answered' || result.end === 'cut')
-          return { result, instanceId: route.instanceId, transport: route.transport };
+          return { result, instanceId: route.instanceId, transport: shortcut ? 'local' : route.transport };
         if (result.end === 'unsent') await this.#tryAnother(call, route, asCallFailure(result.error));
         else if (mayRetry) return this.#retry(call, route, result, run);
         else throw this.#unanswered(target, result);
@@ -314,15 +314,17 @@ export class Calls {
     this.#connections.keptFor(target, first).pool.dropIdle();
     tried.delete(first.key);
     for (;;) {
-      const same = isSilent ? undefined : this.#untried(call).find(({ key }) => key === first.key);
+      const same =
+        isSilent || failed.hasAppFailed ? undefined : this.#untried(call).find(({ key }) => key === first.key);
       const route = this.#balancer.choose(this.#spareRoutes(call, first, isSilent), traffic) ?? same;
       const leftMs = deadline - this.#options.clock.monotonic();
       if (!route || leftMs <= 0 || !this.#takeRetry(target)) throw this.#unanswered(target, failed);
-      const result = await this.#attempt(target, route, () =>
-        run(route, Math.min(traffic.try_timeout_ms, leftMs), () => false),
-      );
+      const shortcut = this.#shortcutTo(target, route);
+      const headTimeoutMs = Math.min(traffic.try_timeout_ms, leftMs);
+      const attempt = { route, shortcut, headTimeoutMs, mayMove: () => false };
+      const result = await this.#attempt(target, route, () => run(attempt));
       if (result.end === 'answered' || result.end === 'cut')
-        return { result, instanceId: route.instanceId, transport: route.transport };
+        return { result, instanceId: route.instanceId, transport: shortcut ? 'local' : route.transport };
       if (result.end === 'unanswered') throw this.#unanswered(target, result);
       tried.add(route.key);
     }
@@ -338,6 +340,15 @@ export class Calls {
     if (isSilent) return others;
     const working = others.filter(({ key }) => this.#balancer.load(key).failures === 0);
     return others.filter((route) => working.some((one) => one !== route));
+  }
+
+  #shortcutTo(target: string, route: Route): Shortcut | undefined {
+    const { identity, localPorts, service } = this.#options;
+    const port = route.localPort === undefined ? undefined : localPorts.get(route.localPort);
+    if (!port) return undefined;
+    // An endpoint without kept connections would get no confirmation when it leaves the routes.
+    this.#connections.keptFor(target, route);
+    return port.shortcutFor({ service, transport: route.transport, identity: identity() });
   }
 
   #untried({ target, tried }: PendingCall): readonly Route[] {

@@ -351,7 +351,7 @@ export class Mesh {
 
   async start(
     limits: Partial<Limits> = {},
-    rest: { forceDisabled?: boolean; store?: Store; names?: NamesConfig } = {},
+    rest: { forceDisabled?: boolean; hasLocalCalls?: boolean; store?: Store; names?: NamesConfig } = {},
   ): Promise<MeshAgent> {
     const destination = {
       write: (line: string) => void this.logLines.push(JSON.parse(line) as Record<string, unknown>),
@@ -369,6 +369,7 @@ export class Mesh {
       random: systemRandom,
       limits: { ...defaultLimits, drainMs: 300, ...limits },
       log: createLog({ name: 'mesh', format: 'json', level: 'debug', destination }),
+      hasLocalCalls: rest.hasLocalCalls ?? false,
       accessLog: 'errors',
       metrics: createMeshMetrics(this.registry),
       lookMs: 200,

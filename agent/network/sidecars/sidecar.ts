@@ -225,6 +225,7 @@ export function sidecarProcess(
       alone ? `${paths.meshConfig}/${service}${suffix}` : paths.meshConfig,
       '--default-mode',
       default_mode,
+      ...(config.policy.local_calls === false ? [] : ['--local-calls']),
       '--access-log',
       access_log,
       '--workers',

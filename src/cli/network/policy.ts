@@ -64,12 +64,14 @@ function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
   } = explanation;
   const { between_nodes: network, local_node: node, remote_problem: problem } = explanation;
   const where = node === undefined ? `if all ready instances of ${target} are on the caller's node` : `on ${node}`;
+  const skipsTls = explanation.local_requests && isAllowed && speaks !== 'plain';
   const unenforced = `${target} has no sidecar (mesh_mode none): nothing enforces its access, and calls to it are in plaintext`;
   return [
     `rule      ${rule}`,
     `mode      ${mode}, mTLS ${mtlsRequired ? 'required' : 'not required'}`,
     `outbound  ${source} uses ${speaks}`,
     `inbound   ${target} accepts ${accepts.join(', ')}`,
+    ...(skipsTls ? ['requests  on one node, HTTP and gRPC may pass the sidecar without TLS'] : []),
     ...(explanation.local ? [`local     ${where}, TCP and UDP calls stay in the kernel and are not encrypted`] : []),
     ...(explanation.local_problem === undefined ? [] : [`local     no; ${explanation.local_problem}`]),
     ...(network

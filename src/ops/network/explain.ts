@@ -8,7 +8,7 @@ import type { ClusterMeta, Node, Service, ServiceInstance } from '#model/core/ge
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { peopleCaller, reservedService } from '#model/network/rules.ts';
 import { decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
-import { mayCallLocally, needsSidecars, readyOnOneNode } from '#plan/network/policies/local-calls.ts';
+import { asksForTls, mayCallLocally, needsSidecars, readyOnOneNode } from '#plan/network/policies/local-calls.ts';
 import {
   anonymousOpenings,
   describeRule,
@@ -56,12 +56,14 @@ export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode
   /** Why such calls pass the sidecars on the node that both services share. */
   local_problem?: string;
   /**
-   * How these calls, and those to the address of a container, go between machines. Absent if they always pass the
+   * How TCP and UDP calls, and those to the address of a container, go between machines. Absent if they always pass the
    * sidecars.
    */
   between_nodes?: 'wireguard' | 'sidecars';
   /** Why they now pass the sidecars between nodes of both services, although the cluster has the WireGuard network. */
   remote_problem?: string;
+  /** HTTP and gRPC requests between two services of one node may pass its sidecar without TLS. */
+  local_requests: boolean;
   /** A network of Docker that both services share on one node. No policy applies there, and calls are not encrypted. */
   outside_network?: string;
   /** Rules that open the target to callers without an identity. */
@@ -116,7 +118,8 @@ export async function explainCall(
     return { access: allowed ? 'allow' : 'deny', access_rule: describeAccess(rule) };
   };
   if (source === peopleCaller) return { source, target, environment, ...accessFor(source), warnings };
-  const { mode, mtlsRequired, speaks, accepts, rule } = resolvePolicy({ ...query, source });
+  const resolution = resolvePolicy({ ...query, source });
+  const { mode, mtlsRequired, speaks, accepts, rule } = resolution;
   const identified = source !== anyService && speaks === 'mtls';
   const openings = anonymousOpenings(query).map((one) => ({
     source: one.source,
@@ -160,6 +163,7 @@ export async function explainCall(
     identified,
     enforced: typeof targetService !== 'object' || targetService.mesh_mode !== 'none',
     local: isLocal,
+    local_requests: source !== anyService && hasRequestPorts(to) && !asksForTls(resolution, targetService),
     ...(node && isLocal && { local_node: node.node_id }),
     ...(node && detour && { local_problem: `node ${node.node_id}: ${detour.message}` }),
     ...(local && { between_nodes: network }),
@@ -191,6 +195,13 @@ function hasLocalPorts(service: Service): boolean {
     hasEveryPort(service) ||
     [calledProtocolOf(service), ...extraPortsOf(service).map((one) => one.protocol)].includes('tcp')
   );
+}
+
+/** Checks whether a sidecar forwards single requests to the service. */
+function hasRequestPorts(service: Service | undefined): boolean {
+  if (!service || meshModeOf(service) === 'none') return false;
+  const protocols = [calledProtocolOf(service), ...extraPortsOf(service).map(({ protocol }) => protocol)];
+  return protocols.includes('http') || protocols.includes('grpc');
 }
 
 /**

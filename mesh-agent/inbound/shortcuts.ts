@@ -1,0 +1,190 @@
+// Lets the services of this process call the app of a mesh port in one pass, without a connection to the port.
+// Guarantees: a shortcut only forwards. A caller that the port would refuse, a call that needs TLS, and each call during
+// a drain or a handover connect to the port instead. Each connection to the app counts as one to the port, so policies,
+// revocations and drains apply to it.
+import type { Socket } from 'node:net';
+import { knownField } from '#http2/field.ts';
+import { countsAsError } from '#plan/explain/usage/error-rates.ts';
+import type { Identity } from '#mesh-agent/config/identity.ts';
+import type { Pool } from '#mesh-agent/http1/pool.ts';
+import type { ExchangeResult } from '#mesh-agent/http1/proxy-request.ts';
+import { ownInAnswers, peerHeader } from '#mesh-agent/http1/reserved-headers.ts';
+import { relay } from '#mesh-agent/http2/relay.ts';
+import type { Sessions } from '#mesh-agent/http2/sessions.ts';
+import { resetStream } from '#mesh-agent/io/splice.ts';
+import { openTcp } from '#mesh-agent/outbound/dial.ts';
+import { LocalConnections } from '#mesh-agent/outbound/local-connections.ts';
+import type { LocalCaller, LocalExchange, LocalRelay, Shortcut } from '#mesh-agent/outbound/shortcut.ts';
+import { authorize } from './authorization.ts';
+import type { Connection, Peer } from './connection.ts';
+import { connectionsToApp, exchangeWithApp, unreachableApp } from './http.ts';
+import type { OpenConnections } from './open-connections.ts';
+import type { PortContext } from './options.ts';
+import type { PortDrain } from './port-drain.ts';
+
+/** The shortcuts of one mesh port. */
+export class Shortcuts {
+  readonly #context: PortContext;
+  readonly #connections: OpenConnections;
+  readonly #drain: PortDrain;
+  /** By the calling service. */
+  readonly #ways = new Map<string, Way>();
+  readonly #callers = new WeakMap<Connection, string>();
+  readonly #open = new LocalConnections();
+  #connecting = 0;
+
+  constructor(context: PortContext, connections: OpenConnections, drain: PortDrain) {
+    this.#context = context;
+    this.#connections = connections;
+    this.#drain = drain;
+  }
+
+  /** Returns the number of connections that the app has not accepted yet. */
+  get connecting(): number {
+    return this.#connecting;
+  }
+
+  /** Returns the shortcut of a caller, if it may have one. `own`: the identity of the port. */
+  find(caller: LocalCaller, own: Identity | undefined): Shortcut | undefined {
+    const { identity, service, transport } = caller;
+    const now = this.#context.clock.now();
+    if (transport !== 'plain' && !(identity && own && now < Math.min(identity.notAfter, own.notAfter)))
+      return undefined;
+
+    let way = this.#ways.get(service);
+    if (!way || way.caller.identity !== identity || way.caller.transport !== transport || way.own !== own) {
+      way?.retire();
+      way = new Way(this.#context, caller, own, (reusesBuffer) => this.#connect(caller, own, reusesBuffer));
+      way.isAllowed = this.#allows(caller, own);
+      this.#ways.set(service, way);
+    }
+    return way.isAllowed ? way : undefined;
+  }
+
+  /** Applies a change of policies or revocations. The port itself ends the connections of callers that it refuses. */
+  recheck(): void {
+    for (const [service, way] of this.#ways) {
+      if (way.isAllowed && this.#allows(way.caller, way.own)) continue;
+      this.#ways.delete(service);
+      way.retire();
+    }
+
+    const { instance, log, needsTls, revoked } = this.#context;
+    for (const connection of this.#connections.all) {
+      const source = this.#callers.get(connection);
+      if (source === undefined || connection.stream.destroyed) continue;
+      const isRevoked = revoked().has(connection.peer?.presented ?? '');
+      if (!isRevoked && !needsTls(source)) continue;
+      const reason = isRevoked ? 'revoked' : 'policy';
+      log.warn({ instance: instance().id, source, reason }, 'closed an open connection from another service');
+      resetStream(connection.stream);
+    }
+  }
+
+  /** Closes idle connections now, and the others after their requests. */
+  retire(): void {
+    for (const way of this.#ways.values()) way.retire();
+    this.#ways.clear();
+  }
+
+  /** Lets open requests finish for up to drainMs, then resets them. */
+  close(drainMs: number): Promise<void> {
+    return this.#open.drain(this.#context.clock, drainMs, () => this.retire());
+  }
+
+  /** Checks whether a connection to the port would pass its handshake and reach the app. */
+  #allows(caller: LocalCaller, own: Identity | undefined): boolean {
+    const { needsTls, revoked } = this.#context;
+    const peer = peerOf(caller, own);
+    if (needsTls(caller.service) || authorize(this.#context, peer) || peer.deniedBy) return false;
+    if (peer.presented === undefined) return true;
+    // Each certificate was verified against its own roots when it was loaded.
+    return caller.identity?.pem.ca === own?.pem.ca && !revoked().has(peer.presented);
+  }
+
+  async #connect(caller: LocalCaller, own: Identity | undefined, reusesBuffer: boolean): Promise<Socket> {
+    const { clock, instance, limits, metrics, service } = this.#context;
+    this.#connecting++;
+    const socket = await openTcp(clock, instance().app, limits.appConnectMs, {
+      name: instance().id,
+      reusesBuffer,
+    }).finally(() => this.#connecting--);
+    if (!this.#allows(caller, own)) {
+      socket.destroy();
+      throw new Error('the policies changed while connecting');
+    }
+
+    const connection = this.#connections.add(socket, { isShortcut: true });
+    this.#connections.admit(connection, peerOf(caller, own));
+    this.#drain.noteCall(connection);
+    this.#callers.set(connection, caller.service);
+    this.#open.add(socket);
+    metrics.inboundConnections.inc({ service, transport: 'local' });
+    return socket;
+  }
+}
+
+/** Returns what a handshake would say about the caller. */
+function peerOf({ identity, service, transport }: LocalCaller, own: Identity | undefined): Peer {
+  if (transport === 'plain' || !identity || !own) return { caller: { transport: 'plain' }, deniedBy: undefined };
+  const presented = own.fingerprintSha256;
+  if (transport === 'tls') return { caller: { transport }, presented, deniedBy: undefined };
+  const { spiffeId, fingerprintSha256: fingerprint } = identity;
+  return { caller: { transport, source: service }, spiffeId, fingerprint, presented, deniedBy: undefined };
+}
+
+/** The connections of one caller to the app. */
+class Way implements Shortcut {
+  readonly caller: LocalCaller;
+  readonly own: Identity | undefined;
+  isAllowed = false;
+  readonly #context: PortContext;
+  readonly #spiffeId: string | undefined;
+  readonly #pool: Pool;
+  readonly #sessions: Sessions;
+
+  constructor(
+    context: PortContext,
+    caller: LocalCaller,
+    own: Identity | undefined,
+    connect: (reusesBuffer: boolean) => Promise<Socket>,
+  ) {
+    this.caller = caller;
+    this.own = own;
+    this.#context = context;
+    this.#spiffeId = peerOf(caller, own).spiffeId;
+    [this.#pool, this.#sessions] = connectionsToApp(context, connect);
+  }
+
+  async exchange(options: LocalExchange): Promise<ExchangeResult> {
+    const peer = this.#peerForApp();
+    const head = peer === undefined ? options.head : `${options.head.slice(0, -2)}${peerHeader}: ${peer}\r\n\r\n`;
+    return this.#counted(await exchangeWithApp({ ...options, head, pool: this.#pool, dropFromAnswer: ownInAnswers }));
+  }
+
+  async relay(options: LocalRelay): Promise<ExchangeResult> {
+    const peer = this.#peerForApp();
+    const head = peer === undefined ? options.head : [...options.head, knownField(peerHeader, peer)];
+    return this.#counted(await relay({ ...options, head, sessions: this.#sessions, dropFromAnswer: ownInAnswers }));
+  }
+
+  retire(): void {
+    this.#pool.retire();
+    this.#sessions.retire();
+  }
+
+  #peerForApp(): string | undefined {
+    return this.#context.sendsPeer() ? this.#spiffeId : undefined;
+  }
+
+  /** Counts a result for the error rate of the instance, and returns it as the port would have reported it. */
+  #counted(result: ExchangeResult): ExchangeResult {
+    const { calls, instance, log } = this.#context;
+    calls.note(countsAsError(result));
+    if (result.end === 'unanswered' && !result.timedOut) return { ...result, reused: false, hasAppFailed: true };
+    if (result.end !== 'unsent') return result;
+    const error = unreachableApp(result.error);
+    log.warn({ instance: instance().id, source: this.caller.service }, error.message);
+    return { end: 'unsent', error };
+  }
+}

@@ -102,6 +102,7 @@ test-real: setup-real ## Run the tests on real parts of SUBJECT='NAME…', such 
 setup-all: setup-real ## Also build the other systems of booted machines, and what only single tests need
 	@node e2e/machines/systems.ts all
 	@e2e/machines/apt.sh >/dev/null
+	@e2e/machines/backports.sh >/dev/null
 	@e2e/victoria-logs.sh >/dev/null
 
 test-all: setup-all ## Run the checks and all tiers except test-vm and soak, for hours, as root. Needs micromamba

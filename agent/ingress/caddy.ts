@@ -2,7 +2,7 @@
 // Guarantees: a write replaces exactly one path of the running configuration and creates missing parents. All requests
 // have a timeout, and answers a size limit.
 import type { CaddyAdmin, Files, ProcessSpec } from '#platform/ports.ts';
-import type { CaddyFeature } from '#model/core/generated.ts';
+import type { ProbedFeature } from '#model/ingress/caddy-features.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import type { CaddySnapshot } from '#plan/core/node/snapshot.ts';
@@ -22,10 +22,12 @@ function targetOf(admin: string): Target {
 }
 
 /** The admin API has no version. It converts a Caddyfile without loading it, and refuses one with an unknown option. */
-const probes: Readonly<Record<CaddyFeature, string>> = {
+const probes: Readonly<Record<ProbedFeature, string>> = {
   stream_close_delay: ':1 {\nreverse_proxy :2 {\nstream_close_delay 1s\n}\n}\n',
   proxy_protocol: '{\nservers {\nlistener_wrappers {\nproxy_protocol\n}\n}\n}\n',
   trusted_proxies_strict: '{\nservers {\ntrusted_proxies_strict\n}\n}\n',
+  // It has no option of its own, and came with this one in Caddy 2.9.
+  encoder_flush: '{\nmetrics\n}\n',
 };
 const adaptPath = '/adapt';
 
@@ -42,7 +44,7 @@ function send(target: Target, method: string, path: string, body?: string): Prom
 export function createCaddyAdmin(admin: string): CaddyAdmin {
   const target = targetOf(admin);
   /** Another Caddy can only answer after a failed request, or with another configuration. */
-  let seen: { config: string; features?: CaddyFeature[] } | undefined;
+  let seen: { config: string; features?: ProbedFeature[] } | undefined;
   const ask = async (method: string, path: string, body?: string): Promise<Answer> => {
     try {
       return await send(target, method, path, body);
@@ -85,9 +87,9 @@ export function createCaddyAdmin(admin: string): CaddyAdmin {
     },
     async features() {
       if (seen?.features) return seen.features;
-      const features: CaddyFeature[] = [];
+      const features: ProbedFeature[] = [];
       for (const [feature, text] of Object.entries(probes))
-        if ((await ask('POST', adaptPath, text)).status === 200) features.push(feature as CaddyFeature);
+        if ((await ask('POST', adaptPath, text)).status === 200) features.push(feature as ProbedFeature);
       if (seen) seen.features = features;
       return features;
     },

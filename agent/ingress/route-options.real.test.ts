@@ -2,22 +2,27 @@
 // authentication.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import {
   createServer,
   type IncomingHttpHeaders,
   type IncomingMessage,
   type OutgoingHttpHeaders,
   request,
+  type ServerResponse,
 } from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
 import { type AddressInfo, connect, type Socket } from 'node:net';
-import { text } from 'node:stream/consumers';
+import { join } from 'node:path';
+import { buffer, text } from 'node:stream/consumers';
 import { after, before, describe, test } from 'node:test';
+import { createGunzip, createZstdDecompress, gunzipSync, gzipSync, zstdDecompressSync } from 'node:zlib';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { createScratch, freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { type RunningCaddy, startCaddy } from '#e2e/harness/servers/caddy.ts';
 import type { PhotonError } from '#model/core/errors.ts';
-import type { CaddyFeature, IngressTable } from '#model/core/generated.ts';
+import type { IngressTable } from '#model/core/generated.ts';
+import type { ProbedFeature } from '#model/ingress/caddy-features.ts';
 import type { TableRoute } from '#model/ingress/route-options.ts';
 import { caddyServerPath, desiredServer } from '#plan/ingress/node/caddy.ts';
 import type { CaddyAdmin } from '#platform/ports.ts';
@@ -54,7 +59,7 @@ async function answered<T>(call: () => Promise<T>): Promise<T> {
   );
 }
 
-function testCaddy(command: () => string, expected: CaddyFeature[]): void {
+function testCaddy(command: () => string, expected: ProbedFeature[]): void {
   let caddy: RunningCaddy;
   let admin: CaddyAdmin;
   let port: number;
@@ -69,6 +74,7 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
     }
     if (url === '/down')
       return void response.writeHead(503, { 'x-photoncloud-error': 'no_endpoint' }).end('no instance');
+    if (url === '/manual') return void app.emit('manual', response);
     if (url === '/busy') return void response.writeHead(503).end('busy');
     text(incoming).then(
       (body) =>
@@ -270,6 +276,123 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
     assert.equal((await ask('/busy')).body, 'busy');
   });
 
+  const article = 'All work and no play. '.repeat(1000);
+  const html = { 'content-type': 'text/html; charset=utf-8' };
+  const sized = { ...html, 'content-length': article.length };
+
+  /** Sends a request that accepts gzip. The test writes the app's response, `served`. */
+  async function begin(headers: OutgoingHttpHeaders = {}, method = 'GET') {
+    const all = { host: 'shop.example', 'accept-encoding': 'gzip', ...headers };
+    const sent = request({ ...address(), method, path: '/manual', agent: false, headers: all }).end();
+    const received = once(sent, 'response').then(([response]) => response as IncomingMessage);
+    const [served] = (await once(app, 'manual')) as [ServerResponse];
+    return { served, received };
+  }
+
+  /** Returns what a client receives if the app responds like this. */
+  async function relay(
+    status: number,
+    headers: OutgoingHttpHeaders,
+    body: string | Buffer,
+    ...asked: Parameters<typeof begin>
+  ) {
+    const { served, received } = await begin(...asked);
+    served.writeHead(status, headers).end(body);
+    const response = await received;
+    return { status: response.statusCode, headers: response.headers, body: await buffer(response) };
+  }
+
+  test('text is compressed as the client accepts it, unless the route turns that off', async () => {
+    await serve([{}, { host: 'off.example', compress: false }]);
+    const gzip = await relay(200, { ...sized, 'set-cookie': ['a=1', 'b=2'] }, article);
+    assert.partialDeepStrictEqual(gzip.headers, { 'content-encoding': 'gzip', vary: 'Accept-Encoding' });
+    assert.deepEqual([String(gunzipSync(gzip.body)), gzip.headers['set-cookie']], [article, ['a=1', 'b=2']]);
+
+    const json = { ...sized, 'content-type': 'application/json' };
+    const zstd = await relay(200, json, article, { 'accept-encoding': 'gzip, deflate, br, zstd' });
+    assert.equal(String(zstdDecompressSync(zstd.body)), article);
+
+    for (const asked of [{ 'accept-encoding': 'identity' }, { host: 'off.example' }])
+      assert.equal(String((await relay(200, sized, article, asked)).body), article);
+  });
+
+  test('ranges, HEAD, images, no-transform and what the app has compressed pass unchanged', async () => {
+    await serve([{}]);
+    const stored = gzipSync(article, { level: 0 });
+    const cases: Parameters<typeof relay>[] = [
+      [206, { ...sized, 'content-range': `bytes 0-${article.length - 1}/99999` }, article, { range: 'bytes=0-21999' }],
+      [200, { ...sized, 'accept-ranges': 'bytes' }, '', {}, 'HEAD'],
+      [200, { ...sized, 'content-type': 'image/png' }, article],
+      [200, { ...sized, 'cache-control': 'public, no-transform' }, article],
+      [200, { ...html, 'content-length': stored.length, 'content-encoding': 'gzip' }, stored],
+    ];
+    for (const exchange of cases) {
+      const [status, headers, body] = exchange;
+      const reply = await relay(...exchange);
+      assert.deepEqual([reply.status, reply.body], [status, Buffer.from(body)]);
+      for (const name of ['content-length', 'content-encoding', 'content-range', 'accept-ranges'])
+        assert.equal(reply.headers[name], headers[name]?.toString(), name);
+    }
+  });
+
+  test('a compressed response has the ETag of the app, which gets it back in conditions', async () => {
+    await serve([{}]);
+    assert.equal((await relay(200, sized, article)).headers.etag, undefined);
+    for (const etag of ['"v1"', 'W/"v1"', '"v1-gzip"', '"{env.HOME}"']) {
+      const { headers } = await relay(200, { ...sized, etag }, article);
+      assert.deepEqual([headers['content-encoding'], headers.etag], ['gzip', etag]);
+
+      const conditions = { 'if-none-match': etag, 'if-match': etag };
+      const { served, received } = await begin(conditions);
+      assert.partialDeepStrictEqual(served.req.headers, conditions);
+      served.writeHead(304, { etag }).end();
+      assert.equal((await received).resume().statusCode, 304);
+    }
+  });
+
+  test('the headers of server-sent events and other streams arrive before the first event', async () => {
+    await serve([{}]);
+    for (const type of [
+      'text/event-stream',
+      'text/event-stream; charset=utf-8',
+      'application/x-ndjson',
+      'application/json-seq',
+    ]) {
+      const { served, received } = await begin();
+      served.writeHead(200, { 'content-type': type }).flushHeaders();
+      const response = await received;
+      served.end(article);
+      assert.equal(await text(response), article);
+    }
+  });
+
+  test('each part of a response arrives before the app writes the next, and is compressed if this Caddy can', async () => {
+    await serve([{}]);
+    for (const [encoding, decoder] of Object.entries({ gzip: createGunzip, zstd: createZstdDecompress })) {
+      const { served, received } = await begin({ 'accept-encoding': encoding });
+      served.writeHead(200, html).write(article);
+      const response = await received;
+      const isCompressed = response.headers['content-encoding'] === encoding;
+      assert.equal(isCompressed, expected.includes('encoder_flush'));
+
+      let arrived = '';
+      (isCompressed ? response.pipe(decoder()) : response).on('data', (part) => (arrived += String(part)));
+      await waitFor('the first part', () => arrived === article);
+      served.write('.');
+      await waitFor('the second part', () => arrived === `${article}.`);
+      served.end();
+      await once(response, 'end');
+    }
+  });
+
+  test('a compressed response that the app breaks off fails, except on Caddy 2.6, which ends it as usual', async () => {
+    await serve([{}]);
+    const { served, received } = await begin();
+    served.writeHead(200, { ...html, 'content-length': 2 * article.length }).write(article, () => served.destroy());
+    const [{ status }] = await Promise.allSettled([received.then(buffer)]);
+    assert.equal(status, expected.length > 0 ? 'rejected' : 'fulfilled');
+  });
+
   const users = { basic_auth: 'users', stack: 'shop' };
   const as = (login: string) => ({ authorization: `Basic ${btoa(login)}` });
 
@@ -401,8 +524,9 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
   /** Serves a table as on port 443, but with HTTP/2 in plaintext instead of TLS. */
   async function serveAsSecure(
     options: Partial<TableRoute>[],
-    https: Pick<IngressTable, 'https'>,
+    https: Pick<IngressTable, 'https' | 'proxies'>,
     secrets = new Map<string, string>(),
+    certificates = '/none',
   ): Promise<void> {
     const base = { host: 'shop.example', path: '/', service: 'web', upstream_addr: upstream, created_revision: 1 };
     const table = {
@@ -413,7 +537,7 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
     };
     const { routes } = desiredServer(
       table,
-      { listen: [':443'], files: { certificates: '/none', acmeRoots: '/none' }, secrets },
+      { listen: [':443'], files: { certificates, acmeRoots: '/none' }, secrets },
       [],
     );
     const server = {
@@ -436,9 +560,32 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
     ]);
     const routes = [...hosts, { host: 'off.wiki.example' }].map(({ host }) => ({ host }));
     await serveAsSecure(routes, { https: { hosts, peers: [] } }, secrets);
-    const expected = { 'a.wiki': 503, lacks: 503, 'has.wiki': 308, 'acme.wiki': 200, 'off.wiki': 200 };
+    const expected = { 'a.wiki': 503, lacks: 503, 'has.wiki': 308, 'acme.wiki': 503, 'off.wiki': 200 };
     for (const [name, status] of Object.entries(expected))
       assert.equal((await ask('/', { host: `${name}.example` })).status, status, name);
+  });
+
+  test('HTTP gets a page instead of the app until the ACME certificate is stored, except through a proxy with TLS', async (t) => {
+    const scratch = await createScratch('certificates');
+    t.after(() => scratch.close());
+    const hosts = ['shop.example', 'blog.example'].map((host) => ({ host, tls: 'acme' as const }));
+    const routes = hosts.map(({ host }) => ({ host }));
+    await serveAsSecure(routes, { https: { hosts, peers: [] }, proxies }, undefined, scratch.dir);
+
+    const secure = { 'x-forwarded-proto': 'https' };
+    for (const reply of [await ask('/'), await ask('/', secure), await ask('/', {}, { from: proxy, body: 'x' })]) {
+      assert.partialDeepStrictEqual(reply, { status: 503, headers: { ...html, 'cache-control': 'no-store' } });
+      assert.match(reply.body, /waiting for its HTTPS certificate.*tls: "off"/s);
+    }
+    assert.equal((await ask('/', secure, { from: proxy })).status, 200);
+    assert.equal((await ask('/.well-known/acme-challenge/token')).body, 'no such challenge\n');
+
+    const directory = join(scratch.dir, 'issuer/shop.example');
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(join(directory, 'shop.example.crt'), '');
+    const statuses = { 'shop.example': 308, 'shop.example:80': 308, 'Shop.example': 308, 'blog.example': 503 };
+    for (const [host, status] of Object.entries(statuses))
+      assert.equal((await ask('/', { host })).status, status, host);
   });
 
   test('a route to gRPC carries a stream in both directions, and its trailers', async (t) => {
@@ -483,6 +630,7 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
     const socket = await upgrade();
     // Caddy has stopped the old handlers when it answers the write.
     await serve([own, { host: 'other.example' }]);
+    await serve([own, { host: 'other.example' }, { host: 'third.example' }]);
     const received = new Promise((resolve) =>
       socket.once('data', (data) => resolve(String(data))).once('close', resolve),
     );
@@ -494,4 +642,7 @@ function testCaddy(command: () => string, expected: CaddyFeature[]): void {
 
 describe('Caddy 2.6', () => testCaddy(() => 'caddy', []));
 describe('a current Caddy', () =>
-  testCaddy(() => condaProgram('caddy'), ['stream_close_delay', 'proxy_protocol', 'trusted_proxies_strict']));
+  testCaddy(
+    () => condaProgram('caddy'),
+    ['stream_close_delay', 'proxy_protocol', 'trusted_proxies_strict', 'encoder_flush'],
+  ));

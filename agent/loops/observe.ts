@@ -6,7 +6,8 @@
 // pass.
 import type { Clock, ObservedProcess, SidecarAdmin, Unit, UnitNetwork } from '#platform/ports.ts';
 import { asPhotonError } from '#model/core/errors.ts';
-import type { CaddyFeature, DriverName } from '#model/core/generated.ts';
+import type { DriverName } from '#model/core/generated.ts';
+import type { ProbedFeature } from '#model/ingress/caddy-features.ts';
 import { failureOf } from '#model/explain/of-error.ts';
 import type { NodeSnapshot, Observed, ServedView } from '#plan/core/node/snapshot.ts';
 import { listEngines } from '#agent/core/engines.ts';
@@ -142,7 +143,7 @@ export interface Machine {
   processes: Observed<readonly ObservedProcess[]>;
   caddy: Observed<unknown>;
   /** As of Caddy's last answer. */
-  caddyFeatures: readonly CaddyFeature[];
+  caddyFeatures: readonly ProbedFeature[];
   secondWriters: NodeSnapshot['secondWriters'];
 }
 
@@ -158,7 +159,7 @@ export class Observer {
   readonly #networks: SingleRequest<UnitNetwork[]> | undefined;
   readonly #processes: SingleRequest<ObservedProcess[]>;
   readonly #caddy: SingleRequest<unknown>;
-  #caddyFeatures: readonly CaddyFeature[] = [];
+  #caddyFeatures: readonly ProbedFeature[] = [];
   readonly #sidecars = new Map<
     string,
     { admin: SidecarAdmin; services: LatestAnswer<Awaited<ReturnType<SidecarAdmin['services']>>> }

@@ -12,13 +12,15 @@ import { startS3 } from '#e2e/harness/servers/s3.ts';
 import { hubHost } from '#plan/images/reference.ts';
 import { addressOf } from '#registry/protocol.ts';
 import { type Machine, onAll } from './machine.ts';
+import { findBackports } from './systems.ts';
 
 /** The host of the bucket `backups`, which accepts `s3Keys`. */
 export const s3Host = 's3.example.com';
 /** Caddy's default. */
 const acmeHost = 'acme-v02.api.letsencrypt.org';
 const hubApi = addressOf(hubHost, false)?.host ?? '';
-const publicNames = [hubApi, s3Host, acmeHost];
+const debianHost = 'deb.debian.org';
+const publicNames = [hubApi, s3Host, acmeHost, debianHost];
 
 /** The CAs of a machine. Node.js brings its own list, so it needs this path in `NODE_EXTRA_CA_CERTS`. */
 export const rootsFile = '/usr/local/share/ca-certificates/internet.crt';
@@ -35,6 +37,8 @@ export interface InternetOptions {
   domain: string;
   /** S3 needs a program of e2e/conda.sh. */
   hasS3?: boolean;
+  /** Debian's mirror then has Caddy of the backports, from backports.sh. */
+  hasBackports?: boolean;
 }
 
 export interface Internet {
@@ -70,7 +74,7 @@ export async function trust(machine: Machine, root: string): Promise<void> {
 
 /** Starts the servers, until the scratch directory closes. */
 export async function startInternet(options: InternetOptions): Promise<Internet> {
-  const { net, scratch, server, clients = [], domain, hasS3 = false } = options;
+  const { net, scratch, server, clients = [], domain, hasS3 = false, hasBackports = false } = options;
   const acme = await startAcme(scratch, server.ip, undefined, net.gateway);
   const registry = await startRegistry(scratch, 'hub', undefined, undefined, net.gateway);
   const sites: Record<string, string> = {
@@ -88,6 +92,15 @@ export async function startInternet(options: InternetOptions): Promise<Internet>
     scratch.onClose(() => s3.stop());
     sites[s3Host] = `reverse_proxy ${new URL(s3.location).host}`;
   }
+  if (hasBackports) {
+    sites[`http://${debianHost}`] = `root * ${await findBackports()}\nfile_server`;
+    // The copy of the index expires after a week, and has no translations.
+    await server.write('/etc/apt/apt.conf.d/mirror', 'Acquire { Check-Valid-Until false; Languages none; };\n');
+    // The index names further packages, such as curl, which the server's other source lacks.
+    const pin = (name: string, priority: number): string =>
+      `Package: ${name}\nPin: release n=trixie-backports\nPin-Priority: ${priority}\n\n`;
+    await server.write('/etc/apt/preferences.d/mirror', pin('caddy', 100) + pin('*', -1));
+  }
 
   const proxyIp = await startProxy(options, sites);
   await onAll([server, ...clients], async (machine) => {
@@ -97,14 +110,16 @@ export async function startInternet(options: InternetOptions): Promise<Internet>
   return { registry, acmeRoot: acme.root };
 }
 
-/** Serves HTTPS for the public names on a new host, and returns its address. `sites`: Caddy's directives by name. */
+/** Serves the public names on a new host, and returns its address. `sites`: Caddy's directives by name. */
 async function startProxy(
   { net, scratch, certificate }: InternetOptions,
   sites: Record<string, string>,
 ): Promise<string> {
   const { ip, netns } = await net.addHost('internet', 2);
   const tls = `tls ${certificate.certFile} ${certificate.keyFile}`;
-  const blocks = Object.entries(sites).map(([name, directives]) => `${name} {\n${tls}\n${directives}\n}\n`);
+  const blocks = Object.entries(sites).map(
+    ([name, directives]) => `${name} {\n${name.startsWith('http:') ? '' : tls}\n${directives}\n}\n`,
+  );
   const config = join(scratch.dir, 'Caddyfile');
   writeFileSync(config, blocks.join(''));
 

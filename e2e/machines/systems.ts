@@ -85,6 +85,11 @@ export async function findLayer(name: SystemName, packages: readonly string[]): 
   return pathFrom('layer.sh', await findImage(name), ...packages);
 }
 
+/** Returns the directory of a mirror with Caddy of Debian 13's backports. Downloads it if it is missing. */
+export function findBackports(): Promise<string> {
+  return pathFrom('backports.sh');
+}
+
 /** Returns the files of each machine of a system, as `lowerdir` of overlayfs. */
 export async function findLayers(name: SystemName): Promise<string> {
   return `${await findLayer(name, ['git'])}:${await findImage(name)}`;

@@ -1,7 +1,8 @@
 // The ports: interfaces for everything outside the program. Each has a real and a simulated implementation, and both
 // pass the same conformance suite.
 import type { CallView, RecordText } from '#model/network/sidecar-view.ts';
-import type { CaddyFeature, DriverName, Node } from '#model/core/generated.ts';
+import type { DriverName, Node } from '#model/core/generated.ts';
+import type { ProbedFeature } from '#model/ingress/caddy-features.ts';
 import type { StoredImage } from '#plan/core/node/images-view.ts';
 import type { HookTarget, ServedView } from '#plan/core/node/snapshot.ts';
 import type { AddressPair, LocalConnection } from '#plan/network/firewall/local-connections.ts';
@@ -377,7 +378,7 @@ export interface Prober {
 export interface CaddyAdmin {
   config(): Promise<unknown>;
   /** What the Caddy that answered the last `config` can do. */
-  features(): Promise<CaddyFeature[]>;
+  features(): Promise<ProbedFeature[]>;
   /**
    * Replaces the value at a config path (`apps/http/servers/photoncloud`) and creates its parents. Atomic; each write
    * reloads Caddy once.

@@ -69,6 +69,7 @@ before(async () => {
     clients: [laptop],
     domain,
     hasS3: true,
+    hasBackports: true,
   });
   await Promise.all([emptyServer(server), pushImages(internet.registry, ['wordpress:6', 'mariadb:11'])]);
 });
@@ -183,3 +184,9 @@ for (const { 0: words, groups: { language, block = '' } = {} } of page.matchAll(
       void (await current.must(`cat >"$(cat /tmp/directory)/${file}"`, { user, input: block })));
   }
 }
+
+test('doctor does not ask the reader to replace Caddy', async () => {
+  const findings = await type('photoncloud-ctl doctor ingress');
+  assert.match(findings, /^PASS +routes /m);
+  assert.doesNotMatch(findings, /^WARN/m);
+});

@@ -68,7 +68,9 @@ async function ask(node: number, host: string, headers: Record<string, string> =
 
 async function doctor(): Promise<{ code: number | null; results: string[] }> {
   const { code, stdout } = await cluster.ctl(['doctor', 'ingress', '-o', 'json']);
-  return { code, results: (JSON.parse(stdout) as Finding[]).map(({ result }) => result) };
+  // The Caddy of the tests may be an old version.
+  const findings = (JSON.parse(stdout) as Finding[]).filter(({ check }) => check !== 'caddy');
+  return { code, results: findings.map(({ result }) => result) };
 }
 
 /** A cookie for each instance of web. */

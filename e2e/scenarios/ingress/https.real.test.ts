@@ -80,12 +80,14 @@ test('the others get certificates while a node is down, and after its restart it
   assert.deepEqual(new Set(acme.ordered().slice(before)), new Set(['new.example']));
 });
 
-test('after a failed order the host stays on HTTP, and why has the reason of the CA and the address of the name', async () => {
+test('after a failed order a page replaces the app, and why has the reason of the CA and the address of the name', async () => {
   const { cluster } = front;
   await deploy('lost', { routes: [{ host: 'blocked.example' }, { host: 'localhost', tls: 'acme' }] });
   await front.reaches('localhost', 'failed');
   await front.reaches('blocked.example', 'failed');
-  assert.equal((await call(plain(0), 'blocked.example')).status, 200);
+  const { status, body } = await call(plain(0), 'blocked.example');
+  assert.equal(status, 503);
+  assert.match(body, /waiting for its HTTPS certificate/);
   const why = async (subject: string) =>
     (await cluster.ctlJson<Explanation>(['why', 'lost'])).blocked.find((one) => one.subject === subject)?.message ?? '';
   assert.match(await why('localhost'), worded(/resolves to .*127\.0\.0\.1.*, not to an ingress node/));

@@ -295,6 +295,13 @@ export type AddressRanges2 = string[];
  */
 export type RouteMaxBody = number;
 /**
+ * Compresses text responses with zstd or gzip, if the client accepts that and the app has not compressed them.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "route_compress".
+ */
+export type RouteCompress = boolean;
+/**
  * A cookie keeps each client at one instance while that instance is ready.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -3834,6 +3841,7 @@ export interface IngressTable {
     stack?: string;
     forward_auth?: RouteForwardAuth;
     max_body_bytes?: RouteMaxBody;
+    compress?: RouteCompress;
     sticky?: RouteSticky;
     unavailable_page?: RoutePage;
     /**
@@ -7223,6 +7231,7 @@ export interface Service {
     basic_auth?: string;
     forward_auth?: RouteForwardAuth;
     max_body_bytes?: RouteMaxBody;
+    compress?: RouteCompress;
     sticky?: RouteSticky;
     unavailable_page?: RoutePage;
     /**

@@ -132,6 +132,11 @@ export const ingressReasons = {
     () => 'its Caddy lacks the PROXY protocol, and refuses connections that use it',
     'install Caddy 2.7 or newer on the node, or remove ingress.proxy_protocol: photoncloud-ctl edit cluster',
   ),
+  caddy_outdated: row(
+    { node: 'text' },
+    ({ node }) => `node ${node} runs Caddy 2.6, which closes the WebSockets of all apps when any route changes`,
+    'install Caddy 2.11 there, on Debian 13 from its backports: sudo apt install caddy/trixie-backports. Then end the running Caddy, and the agent starts the new one. See docs/getting-started/install.md#install-a-current-caddy',
+  ),
   connections_reset: row(
     {},
     () => 'net.ipv4.tcp_migrate_req is 0: each change of routes can reset a connection that waits at Caddy',
@@ -141,13 +146,14 @@ export const ingressReasons = {
   https_pending: row(
     { host: 'text' },
     ({ host }) => `${host} has no certificate yet`,
-    (about) => `wait a minute; if it stays, read Caddy's log: ${nodeLogsCommand(about)}`,
+    (about) =>
+      `wait a minute: until then, visitors get a page that says so. If it stays, read Caddy's log: ${nodeLogsCommand(about)}`,
     'notice',
   ),
   https_failed: row(
     { host: 'text', problem: 'text' },
     ({ host, problem }) => `could not get a certificate for ${host}: ${problem}`,
-    'fix that; the node retries by itself. An ACME server must reach port 80 of an ingress node, and the ingress nodes must reach that port of each other',
+    'fix that; the node retries by itself. An ACME server must reach port 80 of an ingress node, and the ingress nodes must reach that port of each other. Without a certificate, visitors get only a page that says so: in a private network, or behind a proxy that terminates TLS, set tls: off on the route',
   ),
   https_unusable: row(
     { host: 'text', problem: 'text' },
@@ -171,7 +177,7 @@ export const ingressReasons = {
       addresses.length === 0
         ? `${host} does not resolve`
         : `${host} resolves to ${addresses.join(', ')}, not to an ingress node`,
-    'point the name at the ingress nodes, or at a load balancer that passes ports 80 and 443 to them',
+    'point the name at the ingress nodes, or at a load balancer that passes ports 80 and 443 to them. Behind a proxy that terminates TLS, set tls: off on the route',
   ),
   // Names in `.local`.
   local_name_pending: row(

@@ -14,7 +14,7 @@ const mostGuardedSegments = 256;
 /** Headers that frame a message, or belong to a connection or to the mesh. */
 const reservedHeader =
   /^(connection|content-length|keep-alive|te|trailer|transfer-encoding|upgrade|x-photoncloud-.*)$/i;
-const forApps = ['request_headers', 'max_body_bytes', 'sticky', 'unavailable_page'] as const;
+const forApps = ['request_headers', 'max_body_bytes', 'compress', 'sticky', 'unavailable_page'] as const;
 
 /** Refuses options of routes that contradict each other, or that Caddy would not load as they are. */
 export function checkRouteOptions({ routes = [] }: Service, refuse: Refuse): void {

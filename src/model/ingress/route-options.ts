@@ -12,6 +12,7 @@ const names = [
   'basic_auth',
   'forward_auth',
   'max_body_bytes',
+  'compress',
   'sticky',
   'unavailable_page',
 ] as const;

@@ -56,7 +56,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       routes.redirect.to routes.redirect.keep_path routes.redirect.permanent routes.strip_prefix routes.request_headers
       routes.response_headers routes.hsts.max_age_s routes.hsts.include_subdomains routes.hsts.preload routes.allow
       routes.forward_auth.service routes.forward_auth.port routes.forward_auth.path routes.forward_auth.copy_headers
-      routes.basic_auth routes.max_body_bytes routes.sticky routes.unavailable_page
+      routes.basic_auth routes.max_body_bytes routes.compress routes.sticky routes.unavailable_page
       backup.enabled backup.schedule backup.time_zone backup.target backup.verify backup.point_in_time backup.stop backup.include backup.exclude
       backup.keep.last backup.keep.hourly backup.keep.daily backup.keep.weekly backup.keep.monthly
       update.follow.schedule update.follow.time_zone returned_to.revision returned_to.after_number

@@ -161,11 +161,11 @@ test('doctor runs all checks on a joined machine and finds no problem', async ()
     '--ca-dir',
     join(cluster.dir, 'ca'),
   ]);
-  // The tests' etcd has no access control, and their Docker and runc may be old versions. e2e/machines tests real
-  // containers.
+  // The tests' etcd has no access control, and their Docker, runc and Caddy may be old versions. e2e/machines tests
+  // real containers.
   const troubles = findings.filter(
     ({ check, result }) =>
-      result !== 'pass' && !['store_access', 'loopback_ports', 'runc', 'containers'].includes(check),
+      result !== 'pass' && !['store_access', 'loopback_ports', 'runc', 'caddy', 'containers'].includes(check),
   );
   assert.deepEqual(troubles, []);
   const checks = new Set(findings.map(({ check }) => check));

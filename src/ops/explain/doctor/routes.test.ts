@@ -8,7 +8,12 @@ import { diagnoseCluster } from './diagnose.ts';
 const unrouted = { status: 404, code: 'no_route' };
 
 /** The findings for one node with two routes, and the requests that it got. */
-async function diagnose(listen: string[], answer: (request: RouteRequest) => RouteAnswer, applied = 2) {
+async function diagnose(
+  listen: string[],
+  answer: (request: RouteRequest) => RouteAnswer,
+  applied = 2,
+  features = ['stream_close_delay'],
+) {
   const context = opContext();
   const route = (host: string) => ({
     id: host,
@@ -28,7 +33,7 @@ async function diagnose(listen: string[], answer: (request: RouteRequest) => Rou
     ip: '10.0.0.1',
     roles: ['ingress'],
     ingress_revision: applied,
-    caddy: { listen, features: [] },
+    caddy: { listen, features },
   };
   await putAs(context, keyOf('demo', 'node', 'n1'), node);
   const requests: string[] = [];
@@ -69,4 +74,11 @@ test('a node passes only if its Caddy responds, with the current routes', async 
 test('a node cannot send the requests to another address', async () => {
   const { requests, results } = await diagnose(['127.0.0.1:2019'], () => unrouted);
   assert.deepEqual([requests, results], [[], ['warn']]);
+});
+
+test('a node with Caddy 2.6 gets a warning that says how to replace it', async () => {
+  const working = ({ host }: RouteRequest): RouteAnswer => (host === '_doctor' ? unrouted : { status: 200 });
+  const { findings, results } = await diagnose([':80'], working, 2, []);
+  assert.deepEqual(results, ['pass', 'warn']);
+  assert.match(findings[1]?.advice ?? '', /apt install caddy\/trixie-backports/);
 });

@@ -4,6 +4,7 @@
 import { driverOff } from './local-instances.ts';
 import { isLeaving, type LocalInstance, phaseOf, listens } from '#plan/core/node/local-instance.ts';
 import type { InstanceReport, NodeReport, ServiceInstance } from '#model/core/generated.ts';
+import { reportedFeatures } from '#model/ingress/caddy-features.ts';
 import { driverNames, driverOf } from '#model/core/drivers.ts';
 import { enabledDrivers, whyLost } from '#plan/core/node/engines.ts';
 import {
@@ -585,7 +586,7 @@ function caddyNow(snapshot: NodeSnapshot, before: NodeReport['caddy']): NodeRepo
     : [];
   return {
     listen: listen.slice(0, 16),
-    features: [...(caddy.features ?? [])],
+    features: reportedFeatures(caddy.features ?? []),
     ...(unusable.length > 0 && { unusable_certificates: unusable }),
   };
 }

@@ -3,7 +3,6 @@
 import type { ErrorFacts } from '#model/core/errors.ts';
 import type {
   Assignment,
-  CaddyFeature,
   CertificateAuthorities,
   DriverName,
   Grant,
@@ -13,6 +12,7 @@ import type {
   SecretUse,
   ServiceInstance,
 } from '#model/core/generated.ts';
+import type { ProbedFeature } from '#model/ingress/caddy-features.ts';
 import type { Reason } from '#model/explain/reasons.ts';
 import type { SecretId, SecretVersionId } from '#model/secrets/secrets.ts';
 import type { SecondWriter, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.ts';
@@ -304,7 +304,7 @@ export interface CaddySnapshot {
   /** The whole running configuration. The value is undefined if Caddy has none. */
   running: Observed<unknown>;
   /** Valid while `running` is known. */
-  features?: readonly CaddyFeature[];
+  features?: readonly ProbedFeature[];
   process: Observed<ProcessView>;
   /** Since when Caddy's routes differ from the desired ones, monotonic ms. */
   behindSinceMs?: number;

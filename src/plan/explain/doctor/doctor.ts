@@ -12,7 +12,7 @@ import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 import { checkCertificatesInUse } from './certificates.ts';
 import { checkHolders } from './own-certificates.ts';
-import { checkIngress } from './ingress.ts';
+import { checkCaddyVersions, checkIngress } from './ingress.ts';
 import { checkMachine } from './machine.ts';
 import { checkNetwork } from './network.ts';
 import { checkOs } from './os.ts';
@@ -57,6 +57,8 @@ const beyondNode = {
 export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[] {
   const { agent, store } = facts;
   const broken = store.broken.map((key) => troubleOf(reasonOf('record_skipped', { key })));
+  // This part of `ingress` sends no request, so a plain `doctor` has it too.
+  const checksCaddy = asked.includes('ingress') || usualTopics.every((topic) => asked.includes(topic));
   return [
     ...checkFindings(
       'agent',
@@ -66,6 +68,7 @@ export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[]
     ),
     ...checkFindings('records', broken, 0, ''),
     ...asked.flatMap((topic) => checksByTopic[topic](facts)),
+    ...(checksCaddy ? checkCaddyVersions(store.nodes) : []),
     ...checkFindings(
       'cluster',
       store.isNode && asked.some((topic) => topic !== 'machine') ? [notChecked(beyondNode)] : [],

@@ -81,6 +81,14 @@ export function checkIngress(facts: Known<readonly IngressFacts[]>): Finding[] {
   });
 }
 
+/** Warns about each node whose Caddy cannot keep websockets open during a reload. */
+export function checkCaddyVersions(nodes: Known<readonly Node[]>): Finding[] {
+  if (!isKnown(nodes)) return [];
+  const outdated = nodes.value.filter(({ caddy }) => caddy && !caddy.features.includes('stream_close_delay'));
+  const troubles = outdated.map(({ node_id: node }) => troubleOf(reasonOf('caddy_outdated', { node })));
+  return checkFindings('caddy', troubles, 0, '');
+}
+
 function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts): (Trouble | undefined)[] {
   const { caddy, ingress_revision: applied, ip, node_id: node } = record;
   if (unrouted && !isUnrouted(unrouted)) {

@@ -128,8 +128,9 @@ test('Caddy keeps a certificate that a restarted agent has not fetched again, un
 });
 
 test('a host gets a 503 instead of the redirect until the write that loads its certificate, unless Caddy is external', () => {
+  const onlyWiki = { ...withSecret, https: { hosts: [wiki], peers: [] } };
   const answersOf = (change: Partial<CaddySnapshot>) =>
-    JSON.stringify(writeOf(serving({ listen: secure, table: withSecret, behindSinceMs: -60_000, ...change }))).match(
+    JSON.stringify(writeOf(serving({ listen: secure, table: onlyWiki, behindSinceMs: -60_000, ...change }))).match(
       /503|308|KEY/g,
     );
   assert.deepEqual(answersOf({}), ['503', '308']);

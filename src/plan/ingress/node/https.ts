@@ -1,10 +1,12 @@
 // The parts of Caddy's configuration that serve HTTPS (ADR 19). Pure.
 // Guarantees: neither a first nor a renewed ACME certificate changes the configuration, as a reload would cancel the
-// other orders. A challenge is passed on once, only for a host with `tls: acme`, and never reaches an app.
+// other orders. A challenge is passed on once, only for a host with `tls: acme`, and never reaches an app. Nor does
+// plain HTTP for a host with HTTPS, unless a trusted proxy has terminated TLS.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { installPorts } from '#model/install/installation.ts';
-import { answer, proxiedHttps } from './route-handlers.ts';
+import { routeErrorHeader } from '#model/ingress/route-options.ts';
+import { proxiedHttps } from './route-handlers.ts';
 import { hostPort } from '#plan/network/addresses/service-addresses.ts';
 import type { CaddyServer, CaddySnapshot } from '#plan/core/node/snapshot.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
@@ -87,19 +89,43 @@ function hostMatcher({ routes }: IngressTable, host: string[], not: object[] = [
   return { host, ...(except.length > 0 && { not: except }) };
 }
 
-/**
- * Returns a 503 route for `tls: internal` or `secret` hosts without a certificate: they allow no plaintext, and a
- * redirect would fail.
- */
+const pendingPage = {
+  handler: 'static_response',
+  status_code: 503,
+  headers: {
+    'Content-Type': ['text/html; charset=utf-8'],
+    'Cache-Control': ['no-store'],
+    [routeErrorHeader]: ['no_certificate'],
+  },
+  body: `<!doctype html>
+<html lang="en">
+<meta name="viewport" content="width=device-width">
+<meta http-equiv="refresh" content="10">
+<title>Waiting for a certificate</title>
+<h1>This site is waiting for its HTTPS certificate</h1>
+<p>That usually takes less than a minute. This page reloads by itself.</p>
+<p>If you run this site, <code>photoncloud-ctl problems</code> shows why it has no certificate yet.
+To serve it over plain HTTP, or behind a proxy that terminates TLS, set <code>tls: "off"</code> on its route.</p>
+`,
+};
+
+/** Returns the route with a page for hosts without a certificate: they allow no plaintext, and a redirect would fail. */
 function pendingRoutes(table: IngressTable, { files }: Serving, pems: readonly LoadedPem[]): object[] {
-  const tags = new Set(pems.flatMap((pem) => pem.tags));
   // An external Caddy may have certificates of its own.
-  const host = files
-    ? loadedHosts(table).flatMap((one) => (tags.has(secretKey(certificateId(one))) ? [] : [one.host]))
-    : [];
-  return host.length === 0
-    ? []
-    : [{ match: [hostMatcher(table, host)], handle: [answer(503, 'this host has no certificate yet')] }];
+  if (!files) return [];
+
+  const tags = new Set(pems.flatMap((pem) => pem.tags));
+  const unloaded = loadedHosts(table).flatMap((one) => (tags.has(secretKey(certificateId(one))) ? [] : [one.host]));
+  const ordered = orderedHosts(table);
+  const stored = { file: { root: files.certificates, try_files: ['/*/{http.request.host}/{http.request.host}.crt'] } };
+  // No file has such a name, even if the host has a certificate.
+  const upperCase = { header_regexp: { Host: { pattern: '[A-Z]' } } };
+
+  const match = [
+    ...(unloaded.length > 0 ? [hostMatcher(table, unloaded)] : []),
+    ...(ordered.length > 0 ? [hostMatcher(table, ordered, [stored, upperCase])] : []),
+  ];
+  return match.length > 0 ? [{ match, handle: [pendingPage] }] : [];
 }
 
 /**
@@ -109,14 +135,9 @@ function pendingRoutes(table: IngressTable, { files }: Serving, pems: readonly L
 function redirectRoutes(table: IngressTable, caddy: Serving, pems: readonly LoadedPem[]): object[] {
   const host = (table.https?.hosts ?? []).map((one) => one.host);
   if (host.length === 0) return [];
-  const [{ files }, ordered] = [caddy, orderedHosts(table)];
-  const stored = files && {
-    file: { root: files.certificates, try_files: ['/*/{http.request.host}/{http.request.host}.crt'] },
-  };
-  const isReady = stored && ordered.length > 0 && { match: [{ not: [{ host: ordered }] }, stored] };
   // A load balancer that ends TLS would get the same redirect forever.
   const match = { protocol: 'http', ...hostMatcher(table, host, proxiedHttps(table)) };
-  const routes = [...pendingRoutes(table, caddy, pems), { ...isReady, handle: [toHttps] }];
+  const routes = [...pendingRoutes(table, caddy, pems), { handle: [toHttps] }];
   return [{ match: [match], handle: [{ handler: 'subroute', routes }] }];
 }
 

@@ -2,7 +2,8 @@
 // Guarantees: Caddy expands no placeholder in a text of a deployer, an app or a client. An app gets only paths below
 // the prefix of its route, and none that it may understand as that of a protected route. A route whose checks cannot
 // run answers 503.
-import type { CaddyFeature, IngressTable } from '#model/core/generated.ts';
+import type { IngressTable } from '#model/core/generated.ts';
+import type { ProbedFeature } from '#model/ingress/caddy-features.ts';
 import {
   protectedBelow,
   type RouteOptions,
@@ -12,6 +13,7 @@ import {
   type TableRoute,
 } from '#model/ingress/route-options.ts';
 import { type AccountSource, passwordChecks } from './basic-auth.ts';
+import { compression } from './compression.ts';
 import type { CaddyServer, CaddySnapshot } from '#plan/core/node/snapshot.ts';
 
 type Caddy = Pick<CaddySnapshot, 'features'> & AccountSource;
@@ -21,7 +23,7 @@ interface Door {
   table: IngressTable;
   /** Undefined if there are no trusted proxies. */
   trusted: string[] | undefined;
-  has: (feature: CaddyFeature) => boolean;
+  has: (feature: ProbedFeature) => boolean;
 }
 
 function doorOf(table: IngressTable, { features = [] }: Caddy): Door {
@@ -266,7 +268,7 @@ const noInstance = ['no_endpoint', 'connect_failed', 'app_unreachable'];
 export const streamSettings = (hasDelay: boolean): object => (hasDelay ? { stream_close_delay: '3650d' } : {});
 
 function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
-  const { request_headers: own = {}, sticky, unavailable_page: page } = route;
+  const { request_headers: own = {}, sticky } = route;
   const named = Object.fromEntries(Object.entries(own).map(([name, value]) => [canonical(name), value]));
   const headers = {
     ...(prefix !== '' && { 'X-Forwarded-Prefix': prefix }),
@@ -279,12 +281,15 @@ function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
     ...(route.grpc && { transport: { protocol: 'http', versions: ['h2c', '2'] } }),
     headers: { request: headerOperations(headers) },
     ...streamSettings(door.has('stream_close_delay')),
-    ...(page !== undefined && {
-      handle_response: [
-        { match: { headers: { [routeErrorHeader]: noInstance } }, routes: [{ handle: [pageOf(page)] }] },
-      ],
-    }),
+    ...responseHandlers(route, door),
   };
+}
+
+function responseHandlers({ compress = true, unavailable_page: page }: RouteOptions, { has }: Door): object {
+  const handlers = compress ? compression(has('encoder_flush')) : [];
+  if (page !== undefined)
+    handlers.push({ match: { headers: { [routeErrorHeader]: noInstance } }, routes: [{ handle: [pageOf(page)] }] });
+  return handlers.length > 0 ? { handle_response: handlers } : {};
 }
 
 function pageOf(page: string): object {

@@ -163,7 +163,7 @@ demo: build ## Run the demo on this machine alone, as any user, with nothing ins
 demo-cluster: setup build ## Run the demo on three nodes, with a 3-member etcd, Docker and Caddy
 	node e2e/demo/cluster.ts
 
-bench: setup build ## Compare with other products, or with a commit: BENCH='--against COMMIT'; BENCH='--help' lists the options
+bench: setup build ## Compare with other products; BENCH='--write' updates docs/performance.md, BENCH='--help' lists the options
 	@e2e/setup.sh bench-mesh
 	@e2e/conda.sh
 	node bench/main.ts $(BENCH)

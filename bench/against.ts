@@ -2,10 +2,10 @@
 // Guarantees: each tree runs its own benchmarks, with its own packages and its own Node.js. The other tree is removed,
 // even after a kill.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { readFileSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { ownDirectory } from '#e2e/harness/owned.ts';
-import { keep, median, printTable, round, type Row } from '#bench/harness/report.ts';
+import { keep, keptRows, median, printTable, round, type Row } from '#bench/harness/report.ts';
 
 const root = join(import.meta.dirname, '..');
 
@@ -67,7 +67,7 @@ function measure(tree: string, section: string): Row[] | undefined {
   if (status === 2) return undefined;
   if (status !== 0)
     throw new Error(`could not measure ${section} in ${tree}: it exited with ${signal ?? status}. Its output is above`);
-  return JSON.parse(readFileSync(join(tree, 'bench/out', `${section}.json`), 'utf8')) as Row[];
+  return keptRows(tree, section);
 }
 
 /** Returns the median of the values that were measured; undefined without any. */

@@ -109,11 +109,11 @@ async function compare({ cluster, docker, nomad }: Rivals, size: number, timelin
 }
 
 /** The agents of benchmarks use the engine itself, as its other clients do. */
-export function withoutProxy({ socketPath }: { socketPath: string }): ClusterDocker {
+function withoutProxy({ socketPath }: { socketPath: string }): ClusterDocker {
   return { socketPath, agentSocketPath: socketPath };
 }
 
-export async function addNodes(cluster: Cluster): Promise<void> {
+async function addNodes(cluster: Cluster): Promise<void> {
   const nodes = cluster.agents.map((agent) =>
     JSON.stringify({
       kind: 'Node',
@@ -134,7 +134,7 @@ export async function addNodes(cluster: Cluster): Promise<void> {
 /**
  * Seconds from the call of `apply` until the record of the last instance is `ready`. Adds its phases to the timeline.
  */
-export async function ours(cluster: Cluster, size: number, timeline: Timeline): Promise<number> {
+async function ours(cluster: Cluster, size: number, timeline: Timeline): Promise<number> {
   const store = openEtcd({ endpoints: cluster.etcd.endpoints });
   const prefix = prefixOf(cluster.clusterId, 'instance', 'bench');
   const { revision } = await store.list(prefix);
@@ -240,7 +240,7 @@ async function running(docker: Docker, value: string): Promise<number> {
  * Seconds for parallel create, start and probe calls without an orchestrator: containers with a fixed address on an
  * existing bridge.
  */
-export async function raw(docker: Docker, size: number): Promise<number> {
+async function raw(docker: Docker, size: number): Promise<number> {
   const network = await rawNetwork(docker);
   const begin = performance.now();
   const containers = await Promise.all(

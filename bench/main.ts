@@ -1,60 +1,42 @@
 // `make bench`: runs all sections, or only those given as arguments. See --help.
 import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { type Figure, keptRows, report } from '#bench/harness/report.ts';
 import { compareWith, hashOf } from './against.ts';
-import { api } from './api/api.ts';
-import { chainfire } from './chainfire.ts';
+import { localCalls } from './calls/local.ts';
+import { remoteCalls } from './calls/remote.ts';
 import { convergence } from './convergence.ts';
 import { databaseFailover } from './database-failover.ts';
-import { failover } from './failover.ts';
 import { floatingAddress } from './floating-address.ts';
-import { idle } from './idle.ts';
-import { historyOnMachine, idleMachine, replicasOnMachine } from './idle-machine.ts';
-import { identity } from './certificates/identity.ts';
-import { install } from './install.ts';
-import { localCalls } from './calls/local.ts';
-import { memory } from './memory.ts';
-import { backup } from './backup.ts';
 import { move } from './move.ts';
-import { parsing } from './parsing.ts';
+import { replaceTable, tablesOf } from './page.ts';
 import { planning } from './planning.ts';
-import { remoteCalls } from './calls/remote.ts';
-import { type Figure, report } from '#bench/harness/report.ts';
-import { revocation } from './certificates/revocation.ts';
-import { rolling } from './rolling.ts';
+import { replicas } from './replicas.ts';
 import { routes } from './server/routes.ts';
-import { secrets } from './secrets.ts';
-import { simulation } from './simulation.ts';
+import { stacks } from './server/stacks.ts';
 
 const sections: Record<string, () => Promise<Figure[]>> = {
   routes,
-  identity,
-  secrets,
-  api,
-  planning,
-  parsing,
-  chainfire,
-  simulation,
-  memory,
-  idle,
-  install,
-  'idle-machine': idleMachine,
-  history: historyOnMachine,
-  replicas: replicasOnMachine,
+  stacks,
   convergence: () => convergence(values.trace),
-  failover,
-  'floating-address': floatingAddress,
-  'database-failover': databaseFailover,
-  rolling,
-  move,
-  backup,
-  revocation,
+  replicas,
   'local-calls': localCalls,
   'remote-calls': remoteCalls,
+  'floating-address': floatingAddress,
+  'database-failover': databaseFailover,
+  move,
+  planning,
 };
+
+const root = join(import.meta.dirname, '..');
+const pageFile = join(root, 'docs/performance.md');
 
 const usage = `Usage: node bench/main.ts [options] [SECTION…]
 
+  --write           measure each table of docs/performance.md that has one of the sections, and replace it
   --against COMMIT  run this tree and that of a commit alternately, and print the ratios of their medians
   --runs N          runs of each tree for --against, default 3
   --trace           print a timeline of convergence
@@ -74,10 +56,23 @@ function measureInOwnProcess(section: string): void {
   });
 }
 
+function writeTable(table: readonly string[]): void {
+  const date = new Date().toISOString().slice(0, 10);
+  const commit = hashOf('HEAD');
+  for (const section of table) measureInOwnProcess(section);
+
+  const rows = table.flatMap((section) => keptRows(root, section));
+  const origin = `Measured on ${date} at commit ${commit}, on ${availableParallelism()} cores.`;
+  writeFileSync(pageFile, replaceTable(readFileSync(pageFile, 'utf8'), table, rows, origin));
+}
+
 function readArguments() {
   const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
   try {
-    return parseArgs({ options: { against: text, runs: text, trace: flag, help: flag }, allowPositionals: true });
+    return parseArgs({
+      options: { write: flag, against: text, runs: text, trace: flag, help: flag },
+      allowPositionals: true,
+    });
   } catch (error) {
     return fail((error as Error).message);
   }
@@ -98,6 +93,9 @@ else if (values.against !== undefined) {
     chosen.map(([name]) => name),
     runs,
   );
+} else if (values.write) {
+  for (const table of tablesOf(readFileSync(pageFile, 'utf8')))
+    if (chosen.some(([name]) => table.includes(name))) writeTable(table);
 } else
   for (const [name, measure] of chosen)
     if (chosen.length === 1) report(name, await measure());

@@ -12,13 +12,13 @@ export interface Nomad {
 
 export const nomadName = (nomad: unknown): string => (nomad ? 'Nomad' : 'Nomad: not in the PATH');
 
-/** With the socket of a Docker engine, the server is a client too. Without one, it schedules nothing. */
-export async function withNomad<T>(socketPath: string | undefined, use: (nomad?: Nomad) => Promise<T>): Promise<T> {
+/** Starts a server that is also a client of this Docker engine. */
+export async function withNomad<T>(socketPath: string, use: (nomad?: Nomad) => Promise<T>): Promise<T> {
   if (spawnSync('nomad', ['version']).status !== 0) return use();
   const scratch = await createScratch('nomad');
   try {
     const [host, ports] = ['127.0.0.1', { http: await freePort(), rpc: await freePort(), serf: await freePort() }];
-    const server = { enabled: true, bootstrap_expect: 1, ...(socketPath === undefined && { num_schedulers: 0 }) };
+    const server = { enabled: true, bootstrap_expect: 1 };
     const config = {
       data_dir: scratch.dir,
       bind_addr: host,
@@ -27,7 +27,7 @@ export async function withNomad<T>(socketPath: string | undefined, use: (nomad?:
       server,
     };
     const file = join(scratch.dir, 'nomad.json');
-    const client = socketPath === undefined ? {} : clientOf(socketPath, `${host}:${ports.rpc}`);
+    const client = clientOf(socketPath, `${host}:${ports.rpc}`);
     await writeFile(file, JSON.stringify({ ...config, ...client, disable_update_check: true }));
     startProgram(scratch, {
       name: 'nomad',
@@ -48,7 +48,7 @@ export async function withNomad<T>(socketPath: string | undefined, use: (nomad?:
     };
     await waitFor('Nomad to be ready', async () => {
       const nodes = await ask('GET', 'nodes').catch(() => undefined);
-      return nodes !== undefined && (socketPath === undefined || nodes.includes('"Status":"ready"'));
+      return nodes?.includes('"Status":"ready"');
     });
     return await use({ ask });
   } finally {

@@ -18,9 +18,16 @@ export function spentMs(pid: number): number {
   return (ticks * 1000) / ticksInSecond;
 }
 
-/** Resident memory of a process in MiB: all of it, or a part. */
-export function residentMiB(pid: number, part: 'VmRSS' | 'RssAnon' | 'RssFile' = 'VmRSS'): number {
-  const line = new RegExp(`^${part}:\\s+(\\d+) kB$`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'));
-  if (!line?.[1]) throw new Error(`/proc/${pid}/status has no ${part}`);
+/** Resident memory of a process in MiB. */
+export function residentMiB(pid: number): number {
+  const line = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'));
+  if (!line?.[1]) throw new Error(`/proc/${pid}/status has no VmRSS`);
   return Number(line[1]) / 1024;
+}
+
+/** The proportional set size of a process in MB: each shared page counts with the share of this process. */
+export function proportionalMB(pid: number): number {
+  const line = /^Pss:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8'));
+  if (!line?.[1]) throw new Error(`/proc/${pid}/smaps_rollup has no Pss`);
+  return (Number(line[1]) * 1024) / 1e6;
 }

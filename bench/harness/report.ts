@@ -1,5 +1,5 @@
 // Reports figures together with a peer or limit of the same run, as a table and as JSON in bench/out/.
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 export interface Figure {
@@ -55,6 +55,11 @@ export function keep(name: string, found: unknown): void {
   const out = join(import.meta.dirname, '../out');
   mkdirSync(out, { recursive: true });
   writeFileSync(join(out, `${name}.json`), `${JSON.stringify(found, null, 2)}\n`);
+}
+
+/** Returns the rows of the last run of a section in a tree of the project. */
+export function keptRows(tree: string, section: string): Row[] {
+  return JSON.parse(readFileSync(join(tree, 'bench/out', `${section}.json`), 'utf8')) as Row[];
 }
 
 /** Prints the table and writes bench/out/{name}.json. */

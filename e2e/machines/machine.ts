@@ -271,10 +271,7 @@ export class Machine extends Shell {
    * resumes it.
    */
   async freeze(): Promise<() => Promise<void>> {
-    const files = this.running.cgroups
-      .split('\n')
-      .flatMap((group) => [join(group, 'freezer.state'), join(group, 'cgroup.freeze')]);
-    const file = files.find(existsSync) ?? '';
+    const file = this.#cgroupFile('freezer.state', 'cgroup.freeze');
     const [frozen, thawed] = file.endsWith('state') ? ['FROZEN', 'THAWED'] : ['1', '0'];
     writeFileSync(file, frozen);
     await this.disconnect();
@@ -283,12 +280,22 @@ export class Machine extends Shell {
 
   /** Limits the memory of this boot. Beyond it, the kernel kills processes of this machine only. */
   limitMemory(bytes: number): void {
-    const files = this.running.cgroups
-      .split('\n')
-      .flatMap((group) => [join(group, 'memory.limit_in_bytes'), join(group, 'memory.max')]);
-    const file = files.find(existsSync);
-    if (file === undefined) throw new Error(`${this.name} has no cgroup controller for memory`);
-    writeFileSync(file, String(bytes));
+    writeFileSync(this.#cgroupFile('memory.limit_in_bytes', 'memory.max'), String(bytes));
+  }
+
+  /** Returns the processor time of this boot in ms: that of all processes, including those that have exited. */
+  spentMs(): number {
+    const file = this.#cgroupFile('cpuacct.usage', 'cpu.stat');
+    const [amount] = /\d+/.exec(readFileSync(file, 'utf8')) ?? [];
+    return Number(amount) / (file.endsWith('usage') ? 1e6 : 1e3);
+  }
+
+  /** Returns the path of a file of the machine's cgroup, by its names in v1 and v2. */
+  #cgroupFile(...names: [string, string]): string {
+    const groups = this.running.cgroups.split('\n');
+    const file = names.flatMap((name) => groups.map((group) => join(group, name))).find(existsSync);
+    if (file === undefined) throw new Error(`the cgroups of ${this.name} have neither ${names.join(' nor ')}`);
+    return file;
   }
 
   /** Makes the cable slow and lossy. Returns a function that repairs it: call that before the machine goes off. */

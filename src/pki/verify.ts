@@ -78,7 +78,7 @@ export function presentedChain(socket: TLSSocket): Buffer[] {
 
 /**
  * Only the peer's certificate in DER, if it presented one: enough for `verifyPeer` with `tls`. For each connection, as
- * reading the chain leaks five kilobytes of native memory in Node 24 (docs/performance.md).
+ * reading the chain leaks five kilobytes of native memory in Node 24.
  */
 export function presentedLeaf(socket: TLSSocket): Buffer[] {
   // Node returns an empty object if there is no certificate.

@@ -1,6 +1,6 @@
 // Reads docs/getting-started/tutorial.md, runs its commands as they are written on an empty server, and compares their
 // output with the page. The tests build on each other. The reader is the user anna, with sudo and a terminal.
-// internet.ts has the surroundings.
+// internet.ts has the surroundings. The server has 1 GB of memory and no swap.
 //
 // The output may differ from the page only in these ways:
 // - `…` on a line of its own is any number of lines, and any text within a line.
@@ -9,8 +9,9 @@
 // Commands get the real address of the server, and the real id of the backup. These are not run as written:
 // `make package`, whose .deb comes from `ownDeb`; `ssh`; and what the reader does in a browser, which curl does here.
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { after, afterEach, before, test } from 'node:test';
 import { stripVTControlCharacters } from 'node:util';
@@ -22,6 +23,8 @@ import { version } from '#platform/version.ts';
 import { createPublicCertificate, emptyServer, startInternet, trust } from '#e2e/machines/internet.ts';
 import { bootMachines, type Machine, type Site } from '#e2e/machines/machine.ts';
 import { copyTo, ownDeb, trustSsh } from '#e2e/machines/packages.ts';
+import { follow as followOutput, type Running } from '#e2e/machines/shell.ts';
+import { hasControllers } from '#e2e/machines/systems.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../../docs/getting-started/tutorial.md'), 'utf8');
 const [user, domain, address] = ['anna', 'blog.example.org', '203.0.113.7'];
@@ -50,6 +53,7 @@ let laptop: Machine;
 let current: Machine;
 /** All that the commands have printed. */
 let screen = '';
+let kernelLog: Running;
 
 before(async () => {
   site = await bootMachines('tutorial', ['server', 'laptop']);
@@ -59,6 +63,11 @@ before(async () => {
   await server.write(`/etc/sudoers.d/${user}`, `${user} ALL=(ALL) NOPASSWD: ALL\n`, 0o440);
   await trustSsh(laptop, [server], { user, as: user });
   scratch = await createScratch('tutorial');
+  // In cgroups v1, the count of kills disappears with the cgroup of a container or a backup.
+  const dmesg = spawn('dmesg', ['--follow-new']);
+  scratch.onClose(() => void dmesg.kill());
+  kernelLog = followOutput(dmesg);
+  if (hasControllers) server.limitMemory(1e9);
   const certificate = createPublicCertificate(scratch);
   await trust(server, certificate.root);
   const internet = await startInternet({
@@ -162,6 +171,12 @@ const steps = new RegExp(
   'gms',
 );
 
+/** Returns the programs that the kernel has killed because the server, or a cgroup in it, had no more memory. */
+function killedPrograms(): string[] {
+  const kill = new RegExp(`oom-kill:.*task_memcg=/${basename(server.dir)}\\b.*,task=(.*),pid=`, 'g');
+  return [...kernelLog.output().matchAll(kill)].map(([, program = '']) => program);
+}
+
 test('the page asks for each step in the browser', () => {
   for (const words of Object.keys(inBrowser)) assert.ok(page.includes(words), words);
 });
@@ -190,3 +205,11 @@ test('doctor does not ask the reader to replace Caddy', async () => {
   assert.match(findings, /^PASS +routes /m);
   assert.doesNotMatch(findings, /^WARN/m);
 });
+
+if (hasControllers)
+  test('the kernel has killed no process for lack of memory', async () => {
+    // This kill shows that the limit holds, and that the log has all earlier ones.
+    await server.run('choom --adjust 1000 -- dd if=/dev/zero of=/dev/null bs=1G count=1');
+    await waitFor('the kill of dd', () => killedPrograms().includes('dd'));
+    assert.deepEqual(killedPrograms(), ['dd']);
+  });

@@ -10,26 +10,9 @@ import type { EtcdConnection } from './connection.ts';
 import { keyValue, rangeRequest, revisionNumber } from './convert.ts';
 import { storeError } from './errors.ts';
 
-/** After one silent tick the client asks the server for progress; after two more the watch is lost. */
+/** At each tick the client asks the server for progress. At its third silent tick, a watch is lost. */
 const tickMs = 5_000;
 const silentTicks = 3;
-
-/**
- * The ticks of all open watches. They share a timer, so that their requests share a packet, and wake client and store
- * once.
- */
-const ticks = new Set<() => void>();
-let sharedTicker: NodeJS.Timeout | undefined;
-
-/** Returns the function that ends the ticks. The first one may come early. */
-function shareTicks(tick: () => void): () => void {
-  if (ticks.size === 0) sharedTicker = setInterval(() => ticks.forEach((one) => one()), tickMs);
-  ticks.add(tick);
-  return () => {
-    ticks.delete(tick);
-    if (ticks.size === 0) clearInterval(sharedTicker);
-  };
-}
 
 interface Stream {
   write(item: IWatchRequest): void;
@@ -42,15 +25,22 @@ interface Stream {
 
 /** The watch behind `Store.watch`. It reports failures to `onEnd`. */
 export class EtcdWatch {
+  /** The created watches, the next one to ask first. They share a timer, which wakes client and store once. */
+  static readonly #all = new Set<EtcdWatch>();
+  static #ticker: NodeJS.Timeout | undefined;
+
   readonly #connection: EtcdConnection;
   readonly #prefix: string;
   readonly #handlers: WatchHandlers;
   readonly #fromRevision: number;
   readonly #source: ReturnType<EtcdConnection['stream']>;
-  #endTicks: () => void;
+  /** Until the watch is created, an early tick would report a timeout. */
+  readonly #ownTicker: NodeJS.Timeout;
   /** The last revision that was delivered, or that contains nothing for this watch. */
   #revision: number;
   #silent = 0;
+  /** Whether it waits for the response to its own request for progress. */
+  #isAsking = false;
   #isCreated = false;
   #stream: Stream | undefined;
   #parts: IEvent[] = [];
@@ -71,10 +61,23 @@ export class EtcdWatch {
     this.#revision = fromRevision - 1;
     this.#onOver = onOver;
     this.#source = connection.stream();
-    // Until the watch is open, an early tick would report a timeout.
-    const ticker = setInterval(() => this.#tick(), tickMs);
-    this.#endTicks = () => clearInterval(ticker);
+    this.#ownTicker = setInterval(() => this.#tick(true), tickMs);
     this.#open().catch((error: unknown) => this.#fail(error));
+  }
+
+  /**
+   * The watches of one client share its connection, so they take turns to ask for progress: a sidecar has several for
+   * each service. After a missing response, each asks for itself.
+   */
+  static #tickAll(): void {
+    for (const watches of Map.groupBy(EtcdWatch.#all, (watch) => watch.#source.client).values()) {
+      const isInDoubt = watches.some((watch) => watch.#silent > 0);
+      for (const [at, watch] of watches.entries()) {
+        watch.#tick(isInDoubt || at === 0);
+        watch.#checkMember().catch((error: unknown) => watch.#fail(error));
+        if (at === 0 && EtcdWatch.#all.delete(watch)) EtcdWatch.#all.add(watch);
+      }
+    }
   }
 
   cancel(): void {
@@ -102,6 +105,9 @@ export class EtcdWatch {
   #read(response: IWatchResponse): void {
     if (this.#over) return;
     this.#silent = 0;
+    if (this.#isAsking) this.#confirmOthers();
+    this.#isAsking = false;
+    if (this.#over) return;
     try {
       if (response.canceled) return this.#canceled(response);
       if (response.created) return this.#created(revisionNumber(response.header.revision));
@@ -110,6 +116,19 @@ export class EtcdWatch {
       this.#deliver(response);
     } catch (error) {
       this.#fail(error);
+    }
+  }
+
+  /** Reports the response of the server to the watches of this client that have not asked in this tick. */
+  #confirmOthers(): void {
+    for (const watch of EtcdWatch.#all) {
+      if (watch.#silent === 0 || watch.#isAsking || watch.#source.client !== this.#source.client) continue;
+      watch.#silent = 0;
+      try {
+        watch.#handlers.onEvents([], watch.#revision);
+      } catch (error) {
+        watch.#fail(error);
+      }
     }
   }
 
@@ -128,11 +147,10 @@ export class EtcdWatch {
 
   #created(revision: number): void {
     this.#isCreated = true;
-    this.#endTicks();
-    this.#endTicks = shareTicks(() => {
-      this.#tick();
-      this.#checkMember().catch((error: unknown) => this.#fail(error));
-    });
+    clearInterval(this.#ownTicker);
+    // The first shared tick may come early.
+    if (EtcdWatch.#all.size === 0) EtcdWatch.#ticker = setInterval(() => EtcdWatch.#tickAll(), tickMs);
+    EtcdWatch.#all.add(this);
     this.#source.opened();
     if (revision >= this.#fromRevision - 1) return this.#handlers.onEvents([], this.#revision);
     // This member is behind a known revision. Either it lags, or the store was emptied or restored and would stay
@@ -177,14 +195,18 @@ export class EtcdWatch {
   }
 
   /** Counts ticks, not time: a blocked event loop causes one tick only, and reads waiting responses first. */
-  #tick(): void {
+  #tick(asks: boolean): void {
+    if (this.#over) return;
     this.#silent++;
     if (!this.#isCreated)
       this.#source.unreachable(new PhotonError('store_timeout', 'watch: timed out', { where: this.#source.endpoint }));
     if (this.#silent >= silentTicks) {
       this.#source.failed();
       this.#end('lost', `no response from ${this.#source.endpoint} for ${((silentTicks - 1) * tickMs) / 1000} s`);
-    } else this.#stream?.write({ progress_request: {} });
+    } else if (asks) {
+      this.#isAsking = true;
+      this.#stream?.write({ progress_request: {} });
+    }
   }
 
   /** A member that gets no more changes still responds to the requests for progress. */
@@ -216,7 +238,8 @@ export class EtcdWatch {
   #finish(): boolean {
     if (this.#over) return false;
     this.#over = true;
-    this.#endTicks();
+    clearInterval(this.#ownTicker);
+    if (EtcdWatch.#all.delete(this) && EtcdWatch.#all.size === 0) clearInterval(EtcdWatch.#ticker);
     if (this.#stream) endStream(this.#stream);
     this.#parts = [];
     this.#onOver();

@@ -86,6 +86,7 @@ export class MeshAgent implements Serving {
   /** Services whose latest configuration is not fully applied. */
   readonly #unfinished = new Set<string>();
   #reloading: Promise<void> = Promise.resolve();
+  #isReloadWaiting = false;
   #watchers: { cancel(): void }[] = [];
   #timer: { cancel(): void } | undefined;
   #settle: { cancel(): void } | undefined;
@@ -303,12 +304,17 @@ export class MeshAgent implements Serving {
     );
   }
 
+  /** Requests share a reload that has not begun: each one reads the files of all services. */
   #reload(): Promise<void> {
-    const next = this.#reloading
+    if (this.#isReloadWaiting) return this.#reloading;
+    this.#isReloadWaiting = true;
+    this.#reloading = this.#reloading
       .catch(() => undefined)
-      .then(() => (this.#stopped || this.#isHeld ? undefined : this.#readAndApply()));
-    this.#reloading = next;
-    return next;
+      .then(() => {
+        this.#isReloadWaiting = false;
+        return this.#stopped || this.#isHeld ? undefined : this.#readAndApply();
+      });
+    return this.#reloading;
   }
 
   async #readAndApply(): Promise<void> {

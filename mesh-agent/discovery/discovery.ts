@@ -123,6 +123,8 @@ export class Discovery {
   readonly #known: KnownStore = { memory: undefined, refusal: undefined };
   readonly #base: Records;
   readonly #watched = new Map<string, Watched>();
+  /** Until the next change. The router of each service asks for them after each one. */
+  #targets: ReadonlyMap<string, Target> | undefined;
   readonly #handlers = new Set<(service: string | undefined) => void>();
   readonly #waiting = new Set<() => void>();
   #policies: MTLSPolicy[] = [];
@@ -247,6 +249,10 @@ export class Discovery {
 
   /** Returns the services that are watched now, at each of their ports. */
   targets(): ReadonlyMap<string, Target> {
+    return (this.#targets ??= this.#listTargets());
+  }
+
+  #listTargets(): Map<string, Target> {
     const found = new Map<string, Target>();
     for (const [service, watched] of this.#watched) {
       const target = this.#targetOf(service, watched);
@@ -328,6 +334,7 @@ export class Discovery {
     this.#nextRevocation?.cancel();
     const all = [...this.#watched.values()];
     this.#watched.clear();
+    this.#targets = undefined;
     await Promise.all([this.#base.close({ keep: true }), ...all.map(({ records }) => records.close())]);
   }
 
@@ -365,6 +372,7 @@ export class Discovery {
       target: undefined,
     };
     this.#watched.set(service, watched);
+    this.#targets = undefined;
     return watched;
   }
 
@@ -425,6 +433,7 @@ export class Discovery {
   #forget(service: string, watched: Watched): void {
     const { exists } = this.#targetOf(service, watched);
     this.#watched.delete(service);
+    this.#targets = undefined;
     void watched.opened
       .then(() => watched.records.close())
       .then(() => (exists ? undefined : watched.file.remove()))
@@ -497,6 +506,7 @@ export class Discovery {
     const watched = this.#watched.get(service);
     if (!watched) return;
     watched.target = undefined;
+    this.#targets = undefined;
     this.#notify(service);
   }
 

@@ -8,6 +8,7 @@ import PQueue from 'p-queue';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { BasePorts } from '#platform/ports.ts';
 import { calledName, type CalledPort, parseCalledName } from '#model/core/address.ts';
+import { oncePer } from '#model/core/once-per.ts';
 import { type ResolvedTraffic, trafficSettingsOf } from '#model/network/defaults.ts';
 import type { Field } from '#http2/field.ts';
 import type { PairView, CallPathView, UnreachedTarget } from '#model/network/sidecar-view.ts';
@@ -77,6 +78,12 @@ const recentMs = 10_000;
 const firstPauseMs = 50;
 /** An app chooses the names, and each takes one of the watches that all apps share until the store has responded. */
 const maxNewTargets = 64;
+
+/** The routers of all services get the same targets. */
+const endpointKeysOf = oncePer(
+  (targets: ReadonlyMap<string, Target>) =>
+    new Set([...targets.values()].flatMap(({ endpoints }) => endpoints.map(keyOfEndpoint))),
+);
 
 export class Calls {
   readonly #options: CallsOptions;
@@ -215,7 +222,7 @@ export class Calls {
     this.#routing.changed();
     this.#connections.changed();
     const targets = this.#options.discovery.targets();
-    this.#balancer.keep(new Set([...targets.values()].flatMap(({ endpoints }) => endpoints.map(keyOfEndpoint))));
+    this.#balancer.keep(endpointKeysOf(targets));
     for (const target of this.#seenAt.keys()) if (!targets.has(target)) this.#seenAt.delete(target);
     this.#waiting.wakeAll();
   }

@@ -120,3 +120,29 @@ test('with Podman, a flush is noticed even if the agent writes its table before 
   });
   assert.equal(seen, 'current false\ncurrent false\ncurrent true\n');
 });
+
+test("the agent's own writes are not reported as removals, but a replacement by another program is", () => {
+  const program = `const filter = (await import('#agent/network/firewall/nft.ts')).createPacketFilter('${table}');
+    const { waitFor } = await import('#e2e/harness/scratch.ts');
+    const rules = JSON.parse(fs.readFileSync(0, 'utf8'));
+    const views = [];
+    const watch = filter.subscribe(() => views.push(filter.view('${range}')));
+    await waitFor('the watch', () => /^\\S+ +12 +\\d+ +0*[1-9a-f]/m.test(fs.readFileSync('/proc/net/netlink', 'utf8')));
+    await filter.write(rules);
+    await waitFor('the report of the first write', () => views.length > 0);
+    await views[0];
+    for (const namesPort of [15_002, 15_003]) await filter.write({ ...rules, namesPort });
+    child_process.execFileSync('nft', ['delete table inet ${table}; add table inet ${table}']);
+    await waitFor('the next report', () => views.length > 1);
+    await views[1];
+    await filter.write(rules);
+    // Longer than the pause between two reports.
+    await new Promise((resolve) => setTimeout(resolve, 1500));
+    watch.cancel();
+    console.log((await Promise.all(views.slice(1))).map((view) => view.table).join(), (await filter.view('${range}')).table);`;
+  const seen = execFileSync('unshare', ['--net', process.execPath, '--eval', program], {
+    input: JSON.stringify(rules),
+    encoding: 'utf8',
+  });
+  assert.equal(seen, 'changed current\n');
+});

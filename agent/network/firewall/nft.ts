@@ -67,8 +67,12 @@ class NftTable implements PacketFilter {
    */
   #hasTable = false;
   #isPodmanFlushed = false;
-  /** The table as the last write has left it. No write waits for it, because containers start after the write. */
-  #listing: Promise<ListedTable | undefined> | undefined;
+  /** Returns the table as the last write has left it. A deployment writes several times between two views. */
+  #listing: (() => Promise<ListedTable | undefined>) | undefined;
+  /** Whether the agent could create a namespace at its last attempt. */
+  #canUnshare = false;
+  /** Writes since the last view whose removal of the previous table the kernel has not reported yet. */
+  #unreportedWrites = 0;
 
   constructor(table: string, isPodman: boolean) {
     this.#isPodman = isPodman;
@@ -77,7 +81,9 @@ class NftTable implements PacketFilter {
   }
 
   async view(range: string): Promise<FilterView> {
-    const own = await this.#listing;
+    // A lost report must not hide a later removal by another program for longer.
+    this.#unreportedWrites = 0;
+    const own = await this.#listing?.();
     const [listing, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
     const chain = await readDockerChain(this.#dockerChain);
     this.#dockerChain = chain ?? this.#dockerChain;
@@ -101,16 +107,31 @@ class NftTable implements PacketFilter {
 
   async write(rules: FirewallRules, range: string | undefined): Promise<void> {
     const [previous, script] = [this.#written?.range, tableScript(this.#table, rules)];
-    await (this.#applying = this.#apply(script));
+    // At the first write, the watch may not have begun.
+    if (this.#written) this.#unreportedWrites++;
+    try {
+      await (this.#applying = this.#apply(script));
+    } catch (thrown) {
+      this.#unreportedWrites = 0;
+      throw thrown;
+    }
     this.#hasTable = true;
     if (range !== undefined && !(await isLocalRange(range))) await addLocalRange(range);
-    // The machine's own table may already have another program's change. It serves only if the agent may not create a
-    // namespace.
-    this.#listing = expectedTable(this.#table, script)
-      .catch(() => listTable(this.#table))
-      .catch(() => undefined);
+    let listing = this.#canUnshare ? undefined : this.#listWritten(script);
+    this.#listing = () => (listing ??= this.#listWritten(script));
     this.#written = { rules, ...(range !== undefined && { range }) };
     if (previous !== undefined && previous !== range) await removeLocalRange(previous, this.#table);
+  }
+
+  /**
+   * Lists the table that a script creates. The machine's own table may already have another program's change. It serves
+   * only if the agent may not create a namespace, and only just after the write.
+   */
+  async #listWritten(script: string): Promise<ListedTable | undefined> {
+    const isJustWritten = !this.#canUnshare;
+    const expected = await expectedTable(this.#table, script).catch(() => undefined);
+    this.#canUnshare = expected !== undefined;
+    return expected ?? (isJustWritten ? listTable(this.#table).catch(() => undefined) : undefined);
   }
 
   /**
@@ -151,7 +172,11 @@ class NftTable implements PacketFilter {
   }
 
   subscribe(onRemoval: () => void): { cancel(): void } {
-    return watchTable(systemClock, this.#table, onRemoval);
+    return watchTable(systemClock, this.#table, (count) => {
+      const isForeign = count > this.#unreportedWrites;
+      this.#unreportedWrites = Math.max(0, this.#unreportedWrites - count);
+      if (isForeign) onRemoval();
+    });
   }
 
   ensureCgroups(names: readonly string[]): Promise<ReadonlyMap<string, Cgroup>> {

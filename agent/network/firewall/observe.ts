@@ -19,6 +19,8 @@ import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 
 /** Each look starts processes, and many changes in a row start many passes. */
 const freshMs = 10_000;
+/** While the agent itself changes the firewall, which voids a look that has begun. */
+const freshWhileWritingMs = 60_000;
 
 export interface FilterQuestion {
   /** Users of processes, as in `run.user`. */
@@ -55,8 +57,10 @@ export class FilterObserver implements Part {
   readonly #networks: LastKnown<UnitNetwork>;
   readonly #lastAddresses: LastKnown<ServiceAddress>;
   readonly #onChange: () => void;
-  /** Counts possible changes, so that a look from before a change does not count as fresh. */
+  /** Counts changes with an unknown result, so that a look from before one does not count as fresh. */
   #changes = 0;
+  /** The agent's last successful change. */
+  #ownChange: { atMs: number } | undefined;
   #wasEngineSilent = false;
   #subscription: { cancel(): void } | undefined;
   #view: PacketFilterSnapshot['view'] = { known: false, reason: '' };
@@ -166,7 +170,7 @@ export class FilterObserver implements Part {
       throw thrown;
     }
     if (this.#view.known) this.#view = { known: true, value: { ...this.#view.value, ...after } };
-    if (this.#seen) this.#seen = { ...this.#seen, atMs: this.#interfaces.clock.monotonic(), changes: ++this.#changes };
+    this.#ownChange = { atMs: this.#interfaces.clock.monotonic() };
   }
 
   writeHosts(text: string): Promise<void> {
@@ -179,7 +183,11 @@ export class FilterObserver implements Part {
 
   async #look(packetFilter: PacketFilter, range: string): Promise<void> {
     const { atMs = 0, changes, range: previous } = this.#seen ?? {};
-    if (previous === range && changes === this.#changes && this.#interfaces.clock.monotonic() - atMs < freshMs) return;
+    const nowMs = this.#interfaces.clock.monotonic();
+    const isWriting = this.#ownChange !== undefined && nowMs - this.#ownChange.atMs < freshMs;
+    const isFresh = nowMs - atMs < (isWriting ? freshWhileWritingMs : freshMs);
+    if (previous === range && changes === this.#changes && isFresh) return;
+
     const isFirst = !this.#view.known || previous !== range;
     // A look that has begun may be for the previous range.
     if (isFirst) await this.#open;
@@ -190,14 +198,16 @@ export class FilterObserver implements Part {
   async #ask(packetFilter: PacketFilter, range: string): Promise<void> {
     const seen = { atMs: this.#interfaces.clock.monotonic(), range, changes: this.#changes };
     const before = this.#view;
+    const ownChange = this.#ownChange;
+    // After a change, the answer may be older than the change.
+    const isCurrent = (): boolean => seen.changes === this.#changes && ownChange === this.#ownChange;
     try {
       const value = await packetFilter.view(range);
-      // After a change, the answer may be older than the change.
-      if (seen.changes === this.#changes) [this.#view, this.#seen] = [{ known: true, value }, seen];
+      if (isCurrent()) [this.#view, this.#seen] = [{ known: true, value }, seen];
     } catch (thrown) {
       if (!this.#view.known) this.#view = { known: false, reason: asPhotonError(thrown).describe() };
     }
-    if (seen.changes !== this.#changes || (before.known && !sameJson(before, this.#view))) this.#onChange();
+    if (!isCurrent() || (before.known && !sameJson(before, this.#view))) this.#onChange();
   }
 
   #filter(): PacketFilter {

@@ -62,7 +62,6 @@ export class SimulatedPacketFilter {
         }),
       write: (rules, range) =>
         pass('write', () => {
-          if (this.tables.has(table)) this.#removed(table);
           this.tables.set(table, (script = tableScript(table, rules)));
           if (range !== undefined) this.local.add(range);
           written = { rules, ...(range !== undefined && { range }) };

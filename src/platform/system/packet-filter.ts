@@ -1,6 +1,7 @@
 // Runs the tools of the machine's firewall and its routes. All agents share the family `inet`, each with its own table.
 // Guarantees: reads and changes only the named table, and the route of virtual addresses.
 import { PhotonError } from '#model/core/errors.ts';
+import { isObject } from '#model/core/json.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import { tablePrefix } from '#plan/network/firewall/table-names.ts';
 import type { AddressPair } from '#plan/network/firewall/local-connections.ts';
@@ -17,6 +18,8 @@ const noTable = /No such file or directory/;
 const noRoute = /No such process/;
 /** Two programs that undo each other's changes must not keep this machine busy. */
 const reportEveryMs = 1000;
+/** The kernel adds elements to these. */
+const changingSets: readonly unknown[] = [notedSets.passed, notedSets.refused, answeredSet];
 
 /** The output of `nft -j`. */
 interface Listed {
@@ -84,7 +87,7 @@ function listedTableOf(listing: string): ListedTable {
   const setOf = (name: string) => nftables.find(({ set }) => set?.name === name)?.set;
   const prefix = nftables.find(({ rule }) => rule?.chain === rangeChain)?.rule?.expr[0]?.match?.right.prefix;
   return {
-    digest: sha256Hex(normalized(listing)),
+    digest: sha256Hex(JSON.stringify(normalized(nftables))),
     bridges: setOf('bridges')?.elem ?? [],
     range: prefix && `${prefix.addr}/${prefix.len}`,
   };
@@ -92,18 +95,19 @@ function listedTableOf(listing: string): ListedTable {
 
 /**
  * Removes what differs between two writes of the same rules: handles, the order of elements, and what the kernel has
- * noted.
+ * noted. A reviver of `JSON.parse` would take several times as long.
  */
-function normalized(listing: string): string {
-  const normalize = (key: string, value: unknown): unknown => {
-    if (key === 'handle') return undefined;
-    const name = key === 'set' ? (value as { name?: string }).name : undefined;
-    if (name === notedSets.passed || name === notedSets.refused || name === answeredSet) return name;
-    return (key === 'elem' || key === 'set') && Array.isArray(value)
-      ? value.map((one) => JSON.stringify(one)).sort()
-      : value;
-  };
-  return JSON.stringify(JSON.parse(listing, normalize));
+function normalized(value: unknown, key?: string): unknown {
+  if (Array.isArray(value)) {
+    const elements = value.map((element) => normalized(element));
+    return key === 'elem' || key === 'set' ? elements.map((element) => JSON.stringify(element)).sort() : elements;
+  }
+  if (!isObject(value)) return value;
+  if (key === 'set' && changingSets.includes(value['name'])) return value['name'];
+
+  const fields: Record<string, unknown> = {};
+  for (const name in value) if (name !== 'handle') fields[name] = normalized(value[name], name);
+  return fields;
 }
 
 /** Lists the calls that the kernel has noted in the table. */
@@ -181,15 +185,16 @@ export async function removeLocalRange(range: string, table: string): Promise<vo
 }
 
 /**
- * Calls `onRemoval` when any program, also this one, removes or replaces the table: at once, then at most once a
- * second.
+ * Calls `onRemoval` with the number of times that any program, also this one, has removed or replaced the table: at
+ * once, then at most once a second.
  */
-export function watchTable(clock: Clock, table: string, onRemoval: () => void): { cancel(): void } {
+export function watchTable(clock: Clock, table: string, onRemoval: (count: number) => void): { cancel(): void } {
   const closing = new AbortController();
   const { signal } = closing;
-  const report = async (removals: string[]): Promise<void> => {
-    if (!removals.some((line) => !line.startsWith('add ') && line.endsWith(` ${table}`))) return;
-    onRemoval();
+  const report = async (lines: string[]): Promise<void> => {
+    const removals = lines.filter((line) => !line.startsWith('add ') && line.endsWith(` ${table}`));
+    if (removals.length === 0) return;
+    onRemoval(removals.length);
     await clock.sleep(reportEveryMs, signal);
   };
   const follow = async (): Promise<void> => {

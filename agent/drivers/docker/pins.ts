@@ -86,7 +86,7 @@ export async function withLayers<T>(
     return await use(root);
   } finally {
     await Promise.all(handles.map((handle) => handle.close()));
-    await unmount(root);
+    await unmount(root, false);
   }
 }
 
@@ -110,12 +110,12 @@ export async function isLayerInUse(upper: string, lower: string): Promise<boolea
   return !/wrong fs type|same mount|invalid argument/i.test(error);
 }
 
-async function unmount(directory: string): Promise<void> {
+async function unmount(directory: string, mayHavePins = true): Promise<void> {
   const found = await stat(directory).catch(() => undefined);
   if (!found) return;
   if (found.dev !== (await stat(pinsDirectory)).dev) {
     // Otherwise the kernel would also unmount the machine's own mounts below a pinned directory.
-    await run('mount', '--make-rprivate', directory);
+    if (mayHavePins) await run('mount', '--make-rprivate', directory);
     await run('umount', '--lazy', directory);
   }
   // This also ends the copies in other mount namespaces.

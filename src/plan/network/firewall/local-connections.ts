@@ -1,4 +1,5 @@
 // Reads the calls that stay in the kernel from its table of connections. Pure.
+import { oncePer } from '#model/core/once-per.ts';
 import { overlaps, parseSubnet } from '#plan/core/subnet.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 
@@ -36,11 +37,13 @@ export function parseLocalConnections(listing: string): LocalConnection[] {
   });
 }
 
+const subnetOf = oncePer(({ subnet }: UnitNetwork) => parseSubnet(subnet));
+
 /** Returns the network that has this address. */
 export function networkAt(networks: readonly UnitNetwork[], address: string): UnitNetwork | undefined {
   const host = parseSubnet(`${address}/32`);
-  return networks.find(({ subnet }) => {
-    const parsed = parseSubnet(subnet);
+  return networks.find((network) => {
+    const parsed = subnetOf(network);
     return host !== undefined && parsed !== undefined && overlaps(parsed, host);
   });
 }

@@ -370,8 +370,11 @@ export interface Prober {
   probe(target: ProbeTarget, ended?: AbortSignal): Promise<ProbeResult>;
   /** Sends a POST request to an app. Never rejects; a status of 400 or above is a failure. */
   call(target: HookTarget, ended?: AbortSignal): Promise<{ ok: true; status: number } | { ok: false; reason: string }>;
-  /** The TCP listeners in the container with this process and address; empty if they can't be read. */
-  listeners(pid: number, address: string): { address: string; port: number }[];
+  /**
+   * Returns a function that lists the TCP listeners in the container with this process and address; none if they can't
+   * be read. It costs little while they stay the same.
+   */
+  followListeners(pid: number, address: string): () => { address: string; port: number }[];
 }
 
 /** The admin API of one Caddy. `config` returns its whole running configuration, or undefined if it has none. */
@@ -399,8 +402,8 @@ export interface PacketFilter {
   /** Removes the table, and the route unless another agent on this machine needs it. */
   remove(range: string): Promise<void>;
   /**
-   * Reports within a second that the agent's table was removed or replaced, also by this agent. If the machine can't
-   * report that, only `view` shows it.
+   * Reports within a second that the agent's table was removed or replaced; it may leave out a `write`. If the machine
+   * can't report that, only `view` shows it.
    */
   subscribe(onRemoval: () => void): { cancel(): void };
   /** Creates the empty chains that Docker needs for new networks and ports. */

@@ -20,7 +20,7 @@ test('ports are read when the health changes and from time to time, without thos
   const changes: string[] = [];
   const ports = new ListeningPorts({
     clock,
-    prober: { listeners: () => open },
+    prober: { followListeners: () => () => open },
     onChange: (name) => changes.push(name),
   });
   const seen = (state: UnitHealth['state']): unknown => ports.observe(workWith(state), new Map())[0]?.memory.listening;
@@ -29,7 +29,7 @@ test('ports are read when the health changes and from time to time, without thos
   assert.deepEqual(seen('healthy'), [5672]);
   await clock.advance(600_000);
   open.push({ address: '::', port: 1883 });
-  await clock.advance(5000);
+  await clock.advance(5500);
   assert.deepEqual([changes, seen('healthy')], [['web/web-0'], [1883, 5672]]);
   ports.observe([], new Map());
   assert.equal(clock.pending, 0);

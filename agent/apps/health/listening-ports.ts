@@ -1,9 +1,9 @@
 // Observes at which ports the containers of stacks listen.
 // Guarantees: a container is read again when its health changes, so that the report of a ready instance has the ports
-// that are open by then. A later port is found within `slowestMs`. While the engine does not respond, known containers
-// are still read.
+// that are open by then. A later port is found after about `slowestMs`. While the engine does not respond, known
+// containers are still read.
 import { sameJson } from '#model/core/json.ts';
-import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
+import { runKey, sharedPauseMs } from '#plan/apps/health/readiness-and-crashes.ts';
 import { reachablePorts } from '#plan/apps/health/probing.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { ProbeState } from '#plan/core/node/snapshot.ts';
@@ -11,26 +11,23 @@ import { contain } from '#platform/exceptions.ts';
 import type { Clock, Prober, Timer } from '#platform/ports.ts';
 import type { Part } from '#agent/core/part.ts';
 
-/**
- * Most ports open soon after the start. Each read walks through the kernel's table of connections, so later ones are
- * rare.
- */
-const fastestMs = 200;
+/** Most ports open soon after the start, so later reads are rare. */
+const fastestMs = 50;
 const slowestMs = 5000;
 const slowdown = 1.1;
 
 interface Watched {
   /** The run of the container, with its health. */
   state: string;
-  pid: number;
   address: string;
+  listeners: ReturnType<Prober['followListeners']>;
   ports: readonly number[];
   timer?: Timer;
 }
 
 export interface ListeningPortsOptions {
   clock: Clock;
-  prober: Pick<Prober, 'listeners'>;
+  prober: Pick<Prober, 'followListeners'>;
   /** Called when the ports of an instance have changed between two passes. */
   onChange: (name: string) => void;
 }
@@ -66,21 +63,22 @@ export class ListeningPorts implements Part {
     const state = `${runKey(found)} ${found.health?.state} ${probe?.ready}`;
     if (this.#watched.get(name)?.state === state) return;
     this.#drop(name);
-    const watched: Watched = { state, pid: found.pid, address: found.address, ports: [] };
+    const listeners = this.#options.prober.followListeners(found.pid, found.address);
+    const watched: Watched = { state, address: found.address, listeners, ports: [] };
     this.#watched.set(name, watched);
     this.#read(name, watched, fastestMs);
   }
 
   #read(name: string, watched: Watched, pauseMs: number): void {
-    const { clock, onChange, prober } = this.#options;
+    const { clock, onChange } = this.#options;
     const again = (): void => {
       const before = watched.ports;
       this.#read(name, watched, Math.min(slowestMs, pauseMs * slowdown));
       if (!sameJson(before, watched.ports)) onChange(name);
     };
     // First, so that an exception skips only one read.
-    watched.timer = clock.after(pauseMs, contain('probe', undefined, again));
-    watched.ports = reachablePorts(prober.listeners(watched.pid, watched.address), watched.address);
+    watched.timer = clock.after(sharedPauseMs(pauseMs, clock.monotonic()), contain('probe', undefined, again));
+    watched.ports = reachablePorts(watched.listeners(), watched.address);
   }
 
   #drop(name: string): void {

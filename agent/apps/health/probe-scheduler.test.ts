@@ -33,7 +33,7 @@ test('an exception in a probe skips only that probe', async () => {
   const clock = new SimulatedClock();
   let asked = 0;
   const probe = () => (asked++ === 0 ? Promise.reject(new Error('oops')) : Promise.resolve({ ok: true } as const));
-  const prober = { probe, listeners: () => [], call: () => assert.fail('nothing is stopped') };
+  const prober = { probe, followListeners: () => () => [], call: () => assert.fail('nothing is stopped') };
   const probes = new Probes({
     clock,
     random: seededRandom(1),
@@ -56,7 +56,7 @@ test('the end of a unit ends its probe and its pre_stop; an engine that does not
     const ask = (_: unknown, ended?: AbortSignal): Promise<never> => new Promise(() => signals.push(ended));
     const common = {
       log: silentLog,
-      prober: { probe: ask, call: ask, listeners: () => [] },
+      prober: { probe: ask, call: ask, followListeners: () => () => [] },
       onChange: () => undefined,
     };
     const probes = new Probes({ ...common, clock: new SimulatedClock(), random: seededRandom(1), engines: {} });

@@ -7,7 +7,7 @@ import { connect, type OnReadOpts, type Socket } from 'node:net';
 import { contain, type Owner } from '#platform/exceptions.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { ProbeTarget, Prober } from '#platform/ports.ts';
-import { listenersBeside, listenersOf } from '#platform/system/procfs.ts';
+import { followListeners, listenersBeside, listenersOf } from '#platform/system/procfs.ts';
 import { misplacedListener, misplacedOnHost, misplacedProcess } from '#plan/apps/health/probing.ts';
 
 /**
@@ -43,7 +43,7 @@ export function createProber(): Prober {
       const answer = await probes[target.type](target, ended);
       return answer.ok ? fromApp(target) : explained(answer, target);
     },
-    listeners: listenersBeside,
+    followListeners,
     call: async (target, ended) => {
       const answer = await requestStatus(target, 'POST', 'photoncloud-agent', ended);
       return answer.ok && answer.status >= 400 ? fail(`it answered ${answer.status}`) : answer;

@@ -25,7 +25,7 @@ export function createSimulatedProber(host: SimulatedMachine, life: Life): Probe
         return { ok: false, reason: (error as Error).message };
       }
     },
-    listeners: () => [],
+    followListeners: () => () => [],
     call: async (target) => {
       try {
         const answer = await host.gate.pass(life, 'probe.call', 'timeout', () => {

@@ -239,6 +239,56 @@ export function listenersBeside(pid: number, address: string): KernelListener[] 
   );
 }
 
+/** Docker's DNS server in each container. It belongs to dockerd, and listens as long as the container runs. */
+const dockerDnsAddress = '127.0.0.11';
+
+/**
+ * Returns a function that answers as `listenersBeside`, but reads the tables only if the listeners may have changed.
+ * For each table the kernel walks through the connections of the whole machine, which takes milliseconds.
+ */
+export function followListeners(pid: number, address: string): () => KernelListener[] {
+  let known: KernelListener[] | undefined;
+  /** By inode: the descriptor of a listener in /proc; undefined if it was not found, so that it is not searched again. */
+  let descriptors = new Map<string, string | undefined>();
+  const isOpen = ({ address: local, inode }: KernelListener): boolean => {
+    const descriptor = descriptors.get(inode);
+    return local === dockerDnsAddress || (descriptor !== undefined && linkOf(descriptor) === `socket:[${inode}]`);
+  };
+  const isLocated = (listener: KernelListener): boolean =>
+    descriptors.has(listener.inode) && (descriptors.get(listener.inode) === undefined || isOpen(listener));
+
+  return () => {
+    // The count alone would miss a listener that has replaced another.
+    if (known?.every(isOpen) && hasListenerCount(pid, known.length)) return known;
+
+    known = listenersBeside(pid, address);
+    if (!known.every(isLocated)) descriptors = descriptorsOf(pid, known);
+    return known;
+  };
+}
+
+/** Searches a process and its descendants for the descriptors of these listeners. */
+function descriptorsOf(pid: number, sockets: readonly KernelListener[]): Map<string, string | undefined> {
+  // The closest process comes last and wins: workers end sooner.
+  const paths = withDescendants(pid).reverse().flatMap(descriptorPathsOf);
+  const byLink = new Map(paths.map((path) => [linkOf(path), path]));
+  return new Map(sockets.map(({ inode }) => [inode, byLink.get(`socket:[${inode}]`)]));
+}
+
+/**
+ * Checks by the kernel's counters whether the network namespace of a process has this many TCP sockets beside its
+ * established connections. A connection that opens or closes at the moment counts too.
+ */
+function hasListenerCount(pid: number, count: number): boolean {
+  const read = (name: string): string => unlessThrown(() => readWhole(`/proc/${pid}/net/${name}`)) ?? '';
+  const ipv4 = Number(/^TCP: inuse (\d+)/m.exec(read('sockstat'))?.[1]);
+  const ipv6 = Number(/^TCP6: inuse (\d+)/m.exec(read('sockstat6'))?.[1] ?? 0);
+  if (ipv4 + ipv6 === count) return true;
+
+  const [names = [], values = []] = (read('snmp').match(/^Tcp: .*/gm) ?? []).map((line) => line.split(' '));
+  return ipv4 + ipv6 - Number(values[names.indexOf('CurrEstab')]) === count;
+}
+
 /** The user of the process at the other end of a local IPv4 connection, or undefined. */
 export function peerUser({ remoteAddress, remotePort, localAddress, localPort }: Socket): number | undefined {
   const [there, here] = [kernelAddress(remoteAddress, remotePort), kernelAddress(localAddress, localPort)];
@@ -299,8 +349,12 @@ function socketsOf(pid: number): string[] {
 
 /** The first open files of a process, by the paths that it sees. */
 export function openFilesOf(pid: number): string[] {
+  return descriptorPathsOf(pid).map(linkOf);
+}
+
+function descriptorPathsOf(pid: number): string[] {
   const directory = `/proc/${pid}/fd`;
-  return namesIn(directory).map((name) => linkOf(`${directory}/${name}`));
+  return namesIn(directory).map((name) => `${directory}/${name}`);
 }
 
 /** The path that a process sees; undefined if it has ended, or this process may not read it. */
@@ -361,12 +415,16 @@ function namesIn(path: string): string[] {
   return names;
 }
 
+/** The kernel returns a page of rows for each read, so a shorter read is the last one. */
+const halfPageBytes = 2048;
+
+/** Reads the beginning of a table of sockets. A read at its end would walk through all connections once more. */
 function readBeginning(file: string): string {
-  const bytes = Buffer.alloc(limits.tableBytes);
+  const bytes = Buffer.allocUnsafe(limits.tableBytes);
   const descriptor = openSync(file, 'r');
   try {
     let length = 0;
-    for (let read = -1; read !== 0 && length < bytes.length; length += read)
+    for (let read = Infinity; read >= halfPageBytes && length < bytes.length; length += read)
       read = readSync(descriptor, bytes, length, bytes.length - length, null);
     return bytes.toString('latin1', 0, length);
   } finally {

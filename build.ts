@@ -1,8 +1,8 @@
 // Builds the programs in dist/ as single files that need only Node 24. The store also needs LMDB's native part, built
 // for one platform.
-// Guarantees: the same sources give the same bytes, and no program loads code from other files. Each program is valid
-// as a script and as an ES module, so that it runs from any directory, and an old Node.js can read it and report its
-// version.
+// Guarantees: the same sources give the same bytes, and no program loads code from other files, except the starter that
+// packages put before the CLI. Each program is valid as a script and as an ES module, so that it runs from any
+// directory, and an old Node.js can read it and report its version.
 import { createHash } from 'node:crypto';
 import { globSync, readFileSync } from 'node:fs';
 import { chmod, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
@@ -10,7 +10,14 @@ import { builtinModules, createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { build, type Metafile, type Plugin } from 'esbuild';
 import { bundleDashboard } from '#controller/dashboard/bundle.ts';
-import { minNodeVersion, nativeName, packageName, type ProgramName, programs } from '#package/programs.ts';
+import {
+  ctlStarterName,
+  minNodeVersion,
+  nativeName,
+  packageName,
+  type ProgramName,
+  programs,
+} from '#package/programs.ts';
 
 const root = import.meta.dirname;
 
@@ -34,12 +41,16 @@ const smallYoungGeneration = `${builtins}const v8=process.getBuiltinModule('v8')
  * After the start it may grow under load.
  */
 const smallWhileLoading = `{${smallYoungGeneration}setTimeout(()=>v8.setFlagsFromString('--semi-space-growth-factor=2'),5000).unref()}`;
-const youngGeneration: Partial<Record<ProgramName, string>> = {
-  'photoncloud-agent': smallWhileLoading,
+/**
+ * By default, V8 lets garbage grow to three times the memory in use. The young generation never grows: the collection
+ * of a large one would also block the controller for 40 ms while hundreds of nodes request certificates.
+ */
+const smallHeap = `{${smallYoungGeneration}v8.setFlagsFromString('--heap-growing-percent=30')}`;
+const heapFlags: Partial<Record<ProgramName, string>> = {
+  'photoncloud-agent': smallHeap,
+  'photoncloud-chainfire': smallHeap,
+  'photoncloud-controller': smallHeap,
   'photoncloud-mesh-agent': smallWhileLoading,
-  // Never grows: the collection of a large one would block the controller for 40 ms while hundreds of nodes request
-  // certificates.
-  'photoncloud-controller': `{${smallYoungGeneration}}`,
 };
 
 /**
@@ -54,16 +65,23 @@ export async function buildPrograms(
   await mkdir(outDir, { recursive: true });
   const dashboard: Metafile[] = [];
   const all = [...plugins, embeddedDashboard((metafile) => dashboard.push(metafile))];
-  const metafiles = await Promise.all(names.map((name) => buildProgram(name, outDir, all)));
+  const metafiles = await Promise.all(names.map((name) => buildProgram(name, programs[name], join(outDir, name), all)));
+  if (names.includes('photoncloud-ctl'))
+    await buildProgram('photoncloud-ctl', 'src/package/ctl-starter.ts', join(outDir, ctlStarterName), []);
   if (names.includes('photoncloud-chainfire'))
     await replaceFile(join(outDir, nativeName), await readFile(nativeLmdb()), 0o755);
   await replaceFile(join(outDir, 'THIRD-PARTY-LICENSES.txt'), await licenses([...metafiles, ...dashboard]), 0o644);
 }
 
-async function buildProgram(name: ProgramName, outDir: string, plugins: readonly Plugin[]): Promise<Metafile> {
+async function buildProgram(
+  name: ProgramName,
+  main: string,
+  file: string,
+  plugins: readonly Plugin[],
+): Promise<Metafile> {
   const result = await build({
     absWorkingDir: root,
-    entryPoints: [programs[name]],
+    entryPoints: [main],
     bundle: true,
     write: false,
     metafile: true,
@@ -91,12 +109,20 @@ async function buildProgram(name: ProgramName, outDir: string, plugins: readonly
   });
   const [output] = result.outputFiles;
   if (!output) throw new Error(`esbuild returned no output for ${name}`);
-  const code = output.text.replace(/^#!.*\n/, '');
-  const first = `"use strict";${requireOfBundle}${youngGeneration[name] ?? ''}`;
+  const code = asAscii(output.text.replace(/^#!.*\n/, ''));
+  const first = `"use strict";${requireOfBundle}${heapFlags[name] ?? ''}`;
   // A script allows `await` only inside a function.
   const script = `${refuseOldNode(name)}\n(async()=>{${first}\n${code}})();\n`;
-  await replaceFile(join(outDir, name), `#!/usr/bin/env node\n${script}`, 0o755);
+  await replaceFile(file, `#!/usr/bin/env node\n${script}`, 0o755);
   return result.metafile;
+}
+
+/**
+ * Escapes the characters that esbuild leaves in regular expressions. A single one slows down the reading of the whole
+ * program, and can double the memory for its source.
+ */
+function asAscii(code: string): string {
+  return code.replaceAll(/[\u0080-\uffff]/g, (found) => `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 async function replaceFile(path: string, content: string | Buffer, mode: number): Promise<void> {
@@ -348,7 +374,7 @@ async function licenseOf(packageDir: string): Promise<string> {
 // ---------------------------------------------------------------- make build
 
 const dist = join(root, 'dist');
-const outputs = [...Object.keys(programs), nativeName, 'THIRD-PARTY-LICENSES.txt'];
+const outputs = [...Object.keys(programs), ctlStarterName, nativeName, 'THIRD-PARTY-LICENSES.txt'];
 
 /** Returns a digest of the names and contents of the matching files, except tests. */
 function digestOf(patterns: readonly string[]): string {

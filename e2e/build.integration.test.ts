@@ -1,12 +1,12 @@
 // The built programs, as they run on a node: from an empty directory, with nothing but Node.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { chmod, chown, copyFile, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { buildPrograms } from '#build.ts';
-import { type ProgramName, programs } from '#package/programs.ts';
+import { ctlCodeName, ctlStarterName, type ProgramName, programs } from '#package/programs.ts';
 import { version } from '#platform/version.ts';
 import { startStore } from '#e2e/harness/etcd.ts';
 
@@ -41,6 +41,75 @@ describe('built programs', () => {
     const texts = await Promise.all(names.map((name) => readFile(join(dist, name), 'utf8')));
     const found = names.filter((_name, at) => texts[at]?.includes('unlistedVariablesAreDyn'));
     assert.deepEqual(found, ['photoncloud-ctl', 'photoncloud-controller']);
+  });
+
+  test('programs have only ASCII, and their validators of records do not repeat the code for an error', async () => {
+    for (const name of Object.keys(programs))
+      assert.equal(/[^\0-~]/.exec(await readFile(join(dist, name), 'latin1'))?.index, undefined, name);
+
+    const validators = await readFile(new URL('../src/model/validation/validators.ts', import.meta.url), 'utf8');
+    const [short, long] = [/withError\(/g, /schemaPath:/g].map((form) => validators.match(form)?.length ?? 0);
+    assert.ok(Number(short) > 20 * Number(long), `${short} short and ${long} long: adapt shortenErrors to ajv`);
+  });
+
+  /** Lays out the CLI as a package does, in a new home directory. */
+  async function installCtl() {
+    const home = await mkdtemp(join(empty, 'home-'));
+    const code = join(home, ctlCodeName);
+    const starter = join(home, 'photoncloud-ctl');
+    const preload = join(home, 'home.cjs');
+    await copyFile(join(dist, 'photoncloud-ctl'), code);
+    await copyFile(join(dist, ctlStarterName), starter);
+    await writeFile(preload, `require('os').userInfo = () => ({ homedir: __dirname, username: 'test' });`);
+
+    const caches = join(home, '.cache/photoncloud-ctl');
+    const cache = join(caches, 'help');
+    const ctl = (...args: string[]) => run(process.execPath, '--require', preload, starter, ...args);
+    const uncached = await ctl('--help');
+    /** Runs a command. The starter replaces a cache that it has not used. */
+    const usesCache = async (): Promise<boolean> => {
+      const { ino } = await stat(cache);
+      assert.deepEqual(await ctl('--help'), uncached);
+      return (await stat(cache)).ino === ino;
+    };
+    return { cache, caches, code, ctl, usesCache };
+  }
+
+  test('the second run of a command uses the code cache of the first, and a mistyped command has none', async () => {
+    const { caches, ctl, usesCache } = await installCtl();
+    assert.equal(await usesCache(), true);
+    assert.equal((await ctl('statsu')).code, 2);
+    assert.match((await ctl('status', '--help')).stdout, /Usage: photoncloud-ctl status/);
+    assert.deepEqual((await readdir(caches)).sort(), ['help']);
+  });
+
+  test('the starter prints the version without the code of the commands', async () => {
+    const { code, ctl } = await installCtl();
+    await writeFile(code, 'throw 1');
+    assert.deepEqual(await ctl('--version'), { code: 0, stdout: `${version}\n`, stderr: '' });
+  });
+
+  test('a code cache that is damaged, or that another user can write, is not used', async () => {
+    const { cache, caches, ctl, usesCache } = await installCtl();
+    await writeFile(cache, (await readFile(cache)).fill(0, 1000, 2000));
+    assert.equal(await usesCache(), false);
+    await chmod(cache, 0o620);
+    assert.equal(await usesCache(), false);
+    if (process.getuid?.() === 0) {
+      await chown(cache, 1, 1);
+      assert.equal(await usesCache(), false);
+    }
+
+    await rm(cache);
+    await chmod(caches, 0o777);
+    assert.equal((await ctl('--help')).code, 0);
+    assert.deepEqual(await readdir(caches), []);
+  });
+
+  test('after an upgrade to code of the same length, the CLI runs the new code', async () => {
+    const { code, ctl } = await installCtl();
+    await writeFile(code, (await readFile(code, 'utf8')).replaceAll('Usage:', 'USAGE:'));
+    assert.match((await ctl('--help')).stdout, /USAGE:/);
   });
 
   for (const name of Object.keys(programs) as ProgramName[]) {
@@ -86,7 +155,7 @@ describe('built programs', () => {
   test('programs contain no native or SSH code, and licences and the native store module are separate files', async () => {
     assert.deepEqual(
       (await readdir(dist)).sort(),
-      ['THIRD-PARTY-LICENSES.txt', 'photoncloud-chainfire.node', ...Object.keys(programs)].sort(),
+      ['THIRD-PARTY-LICENSES.txt', 'photoncloud-chainfire.node', ctlStarterName, ...Object.keys(programs)].sort(),
     );
     for (const name of Object.keys(programs))
       assert.doesNotMatch(

@@ -78,11 +78,7 @@ async function startIn(scratch: Scratch, app: App): Promise<Stage> {
     await server.write(`${projectDir}/${name}`, readFileSync(join(sourceDir, name)));
   }
 
-  const env = [
-    'NODE_COMPILE_CACHE=~/.cache/node',
-    `NODE_EXTRA_CA_CERTS=${rootsFile}`,
-    `PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`,
-  ].join(' ');
+  const env = [`NODE_EXTRA_CA_CERTS=${rootsFile}`, `PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`].join(' ');
   const ctl = async (...args: string[]): Promise<string> => {
     const output = await server.must(`cd ${projectDir}; ${env} photoncloud-ctl ${args.map(quote).join(' ')} 2>&1`);
     console.log(`$ photoncloud-ctl ${args.join(' ')}\n${output}`);

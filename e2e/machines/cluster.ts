@@ -279,8 +279,7 @@ export async function personOf(first: Machine, user: string, configFile: string)
 
 /** `variables`: more environment variables of photoncloud-ctl. */
 function accountOf(first: Machine, user: string, variables: string): Person {
-  // Compilation takes most of the time of a command.
-  const env = `NODE_COMPILE_CACHE=~/.cache/node ${variables} PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
+  const env = `${variables} PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
   const ctl: Person['ctl'] = (args, input = '') =>
     first.run(`${env} photoncloud-ctl ${args.map(quote).join(' ')}`, { input, user });
   const tryApply: Person['tryApply'] = (records, ...flags) =>

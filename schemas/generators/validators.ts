@@ -60,13 +60,36 @@ function withoutExamples(file: string): { $id: string } {
   return schema;
 }
 
+/** The code with which ajv adds an error. Those about the name of a field have another form. */
+const addsError =
+  /const (err\d+) = \{instancePath(?::(.+?))?,schemaPath:".*?",keyword:("\w+"),params:(\{.*?\}),message:(.+?),schema:.+?,parentSchema:(.+?),data(?::(\w+))?\};\nif\(vErrors === null\)\{\nvErrors = \[\1\];\n\}\nelse \{\nvErrors\.push\(\1\);\n\}/g;
+
+/**
+ * Replaces that code with a call, without the fields `schema` and `schemaPath`. It is repeated thousands of times, and
+ * each program would keep and compile it.
+ */
+function shortenErrors(code: string): string {
+  const short = code.replaceAll(
+    addsError,
+    (_all, _name, path = 'instancePath', keyword, params, message, schema, data = 'data') =>
+      `vErrors = withError(vErrors, ${[path, keyword, params, message, schema, data].join(', ')});`,
+  );
+  return `${short}
+function withError(errors, instancePath, keyword, params, message, parentSchema, data) {
+  errors ??= [];
+  errors.push({ instancePath, keyword, params, message, parentSchema, data });
+  return errors;
+}
+`;
+}
+
 function recordsModule(): string {
   const schemas = readdirSync(join(root, 'schemas'))
     .filter((file) => file.endsWith('.json'))
     .sort()
     .map(withoutExamples);
   const names = schemas.map(({ $id }): [string, string] => [$id.replace('.json', '').replaceAll('-', '_'), $id]);
-  return moduleOf(schemas, Object.fromEntries(names.filter(([name]) => name !== 'common')), {});
+  return shortenErrors(moduleOf(schemas, Object.fromEntries(names.filter(([name]) => name !== 'common')), {}));
 }
 
 async function configModule(dir: string): Promise<string> {

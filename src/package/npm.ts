@@ -6,7 +6,7 @@ import { shortName } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { version } from '#platform/version.ts';
 import { manPage } from './man-pages.ts';
-import { minNodeVersion } from './programs.ts';
+import { ctlCodeName, ctlStarterName, minNodeVersion } from './programs.ts';
 
 const name = 'photoncloud-ctl';
 
@@ -40,7 +40,8 @@ export async function packNpm(programDir: string, work: string, outDir: string):
   await writeFile(join(work, 'README.md'), readme);
   const manual = await manPage(programDir, name, version);
   for (const page of pages) await writeFile(join(work, page), manual);
-  await copyFile(join(programDir, name), join(work, program));
+  await copyFile(join(programDir, ctlStarterName), join(work, program));
+  await copyFile(join(programDir, name), join(work, ctlCodeName));
   await copyFile(join(programDir, 'THIRD-PARTY-LICENSES.txt'), join(work, 'THIRD-PARTY-LICENSES.txt'));
   await copyFile(join(import.meta.dirname, '../../LICENSE'), join(work, 'LICENSE'));
   return join(outDir, (await runProgram('npm', ['pack', '--silent', '--pack-destination', outDir, work])).trim());

@@ -14,6 +14,10 @@ export type ProgramName = keyof typeof programs;
 /** The native part of LMDB, in the same directory as the store's program. */
 export const nativeName = 'photoncloud-chainfire.node';
 
+/** In a package, this program has the name of the CLI. It runs the CLI's code from `ctlCodeName`, beside it. */
+export const ctlStarterName = 'photoncloud-ctl-starter';
+export const ctlCodeName = 'photoncloud-ctl.js';
+
 /** Matches the files that `make package` writes. */
 export const packageName = /^photoncloud(-ctl)?[-_]\d|^SHA256SUMS$/;
 

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { copyFile, cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { nativeName, programs } from './programs.ts';
+import { ctlCodeName, ctlStarterName, nativeName, programs } from './programs.ts';
 import { scripts } from '#cli/completion/scripts.ts';
 import { type Architecture, type ReleaseInfo, shortName } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
@@ -36,12 +36,15 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
     await mkdir(dirname(join(dir, name)), { recursive: true });
     await writeFile(join(dir, name), content, { mode });
   };
-  for (const name of Object.keys(programs))
+  for (const name of Object.keys(programs)) {
+    const program = await readFile(join(programDir, name === 'photoncloud-ctl' ? ctlStarterName : name), 'utf8');
     await write(
       name,
-      (await readFile(join(programDir, name), 'utf8')).replace(/^#!.*\n/, () => launcher),
+      program.replace(/^#!.*\n/, () => launcher),
       0o755,
     );
+  }
+  await write(ctlCodeName, await readFile(join(programDir, 'photoncloud-ctl')));
   for (const [name, text] of await units()) await write(`units/${name}`, text);
   for (const [shell, names] of Object.entries(completionFiles))
     for (const name of names) await write(`share/${name}`, scripts[shell] ?? '');

@@ -13,7 +13,7 @@ import { installPrograms } from '#e2e/machines/packages.ts';
 
 const { nesting, tun, unprivileged } = lxcSettings;
 const wait = `--wait=${patienceMs / 1000}s`;
-const ctl = `NODE_COMPILE_CACHE=/root/.cache PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s photoncloud-ctl`;
+const ctl = `PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s photoncloud-ctl`;
 const limits = ['lxc.cgroup.memory.limit_in_bytes = 2G', 'lxc.cgroup.cpuset.cpus = 0'];
 
 let site: Site<[string]>;

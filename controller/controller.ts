@@ -50,7 +50,7 @@ import { EventBound } from '#controller/store/event-limit.ts';
 import { NodeShares, type NodeUsers } from '#controller/store/node-shares.ts';
 import { ImageDigests } from '#controller/images/image-digests.ts';
 import { probeTask, type Silence } from '#controller/nodes/machine-probes.ts';
-import { PlannedTasks } from '#controller/planned-tasks.ts';
+import { PlannedTasks } from '#loop/planned-tasks.ts';
 import type { AgentAddress } from '#plan/nodes/stated-address.ts';
 import { HistoryWriter } from '#controller/store/store-history.ts';
 import { repositoryTask } from '#controller/backups/repository-work.ts';

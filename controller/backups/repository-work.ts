@@ -1,5 +1,5 @@
 // Turns a prune or the maintenance of a repository into a task, whose failure is a result for the planner.
-import type { Task } from '#controller/planned-tasks.ts';
+import type { Task } from '#loop/planned-tasks.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 
 /** `work` returns undefined if this controller has no keys. */

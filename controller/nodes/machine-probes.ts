@@ -1,7 +1,7 @@
 // Finds out whether the machines of lost nodes still answer: their apps may run on after the agent has died.
 // Guarantees: a machine counts as silent only from the first to the last of an unbroken series of attempts without an
 // answer.
-import type { Task } from '#controller/planned-tasks.ts';
+import type { Task } from '#loop/planned-tasks.ts';
 import type { AgentAddress } from '#plan/nodes/stated-address.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { NodeNetwork } from './address-checks.ts';

@@ -20,13 +20,13 @@ import {
   loginsSecretOf,
   mostDatabasesOfStack,
   newLogin,
-  policyIdOf,
   type Server,
   serverOf,
   sqlNameOf,
   urlOf,
   withDatabases,
 } from '#plan/databases/records.ts';
+import { policyIdOf } from '#plan/network/policies/policy-payer.ts';
 import { type Database, requestedDatabasesOf, urlSecretOf } from '#model/databases/requests.ts';
 import { checkWritten } from './steps.ts';
 

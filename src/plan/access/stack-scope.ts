@@ -3,7 +3,8 @@
 // another stack.
 import { joinedNetworksOf } from '#model/network/defaults.ts';
 import type { MTLSPolicy, Service, Volume } from '#model/core/generated.ts';
-import { allowedStacksOf, databasesOn, policyIdOf } from '#plan/databases/records.ts';
+import { allowedStacksOf, databasesOn } from '#plan/databases/records.ts';
+import { policyIdOf } from '#plan/network/policies/policy-payer.ts';
 import { hostNetwork, traefikNetworksOf } from '#plan/stacks/traefik.ts';
 import { type Claim, Claimants, claimsOf, stackInName, volumeClaim } from './claims.ts';
 import type { Owners } from './owners.ts';

@@ -10,7 +10,7 @@ import { jobSettingsOf } from '#model/jobs/defaults.ts';
 import { adviceOnQuota, describeShare, storeShareOf } from '#model/placement/shares.ts';
 import { keptRevisions } from '#plan/apps/rollouts/revisions.ts';
 import type { Owners } from './owners.ts';
-import { payerOfPolicy } from './policy-payer.ts';
+import { payerOfPolicy } from '#plan/network/policies/policy-payer.ts';
 
 /** The kinds of which a stack can have any number. Its instances and its secrets have their own limits. */
 export const countedKinds: readonly Kind[] = [

@@ -164,11 +164,6 @@ export function newServer(
   return { ...server, service };
 }
 
-/** Returns the id of the policy that lets a service call a database server. */
-export function policyIdOf(source: string, target: string): string {
-  return shortened(`${source}-to-${target}`, 63);
-}
-
 /** Returns the job that creates a database and sets its passwords. */
 export function databaseJobOf(server: Server, database: Database): Service {
   const { engine, image, service } = server;

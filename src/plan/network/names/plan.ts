@@ -23,7 +23,7 @@ import { declaredPortsOf, hasEveryPort } from '#model/network/ports.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { defaultServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
 import { peopleCaller, reservedService } from '#model/network/rules.ts';
-import { payerOfPolicy } from '#plan/access/policy-payer.ts';
+import { payerOfPolicy } from '#plan/network/policies/policy-payer.ts';
 import { nameAccessOf } from '#plan/grants/reserved.ts';
 import { reservedIn } from '#plan/grants/cluster-reserved.ts';
 import { accessBeyond } from '#plan/grants/host-access.ts';

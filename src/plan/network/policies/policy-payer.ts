@@ -1,6 +1,11 @@
 // Decides whose shares a policy uses if it names no stack. Pure.
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
-import { policyIdOf } from '#plan/databases/records.ts';
+import { shortened } from '#model/apps/unit-names.ts';
+
+/** Returns the id of the policy that lets a service call a database server. */
+export function policyIdOf(source: string, target: string): string {
+  return shortened(`${source}-to-${target}`, 63);
+}
 
 /** Returns the name of a service whose stack pays. That service need not exist. `called`: the policy's target. */
 export function payerOfPolicy(

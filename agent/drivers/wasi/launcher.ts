@@ -62,8 +62,8 @@ const launcher = String.raw`
     $has_crashed ||= $seen =~ /^thread '[Tt]okio.* panicked at /m;
   }
   close $output;
-  # wasmer exits with 0 after a crash of the module's thread.
-  fail 'wasmer has crashed before the module was done' if $has_crashed && !$?;
+  # After a crash of the module's thread, wasmer exits with 0, or now and then with a segmentation fault.
+  fail 'wasmer has crashed before the module was done' if $has_crashed && !($? >> 8);
   exit($? & 127 ? 128 + ($? & 127) : $? >> 8);
 `;
 

@@ -234,11 +234,13 @@ export function connectionsToApp(
 
 /** Forwards a request, and repeats it once if the app may have closed an idle connection just as it was sent. */
 export async function exchangeWithApp(options: ExchangeOptions): Promise<ExchangeResult> {
+  const { clock, headTimeoutMs, pool, request } = options;
+  const deadline = clock.monotonic() + headTimeoutMs;
   const result = await exchange(options);
-  if (result.end !== 'unanswered' || !result.reused || result.timedOut || !isRepeatable(options.request)) return result;
+  if (result.end !== 'unanswered' || !result.reused || result.timedOut || !isRepeatable(request)) return result;
 
-  options.pool.dropIdle();
-  const again = await exchange(options);
+  pool.dropIdle();
+  const again = await exchange({ ...options, headTimeoutMs: Math.max(1, deadline - clock.monotonic()) });
   // The request may have made the app exit: its caller must not take it for unsent.
   return again.end === 'unsent' ? result : again;
 }

@@ -195,6 +195,19 @@ test('a request that breaks or blocks the only app reaches it once', async (t) =
   assert.deepEqual(paths, ['/crash', '/', '/block']);
 });
 
+test('a request that is repeated on a new connection keeps its deadline', async (t) => {
+  let attempts = 0;
+  const app = await startApp(t, (req, res) => {
+    if (req.url === '/') return void res.end('ok');
+    const isFirst = attempts++ === 0;
+    setTimeout(() => (isFirst ? req.socket.destroy() : res.end('late')), 700);
+  });
+  const { url } = await start(t, [app], { traffic: { timeout_ms: 1000, retries: 0 } });
+  await waitFor('an idle connection', async () => (await get(url)) === '200 ok');
+
+  assert.equal(await get(`${url}/slow`), '504 timeout');
+});
+
 test('large responses and messages arrive unchanged, also at a client that pauses', async (t) => {
   const sent = randomBytes(32 * 1024 * 1024);
   const { agent, url } = await start(t, [await startApp(t, (_req, res) => res.end(sent))]);

@@ -279,6 +279,7 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
   const article = 'All work and no play. '.repeat(1000);
   const html = { 'content-type': 'text/html; charset=utf-8' };
   const sized = { ...html, 'content-length': article.length };
+  const compresses = expected.includes('encoder_flush');
 
   /** Sends a request that accepts gzip. The test writes the app's response, `served`. */
   async function begin(headers: OutgoingHttpHeaders = {}, method = 'GET') {
@@ -302,7 +303,9 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     return { status: response.statusCode, headers: response.headers, body: await buffer(response) };
   }
 
-  test('text is compressed as the client accepts it, unless the route turns that off', async () => {
+  test('text is compressed as the client accepts it, unless the route turns that off', {
+    skip: !compresses,
+  }, async () => {
     await serve([{}, { host: 'off.example', compress: false }]);
     const gzip = await relay(200, { ...sized, 'set-cookie': ['a=1', 'b=2'] }, article);
     assert.partialDeepStrictEqual(gzip.headers, { 'content-encoding': 'gzip', vary: 'Accept-Encoding' });
@@ -335,7 +338,9 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     }
   });
 
-  test('a compressed response has the ETag of the app, which gets it back in conditions', async () => {
+  test('a compressed response has the ETag of the app, which gets it back in conditions', {
+    skip: !compresses,
+  }, async () => {
     await serve([{}]);
     assert.equal((await relay(200, sized, article)).headers.etag, undefined);
     for (const etag of ['"v1"', 'W/"v1"', '"v1-gzip"', '"{env.HOME}"']) {
@@ -373,7 +378,7 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
       served.writeHead(200, html).write(article);
       const response = await received;
       const isCompressed = response.headers['content-encoding'] === encoding;
-      assert.equal(isCompressed, expected.includes('encoder_flush'));
+      assert.equal(isCompressed, compresses);
 
       let arrived = '';
       (isCompressed ? response.pipe(decoder()) : response).on('data', (part) => (arrived += String(part)));
@@ -385,12 +390,11 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     }
   });
 
-  test('a compressed response that the app breaks off fails, except on Caddy 2.6, which ends it as usual', async () => {
+  test('a text that the app breaks off fails at a client that accepts compression', async () => {
     await serve([{}]);
     const { served, received } = await begin();
     served.writeHead(200, { ...html, 'content-length': 2 * article.length }).write(article, () => served.destroy());
-    const [{ status }] = await Promise.allSettled([received.then(buffer)]);
-    assert.equal(status, expected.length > 0 ? 'rejected' : 'fulfilled');
+    await assert.rejects(received.then(buffer));
   });
 
   const users = { basic_auth: 'users', stack: 'shop' };

@@ -134,7 +134,8 @@ export const ingressReasons = {
   ),
   caddy_outdated: row(
     { node: 'text' },
-    ({ node }) => `node ${node} runs Caddy 2.6, which closes the WebSockets of all apps when any route changes`,
+    ({ node }) =>
+      `node ${node} runs Caddy 2.6, which compresses nothing, and closes the WebSockets of all apps when any route changes`,
     'install Caddy 2.11 there, on Debian 13 from its backports: sudo apt install caddy/trixie-backports. Then end the running Caddy, and the agent starts the new one. See docs/getting-started/install.md#install-a-current-caddy',
   ),
   connections_reset: row(

@@ -30,16 +30,12 @@ const keepEtag = {
   response: { require: { headers: { Etag: [] } }, set: { Etag: ['{http.reverse_proxy.header.Etag}'] } },
 };
 
-/**
- * Returns the response handlers of a proxy that compress text. `canFlush`: whether the encoder passes on each part of a
- * response at once. Otherwise a response without a length stays uncompressed, as it may be a stream.
- */
-export function compression(canFlush: boolean): object[] {
+/** Returns the response handlers of a proxy that compress text. */
+export function compression(): object[] {
   const headers = {
     // A plain `application/json*` would include streams such as `application/json-seq`.
     'Content-Type': textTypes.flatMap((type) => [type, `${type};*`]),
     'Content-Encoding': null,
-    ...(!canFlush && { 'Content-Length': [] }),
   };
   const routes = [
     // A response to HEAD keeps its length.

@@ -286,7 +286,8 @@ function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
 }
 
 function responseHandlers({ compress = true, unavailable_page: page }: RouteOptions, { has }: Door): object {
-  const handlers = compress ? compression(has('encoder_flush')) : [];
+  // An older Caddy delays streams. 2.6 also ends a truncated response as a whole one, which browsers then cache.
+  const handlers = compress && has('encoder_flush') ? compression() : [];
   if (page !== undefined)
     handlers.push({ match: { headers: { [routeErrorHeader]: noInstance } }, routes: [{ handle: [pageOf(page)] }] });
   return handlers.length > 0 ? { handle_response: handlers } : {};

@@ -241,23 +241,26 @@ test('a controller that is killed in each phase of a commit finishes it, and als
     await revokeLease(cluster, 'controller/leader');
     return state;
   };
-  const waitsFor = (path: string): string => {
+  const waitsFor = (path: string): string => `until wget -qO- ${receiverUrl()}${path}; do sleep 1; done`;
+  const closeGate = (path: string): (() => void) => {
     gates.add(path);
-    return `until wget -qO- ${receiverUrl()}${path}; do sleep 1; done`;
+    return () => gates.delete(path);
   };
-  const releases = {
-    fetching: gitea.holdFetches(),
-    building: () => gates.delete('/build'),
-    deploying: () => gates.delete('/start'),
+  const holds = {
+    fetching: () => gitea.holdFetches(),
+    building: () => closeGate('/build'),
+    deploying: () => closeGate('/start'),
   };
   const held = dockerfile.replace('CMD ', `RUN ${waitsFor('/build')}\nCMD ${waitsFor('/start')}; `);
-  const commit = await repository.push('Seven', { Dockerfile: held, page: 'seven' });
+  // Each phase has its own commit, because one that was in progress at two kills is frozen (ADR 49).
   for (const phase of ['fetching', 'building', 'deploying'] as const) {
+    const release = holds[phase]();
+    const commit = await repository.push('Seven', { Dockerfile: held, page: phase });
     await attemptOf(commit, [phase, ...ends]);
     assert.equal(await kill(), phase);
-    releases[phase]();
+    release();
+    await deployed(commit, phase);
   }
-  await deployed(commit, 'seven');
   // Nothing can hold a rollback, so a kill may come too late, and is then repeated with another commit.
   for (let [round, phase]: [number, string | undefined] = [0, undefined]; phase !== 'restoring'; round++) {
     assert.ok(round < 10, 'no kill has hit a rollback');
@@ -267,5 +270,5 @@ test('a controller that is killed in each phase of a commit finishes it, and als
     assert.match((await attemptOf(broken)).message ?? '', /rollback to deployment \d+ was started/);
     await restored();
   }
-  await served('seven');
+  await served('deploying');
 });

@@ -148,7 +148,9 @@ test('private keys appear in no store, log, process argument or world-readable f
       // The process has ended.
       continue;
     }
-    assert.ok(!telling(args), `process ${pid}: ${args.toString().split('\0').slice(0, 3).join(' ')}`);
+    // This sees all processes of the machine, and those of other tests may get a certificate as an argument.
+    const withoutCertificates = Buffer.from(args.toString('latin1').replaceAll('-----BEGIN CERTIFICATE', ''), 'latin1');
+    assert.ok(!telling(withoutCertificates), `process ${pid}: ${args.toString().split('\0').slice(0, 3).join(' ')}`);
   }
 });
 

@@ -89,6 +89,16 @@ test('a client without a token, or with an invalid one, can do nothing', async (
   }
 });
 
+test('a login without a name is refused without a check of its password, and so waits for no other login', async () => {
+  const answered: string[] = [];
+  const logIn = async (name: string): Promise<void> => {
+    await assert.rejects(tokenOf(root, name, 'wrong'), refused('authentication failed, invalid user ID or password'));
+    answered.push(name);
+  };
+  await Promise.all(['ann', 'unknown', 'root', ''].map(logIn));
+  assert.equal(answered.at(-1), 'root');
+});
+
 test('a permission applies to its range, and to each operation in nested transactions', async () => {
   const put = (key: string): Draft<wire.RequestOp> => ({ request_put: { key: bytes(key) } });
   const inner = (op: Draft<wire.RequestOp>, depth: number): Draft<wire.RequestOp> =>

@@ -129,6 +129,9 @@ export class Users {
   /** Returns a token. */
   async authenticate(name: string, password: string): Promise<string> {
     if (!this.enabled) throw refused('auth_not_enabled');
+    // Clients ask with this name whether authentication is on. No user has it, so a fast refusal reveals nothing.
+    if (name === '') throw refused('auth_failed');
+
     const passwordOf = (): User['password'] => (this.#read(userKey(name)) as User | undefined)?.password;
     const stored = passwordOf();
     const hash = await this.#tries.add(() => hashAside(password, stored?.salt ?? '', hashLength));

@@ -99,6 +99,7 @@ async function buildProgram(
       ownVersion,
       embeddedProto,
       withoutReflection,
+      cheapMessages,
       withoutRemoteShell,
       smallResponders,
       lmdbBeside,
@@ -189,7 +190,7 @@ const embeddedLeaseThread: Plugin = {
 // ---------------------------------------------------------------- changes to packages
 
 /**
- * Loads Node's modules as objects instead of importing them. An import would read every export, and one getter of
+ * Reads only those exports of Node's modules that a program uses. An import would read every export, and one getter of
  * node:http loads an HTTP client that takes 4 MB of memory and that our programs do not use.
  */
 const lazyBuiltins: Plugin = {
@@ -197,11 +198,23 @@ const lazyBuiltins: Plugin = {
   setup(build) {
     // esbuild waits for an answer for each import that fits.
     const filter = new RegExp(`^(node:.+|${builtinModules.join('|')})$`);
-    // Newer modules, such as node:sqlite, exist only with the prefix.
-    build.onResolve({ filter }, ({ path }) => ({ path: path.replace(/^(node:)?/, 'node:'), namespace: 'builtin' }));
-    build.onLoad({ filter: /./, namespace: 'builtin' }, ({ path }) => ({
-      contents: `module.exports=process.getBuiltinModule(${JSON.stringify(path)});`,
+    build.onResolve({ filter }, ({ kind, path }) => ({
+      // Newer modules, such as node:sqlite, exist only with the prefix.
+      path: path.replace(/^(node:)?/, 'node:'),
+      namespace: kind === 'require-call' ? 'required' : 'imported',
     }));
+    build.onLoad({ filter: /./, namespace: 'required' }, ({ path }) => ({
+      contents: `module.exports=process.getBuiltinModule('${path}');`,
+    }));
+    // An ES module, because esbuild would copy all fields of the object for each file that imports it.
+    build.onLoad({ filter: /./, namespace: 'imported' }, ({ path }) => {
+      const names = Object.keys(process.getBuiltinModule(path) ?? {});
+      const exports = names.map((name) => `export const ${name}=/*@__PURE__*/exportOf('${name}');`);
+      return {
+        contents: `const exportOf=(name)=>process.getBuiltinModule('${path}')[name];
+          export default /*@__PURE__*/process.getBuiltinModule('${path}');${exports.join('')}`,
+      };
+    });
   },
 };
 
@@ -282,6 +295,28 @@ const withoutReflection: Plugin = {
     build.onLoad({ filter: /\/@opentelemetry\/api\/.*\/index\.c?js$/ }, () => ({
       contents: 'module.exports=undefined;',
     }));
+  },
+};
+
+/** Makes a client of the store cheaper: it uses few of etcd's messages, and its numbers are mostly small. */
+const cheapMessages: Plugin = {
+  name: 'cheap-messages',
+  setup(build) {
+    const replace = (filter: RegExp, code: string, replacement: string): void =>
+      build.onLoad({ filter }, async ({ path }) => {
+        const source = await readFile(path, 'utf8');
+        if (!source.includes(code)) throw new Error(`${path} no longer contains ${code}; adapt cheapMessages`);
+        return { contents: source.replace(code, replacement), loader: 'js' };
+      });
+    // This compiles a constructor for each message. The first use of a message resolves its fields too.
+    replace(/\/protobufjs\/src\/type\.js$/, 'fields[i++].resolve();', 'i++;');
+    // Each key has three revisions, which the library would print by long division.
+    const toString = 'LongPrototype.toString = function toString(radix) {';
+    replace(
+      /\/long\/umd\/index\.js$/,
+      toString,
+      `${toString}if(this.high===0)return(this.low>>>0).toString(radix||10);`,
+    );
   },
 };
 

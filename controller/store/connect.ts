@@ -48,7 +48,7 @@ export function openOwnStore(cluster: ClusterSection, { authorities, directory, 
     endpoints,
     users: new EtcdUserSync({ access, clock: systemClock, log }),
     inspector: {
-      state: async () => ({ isOn: await access.isOn(), ...(await access.members()) }),
+      state: () => access.state(),
       people: (user) => access.people(user),
       voters: () => access.voters(),
     },

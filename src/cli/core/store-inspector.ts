@@ -16,7 +16,7 @@ export function storeInspector(clusterId: string, connection: StoreOptions): Sto
     }
   };
   return {
-    state: () => withAccess(async (access) => ({ isOn: await access.isOn(), ...(await access.members()) })),
+    state: () => withAccess((access) => access.state()),
     people: (user) => withAccess((access) => access.people(user)),
     voters: () => withAccess((access) => access.voters()),
   };

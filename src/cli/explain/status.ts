@@ -9,9 +9,11 @@ import type { ClusterStatus } from '#plan/explain/status/status.ts';
 import { describeFloating } from '#plan/ingress/floating-address.ts';
 import { version } from '#platform/version.ts';
 import type { Context } from '#cli/core/context.ts';
+import { recordTable } from '#cli/output/columns.ts';
+import { renderTable } from '#cli/output/table.ts';
 import { printResult } from '#cli/output/result.ts';
 import { paint, visible } from '#platform/terminal.ts';
-import { renderRecords } from '#cli/output/view.ts';
+import { listForTables, viewOf, withStatus } from '#cli/output/view.ts';
 import { problemText } from './problems.ts';
 
 /** Adds `status`. */
@@ -21,7 +23,8 @@ export function addStatusCommand(program: Command): void {
 
 async function status(context: Context): Promise<number> {
   const result = await context.ops.clusterStatus();
-  await printResult(context, result, () => printStatus(context, result));
+  // Not beside that request: in a large cluster, the API would refuse to hold the records of both.
+  await printResult(context, result, async () => printStatus(context, result, await renderTables(context, result)));
   // A mistyped name looks like an empty cluster: returns a failure.
   return result.meta === 'missing' ? exitCodes.failed : exitCodes.done;
 }
@@ -41,22 +44,29 @@ function versionsText({ format, versions }: ClusterStatus): string {
   return visible([...texts, `format ${format ?? 'unknown'}${next}`].join('; '));
 }
 
-async function printStatus(context: Context, status: ClusterStatus): Promise<void> {
-  const { meta, environment, leader, revision, counts, findings } = status;
-  const { clusterId, output, terminal } = context;
-  const { colour, out } = terminal;
+/** Renders a table for each kind that has records. */
+async function renderTables(context: Context, status: ClusterStatus): Promise<string[]> {
+  const { clock, output, terminal } = context;
   const wide = output === 'wide';
   const kinds: Kind[] = wide ? ['node', 'service', 'instance'] : ['node', 'service'];
+  const records = await listForTables(context, kinds);
+
+  const view = withStatus(viewOf(clock.now(), records), status);
   // Without the internal jobs.
   const names = new Set(status.services.map(({ name }) => name));
-  const tables = await Promise.all(
-    kinds.map(async (kind) => {
-      const records = (await context.ops.listRecords({ kind })).filter(
-        ({ id }) => wide || kind !== 'service' || names.has(id),
-      );
-      return records.length === 0 ? '' : `\n${await renderRecords(context, kind, records, wide, status)}`;
-    }),
-  );
+  const shown = records.filter(({ id, kind }) => wide || kind !== 'service' || names.has(id));
+
+  return kinds.flatMap((kind) => {
+    const ofKind = shown.filter((record) => record.kind === kind);
+    if (ofKind.length === 0) return [];
+    const { header, rows } = recordTable(kind, ofKind, view, wide);
+    return `\n${renderTable(header, rows, terminal.colour)}`;
+  });
+}
+
+function printStatus({ clusterId, terminal }: Context, status: ClusterStatus, tables: readonly string[]): void {
+  const { meta, environment, leader, revision, counts, findings } = status;
+  const { colour, out } = terminal;
   const troubles = {
     invalid: ` has an invalid meta record: ${adviceOn('invalid_meta')}`,
     missing: ` has no meta record: ${adviceOn('no_meta')}`,

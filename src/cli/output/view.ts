@@ -45,7 +45,8 @@ export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): Vi
   };
 }
 
-function withStatus(view: View, { nodes, services }: ClusterStatus): View {
+/** Corrects a view with the cluster's status, which knows better which agents are silent. */
+export function withStatus(view: View, { nodes, services }: ClusterStatus): View {
   const ready = new Map(services.map((one) => [one.name, one.ready]));
   return {
     ...view,
@@ -54,17 +55,24 @@ function withStatus(view: View, { nodes, services }: ClusterStatus): View {
   };
 }
 
-/** Renders records as a table; lists the other kinds that it shows. `status`: knows better which agents are silent. */
+/** Lists the records of these kinds, and of the other kinds that their tables show. */
+export function listForTables(context: Context, kinds: readonly Kind[]): Promise<ListedRecord[]> {
+  return listKinds(context, [...kinds, ...kinds.flatMap((kind) => shownKinds[kind] ?? [])]);
+}
+
+async function listKinds({ ops }: Context, kinds: readonly Kind[]): Promise<ListedRecord[]> {
+  return (await Promise.all([...new Set(kinds)].map((kind) => ops.listRecords({ kind })))).flat();
+}
+
+/** Renders records as a table; lists the other kinds that it shows. */
 export async function renderRecords(
   context: Context,
   kind: Kind,
   records: readonly TableRecord[],
   wide: boolean,
-  status?: ClusterStatus,
 ): Promise<string> {
-  const others = await Promise.all((shownKinds[kind] ?? []).map((other) => context.ops.listRecords({ kind: other })));
-  const view = viewOf(context.clock.now(), others.flat());
-  const { header, rows } = recordTable(kind, records, status ? withStatus(view, status) : view, wide);
+  const others = await listKinds(context, shownKinds[kind] ?? []);
+  const { header, rows } = recordTable(kind, records, viewOf(context.clock.now(), others), wide);
   return renderTable(header, rows, context.terminal.colour);
 }
 

@@ -34,14 +34,14 @@ export async function listProblems(context: OpContext): Promise<ClusterProblem[]
 
 async function readFacts(context: OpContext): Promise<ProblemFacts & { revision: number }> {
   const { clusterId, stacks } = context;
-  const [{ all, kvs, revision }, access] = await Promise.all([
+  const [{ all, kvs, revision }, machines, access] = await Promise.all([
     readCluster(context),
+    readRecords(context, 'waiting-machine'),
     inspectStore(context, (one) => one.state()),
   ]);
   const own = `${clusterPrefix(clusterId)}controller/`;
   const meta = kvs.find(({ key }) => key === keyOf(clusterId, 'cluster'));
   const previous = meta && (await lastReadable(context, meta.key, meta.modRevision));
-  const machines = await readRecords(context, 'waiting-machine');
   return {
     stacks,
     leader: kvs.find(({ key }) => key === leaderKey(clusterId))?.value,

@@ -161,6 +161,12 @@ export class StoreAccess {
     });
   }
 
+  /** Returns the results of `isOn` and `members` together. */
+  async state(): Promise<StoreFacts & StoreSpace & { count: number; isOn: boolean }> {
+    const [isOn, members] = await Promise.all([this.isOn(), this.members()]);
+    return { isOn, ...members };
+  }
+
   /** Asks each member with a vote whether it serves reads, and for its version. */
   async voters(): Promise<Voter[]> {
     const { members } = await this.#call('list the members', '', ({ cluster }, limit) => cluster.memberList({}, limit));

@@ -5,7 +5,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta, Service } from '#model/core/generated.ts';
 import { isObject, parseJson, sameJson } from '#model/core/json.ts';
-import { keyOf } from '#model/core/keys.ts';
+import { idFields, keyOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { parse } from '#ops/write/parsers.ts';
@@ -20,6 +20,7 @@ import { documentOf, readExisting } from '#ops/store/read.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 import { pinVersions, readVersions } from '#ops/write/secret-versions.ts';
 import { updateRecord } from '#store/update.ts';
+import { deleteEndedLoginsBefore } from '#ops/write/ended-logins.ts';
 import { completed } from '#ops/write/field-ownership.ts';
 import type { Source } from '#ops/write/manifest.ts';
 import { dashboardWarningOf } from '#plan/ingress/floating-address.ts';
@@ -30,7 +31,7 @@ import { keyAndRevisionOf, entryIn } from '#plan/core/entries.ts';
 /** The record to edit. */
 export interface EditTarget {
   kind: string;
-  /** The cluster's record has none. */
+  /** Absent for a kind of which a cluster has one record. */
   id?: string | undefined;
   /** Also accepts the kinds of controllers and agents. */
   force?: boolean;
@@ -56,7 +57,7 @@ export interface Edited extends Changed {
 
 function parseTarget({ force, id, kind: name }: EditTarget): { kind: Kind; ids: string[] } {
   const kind = writableKind(name, force, 'edit');
-  return { kind, ids: id === undefined && kind === 'cluster' ? [] : parseWholeIds(kind, id ?? '') };
+  return { kind, ids: !id && idFields(kind).length === 0 ? [] : parseWholeIds(kind, id ?? '') };
 }
 
 /**
@@ -109,6 +110,7 @@ export async function writeEdit(
   const whole = (record: AnyRecord): AnyRecord =>
     completed(kind, record as unknown as Fields, context.clock.now()) as unknown as AnyRecord;
   const key = keyOf(context.clusterId, kind, ...ids);
+  await deleteEndedLoginsBefore(context, kind);
   let isMerged = false;
   const { before, changed, revision } = await updateRecord(
     context.store,

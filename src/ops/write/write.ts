@@ -16,8 +16,8 @@ import { isDeployer } from '#plan/access/person.ts';
 import { type Author, withAuthor } from '#plan/grants/authors.ts';
 import { readRecords } from '#ops/store/read.ts';
 import type { KeyValue } from '#platform/ports.ts';
-import { Credentials } from '#store/access/credentials.ts';
 import type { Outcome } from '#store/commit.ts';
+import { deleteEndedLoginsBefore } from './ended-logins.ts';
 import { commitGranted, confirmedGrants, type GrantChange } from './grants.ts';
 import { type Consent, GrantNeeded } from './grant-requests.ts';
 import { checkCount } from './admission.ts';
@@ -245,10 +245,7 @@ export async function writeChanges(
   let open = [...changes];
   const keys = firstKeysOf(changes);
   if (keys.length > 1) await testWrite(context.store, keys);
-  // New settings must not revive a login. Controllers delete those that have ended, but perhaps none has run since.
-  const isDirect = context.person === undefined;
-  if (isDirect && changes.some(({ manifest }) => manifest.kind === 'oidc'))
-    await new Credentials(context).deleteEnded();
+  for (const { manifest } of changes) await deleteEndedLoginsBefore(context, manifest.kind);
   for (let round = 0; open.length > 0; round++) {
     const grantOf = new Map(grants.map((grant) => [grant.with, grant]));
     const writeOne = async (change: Change): Promise<{ manifest: Manifest; next: Change | Written }> => {

@@ -61,7 +61,7 @@ export class OwnerCache {
   ): Promise<T> {
     this.checkShares(person, changes);
     // Other changes make room only once the mirror has them: their write may fail.
-    const growing = changes.filter((change) => this.#usage.growthOf(change) > 0);
+    const growing = changes.filter((change) => this.#usage.grows(change));
     for (const { after, key } of growing) {
       this.#usage.set(key, after);
       this.#expected.add(key);

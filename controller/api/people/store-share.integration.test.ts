@@ -117,6 +117,29 @@ test('a scheduled job counts with the runs that the controller will keep', async
   assert.match(await apply('shop', jobOf({ keep: 1000 })), /"created"/);
 });
 
+test('runs that wait count with the parallelism of their job, even if it is raised later or with them', async (t) => {
+  const { apply, count } = await start(t, { record_bytes: mib });
+  const { name, run, stack } = serviceOf('shop-job');
+  const jobOf = (parallelism: number) => ({ kind: 'Job', name, stack, run, job: { parallelism } });
+  const fields = { kind: 'JobRun', service: name, trigger: 'operator', created_at: '2026-12-01T00:00:00Z' };
+  const runs = Array.from({ length: 20 }, (_, at) => ({ ...fields, run_id: `r${at}` }));
+  assert.match(await apply('shop', jobOf(1000), ...runs), exceeded);
+
+  await apply('shop', jobOf(1), ...runs);
+  assert.equal(await count('job-run'), 20);
+  assert.match(await apply('shop', jobOf(1000)), exceeded);
+  assert.match(await apply('shop', jobOf(100)), /"updated"/);
+});
+
+test('a run counts with its own tasks, even after its job has got a lower parallelism', async (t) => {
+  const { api, apply } = await start(t, { record_bytes: mib });
+  const tasks = Array.from({ length: 1000 }, (_, index) => ({ index, state: 'pending', attempts: 0 }));
+  const fields = { service: 'shop-job', trigger: 'operator', created_at: '2026-12-01T00:00:00Z', tasks };
+  for (const id of ['a', 'b', 'c', 'd'])
+    await api.put(keyOf('demo', 'job-run', 'shop-job', id), { ...fields, run_id: id, revision: '1'.repeat(16) });
+  assert.match(await apply('shop', serviceOf('shop-web')), exceeded);
+});
+
 test("a quota changes the share of a stack's secrets", async (t) => {
   const { call } = await start(t, { secret_bytes: 16_384 });
   const set = (name: string) => call('shop', 'setSecret', { stack: 'shop', name, value: 'c2VjcmV0' });

@@ -1,14 +1,16 @@
 // Counts what the records of each stack take of the store, and decides whether they may grow. Pure.
 // Guarantees: a deletion, and a change that needs no further block, is never refused. So that such changes cannot fill
-// the store either, a service counts with the revisions that it can get, and a scheduled job with its runs.
+// the store either, a service counts with the revisions that it can get, a scheduled job with its runs, and a run with
+// the tasks that it can get.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { JobRun, Service } from '#model/core/generated.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 import { type ParsedKey, parseKey } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { jobSettingsOf } from '#model/jobs/defaults.ts';
 import { adviceOnQuota, describeShare, storeShareOf } from '#model/placement/shares.ts';
 import { keptRevisions } from '#plan/apps/rollouts/revisions.ts';
+import { hasEnded } from '#plan/jobs/run.ts';
 import type { Owners } from './owners.ts';
 import { payerOfPolicy } from '#plan/network/policies/policy-payer.ts';
 
@@ -41,6 +43,10 @@ interface Bytes {
   revisions: number;
   /** For revisions, whether they exist or not. */
   reserved: number;
+  /** The number of runs that have not begun. They get the `parallelism` that their job has then. */
+  waitingRuns: number;
+  /** What each of them then takes beyond one block. */
+  runGrowth: number;
 }
 
 /** What one record takes. `name`: that of a service, whose stack pays. */
@@ -48,7 +54,7 @@ interface Charge extends Bytes {
   name: string;
 }
 
-const noBytes: Bytes = { records: 0, revisions: 0, reserved: 0 };
+const noBytes: Bytes = { records: 0, revisions: 0, reserved: 0, waitingRuns: 0, runGrowth: 0 };
 
 export class StoreUsage {
   readonly #clusterId: string;
@@ -64,29 +70,26 @@ export class StoreUsage {
 
   /** Counts the value of a key instead of its previous one. */
   set(key: string, value: string | undefined): void {
-    const previous = this.#byKey.get(key);
-    if (previous) this.#add(previous, -1);
-    this.#byKey.delete(key);
-
-    const charge = this.#chargeOf(key, value);
-    if (!charge) return;
-    this.#add(charge, 1);
-    this.#byKey.set(key, charge);
+    this.#replace(key, this.#chargeOf(key, value));
   }
 
-  /** Returns the bytes that a change adds to the usage of a stack; 0 if it adds none. */
-  growthOf({ after, before, key }: RecordChange): number {
+  /** Checks whether a change can add to the usage of a stack. */
+  grows({ after, before, key }: RecordChange): boolean {
     const [previous, next] = [this.#chargeOf(key, before), this.#chargeOf(key, after)];
-    const freed = previous?.name === next?.name ? totalOf(previous) : 0;
-    return Math.max(0, totalOf(next) - freed);
+    if (!next || next.name !== previous?.name) return next !== undefined;
+    return (
+      totalOf(next) > totalOf(previous) ||
+      next.waitingRuns > previous.waitingRuns ||
+      next.runGrowth > previous.runGrowth
+    );
   }
 
   /** Returns why a share has no room for the changes; undefined if all have. `stacks`: those of the writer. */
   refusal(changes: readonly RecordChange[], stacks: readonly string[]): PhotonError | undefined {
-    const added = new Map<string, number>();
+    const charges = new Map<string, Charge>();
+    const payers = new Set<string>();
     for (const change of changes) {
-      const growth = this.growthOf(change);
-      const charge = growth > 0 ? this.#chargeOf(change.key, change.after) : undefined;
+      const charge = this.grows(change) ? this.#chargeOf(change.key, change.after) : undefined;
       if (!charge) continue;
       const stack = this.#owners.stackOf(charge.name, stacks);
       // Only a policy that repeats a decision of its target's stack can get here.
@@ -94,15 +97,24 @@ export class StoreUsage {
         return new PhotonError('store_denied', 'the policy would not count for the share of your stack in the store', {
           next: 'Give it an id of the form STACK-NAME',
         });
-      added.set(stack, (added.get(stack) ?? 0) + growth);
+      charges.set(change.key, charge);
+      payers.add(stack);
     }
 
-    for (const [stack, bytes] of added) {
+    // What a job adds depends on its runs, and the reverse. So the changes are counted together, and then undone.
+    const counted = [...charges].map(([key, charge]) => [key, this.#replace(key, charge)] as const);
+    const refusal = this.#exceededShare(payers);
+    for (const [key, charge] of counted) this.#replace(key, charge);
+    return refusal;
+  }
+
+  #exceededShare(stacks: Iterable<string>): PhotonError | undefined {
+    for (const stack of stacks) {
       const share = storeShareOf('record_bytes', this.#owners.quotas.get(stack));
-      if (this.#usesAtMost(stack, share - bytes)) continue;
+      if (this.#usesAtMost(stack, share)) continue;
       const exceeded = { pool: 'record_bytes', share, stack };
       return new PhotonError('too_large', `the change would exceed ${describeShare(exceeded)} in the store`, {
-        next: `Delete services, policies or runs, lower job.keep, or move large files into an image or a volume; or ${adviceOnQuota(exceeded.pool, stack)}`,
+        next: `Delete services, policies or runs, lower job.keep or job.parallelism, or move large files into an image or a volume; or ${adviceOnQuota(exceeded.pool, stack)}`,
       });
     }
     return undefined;
@@ -119,7 +131,20 @@ export class StoreUsage {
     return used <= maxBytes;
   }
 
-  #add({ name, records, reserved, revisions }: Charge, sign: 1 | -1): void {
+  /** Counts a charge for a key, and returns its previous one. */
+  #replace(key: string, charge: Charge | undefined): Charge | undefined {
+    const previous = this.#byKey.get(key);
+    if (previous) this.#add(previous, -1);
+    this.#byKey.delete(key);
+
+    if (charge) {
+      this.#add(charge, 1);
+      this.#byKey.set(key, charge);
+    }
+    return previous;
+  }
+
+  #add({ name, records, reserved, revisions, runGrowth, waitingRuns }: Charge, sign: 1 | -1): void {
     const word = firstWordOf(name);
     const group = this.#groups.get(word) ?? { total: 0, byName: new Map<string, Bytes>() };
     const before = group.byName.get(name) ?? noBytes;
@@ -127,6 +152,8 @@ export class StoreUsage {
       records: before.records + sign * records,
       revisions: before.revisions + sign * revisions,
       reserved: before.reserved + sign * reserved,
+      waitingRuns: before.waitingRuns + sign * waitingRuns,
+      runGrowth: before.runGrowth + sign * runGrowth,
     };
 
     group.total += totalOf(after) - totalOf(before);
@@ -143,12 +170,18 @@ export class StoreUsage {
     const name = this.#payerOf(parsed, value);
     const bytes = inBlocks(Buffer.byteLength(value));
     switch (parsed.kind) {
-      case 'service':
-        return { ...noBytes, name, records: bytes + keptRunBytes(value), reserved: keptRevisions * bytes };
+      case 'service': {
+        const { keptRuns, runBytes } = runsOfJob(value);
+        const records = bytes + keptRuns * runBytes;
+        return { ...noBytes, name, records, reserved: keptRevisions * bytes, runGrowth: runBytes - blockBytes };
+      }
       case 'revision':
         return { ...noBytes, name, revisions: bytes };
-      case 'job-run':
-        return { ...noBytes, name, records: Math.max(bytes, runBytes(this.#owners.services.get(name) ?? {})) };
+      case 'job-run': {
+        const { isWaiting, tasks } = tasksOfRun(value);
+        const records = Math.max(bytes, inBlocks(tasks * taskBytes));
+        return { ...noBytes, name, records, waitingRuns: Number(isWaiting) };
+      }
       default:
         return { ...noBytes, name, records: bytes };
     }
@@ -171,20 +204,26 @@ function inBlocks(bytes: number): number {
   return Math.ceil(bytes / blockBytes) * blockBytes;
 }
 
-function runBytes(job: Pick<Service, 'job'>): number {
-  return inBlocks(jobSettingsOf(job).parallelism * taskBytes);
-}
-
-/** Returns the bytes of the runs that the controller can create for a service. Its record may be invalid. */
-function keptRunBytes(value: string): number {
+/** Returns how many runs the controller can create for a service, and the bytes of each. Its record may be invalid. */
+function runsOfJob(value: string): { keptRuns: number; runBytes: number } {
   // Most services need no parsing.
-  const service = value.includes('"schedule"') ? (parseJsonObject(value) as Partial<Service> | undefined) : undefined;
-  const bytes = service?.schedule ? jobSettingsOf(service).keep * runBytes(service) : 0;
-  return bytes > 0 ? bytes : 0;
+  const service = (value.includes('"job"') ? parseJsonObject(value) : undefined) as Partial<Service> | undefined;
+  const { keep, parallelism } = jobSettingsOf(service ?? {});
+  return {
+    keptRuns: service?.schedule && keep > 0 ? keep : 0,
+    runBytes: parallelism > 0 ? inBlocks(parallelism * taskBytes) : blockBytes,
+  };
 }
 
-function totalOf({ records, reserved, revisions }: Bytes = noBytes): number {
-  return records + Math.max(reserved, revisions);
+/** Returns the number of a run's tasks, and whether the controller will still create them. It may be invalid. */
+function tasksOfRun(value: string): { isWaiting: boolean; tasks: number } {
+  const run = (parseJsonObject(value) ?? {}) as Partial<JobRun>;
+  const tasks = Array.isArray(run.tasks) ? run.tasks.length : 0;
+  return { isWaiting: !hasEnded(run) && (run.revision === undefined || tasks === 0), tasks };
+}
+
+function totalOf({ records, reserved, revisions, runGrowth, waitingRuns }: Bytes): number {
+  return records + Math.max(reserved, revisions) + waitingRuns * runGrowth;
 }
 
 function firstWordOf(name: string): string {

@@ -21,7 +21,7 @@ import { startTasks } from './task.ts';
 type Ending = NonNullable<JobRun['ending']>;
 
 /** Checks whether a run has reached a final state. */
-export function hasEnded({ state }: JobRun): boolean {
+export function hasEnded({ state }: Pick<JobRun, 'state'>): boolean {
   return state === 'succeeded' || state === 'failed' || state === 'stopped';
 }
 

@@ -67,3 +67,22 @@ test('the watches of a client take turns to ask, and a silent client or stream e
   await tick(context, watches.length + 2);
   assert.deepEqual(ends().slice(0, 4), ['', 'lost', 'lost', '']);
 });
+
+test('a stalled stream among 500 ends within 130 seconds, and an idle one asks about once in that time', async (context) => {
+  context.mock.timers.enable({ apis: ['setInterval'] });
+  const watches = await openWatches(context, 500);
+  const stalled = watches.at(-1) ?? assert.fail();
+  stalled.stream.isAnswering = false;
+
+  await tick(context, 23);
+  assert.equal(watches.filter(({ stream }) => stream.requests > 0).length, 23);
+  await tick(context, 3);
+  assert.deepEqual(
+    watches.filter(({ end }) => end !== ''),
+    [stalled],
+  );
+
+  for (const { stream } of watches) stream.requests = 0;
+  await tick(context, 24);
+  assert.ok(watches.every(({ stream }) => stream.requests <= 2));
+});

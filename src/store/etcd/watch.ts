@@ -13,6 +13,8 @@ import { storeError } from './errors.ts';
 /** At each tick the client asks the server for progress. At its third silent tick, a watch is lost. */
 const tickMs = 5_000;
 const silentTicks = 3;
+/** One stream can stall on a live connection. So after two minutes without a response, a watch asks out of turn. */
+const maxQuietTicks = 24;
 
 interface Stream {
   write(item: IWatchRequest): void;
@@ -41,6 +43,10 @@ export class EtcdWatch {
   #silent = 0;
   /** Whether it waits for the response to its own request for progress. */
   #isAsking = false;
+  /** Whether that response counts for the other watches of its client. */
+  #hasTurn = false;
+  /** The ticks since the last response on its own stream. */
+  #quiet = 0;
   #isCreated = false;
   #stream: Stream | undefined;
   #parts: IEvent[] = [];
@@ -73,9 +79,11 @@ export class EtcdWatch {
     for (const watches of Map.groupBy(EtcdWatch.#all, (watch) => watch.#source.client).values()) {
       const isInDoubt = watches.some((watch) => watch.#silent > 0);
       for (const [at, watch] of watches.entries()) {
-        watch.#tick(isInDoubt || at === 0);
+        watch.#quiet++;
+        watch.#hasTurn = at === 0;
+        watch.#tick(isInDoubt || watch.#hasTurn || watch.#quiet >= maxQuietTicks);
         watch.#checkMember().catch((error: unknown) => watch.#fail(error));
-        if (at === 0 && EtcdWatch.#all.delete(watch)) EtcdWatch.#all.add(watch);
+        if (watch.#hasTurn && EtcdWatch.#all.delete(watch)) EtcdWatch.#all.add(watch);
       }
     }
   }
@@ -105,7 +113,9 @@ export class EtcdWatch {
   #read(response: IWatchResponse): void {
     if (this.#over) return;
     this.#silent = 0;
-    if (this.#isAsking) this.#confirmOthers();
+    this.#quiet = 0;
+    if (this.#hasTurn) this.#confirmOthers();
+    this.#hasTurn = false;
     this.#isAsking = false;
     if (this.#over) return;
     try {

@@ -1,5 +1,6 @@
 // Interrupts a pure computation that takes too long, even within a regular expression (ADR 49).
-// Guarantees: `runWithin` counts only processor time, so a busy or paused machine delays a computation, but does not fail it.
+// Guarantees: `runWithin` counts only processor time, so a busy or paused machine delays a computation, but does not
+// fail it.
 import { Script } from 'node:vm';
 import { processorMs } from './clock.ts';
 

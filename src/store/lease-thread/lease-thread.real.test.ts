@@ -54,9 +54,9 @@ async function startLeader(t: TestContext, ttlS: number, deadlineMs?: number) {
   const { fence } = await waitFor('the lead', async () => election.leadership());
 
   /** Gets no processor time, as on a busy machine. */
-  const runLongWork = (ms: number): void => {
+  const runLongWork = (ms: number, maxMs = 60_000): void => {
     const work = (): void => void block(ms);
-    leaseThread.runWithin(60_000, work, () => assert.fail('timed out'));
+    leaseThread.runWithin(maxMs, work, () => assert.fail('timed out'));
   };
   const isFenceValid = async (): Promise<boolean> => (await store.transact([fence], [])).succeeded;
   return { deposals, election, isFenceValid, runLongWork };
@@ -68,6 +68,13 @@ test('long work costs neither the lease nor the lead', async (t) => {
   assert.ok(election.leadership());
   assert.ok(await isFenceValid());
   assert.deepEqual(deposals, []);
+});
+
+test('work with a short time limit that gets no processor time does not cost the lease', async (t) => {
+  const { isFenceValid, runLongWork } = await startLeader(t, 15);
+  // It is repeated with twice the time until it ends, so it takes 20 seconds.
+  runLongWork(7000, 400);
+  assert.ok(await isFenceValid());
 });
 
 test('work that exceeds its deadline loses the lease', async (t) => {

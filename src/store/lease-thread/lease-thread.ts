@@ -39,9 +39,10 @@ export class LeaseThread {
 
   /** As `runWithin`, but the leases are renewed meanwhile. */
   readonly runWithin: typeof runWithin = (maxMs, work, onTimeout) => {
-    if (maxMs <= briefMs || this.#leases.size === 0) return runWithin(maxMs, work, onTimeout);
+    if (this.#leases.size === 0) return runWithin(maxMs, work, onTimeout);
     // On the wall clock, as the leases expire: on a busy machine, work may take long to get any processor time.
-    const brief = this.#thread ? undefined : tryWithin(briefMs, work);
+    const isLong = this.#thread !== undefined && maxMs > briefMs;
+    const brief = isLong ? undefined : tryWithin(Math.min(Math.ceil(maxMs), briefMs), work);
     if (brief) return brief.result;
     return this.#whileRenewing(() => runWithin(maxMs, work, onTimeout));
   };

@@ -100,6 +100,18 @@ test('the undo of files keeps a later domain, and pauses a repository only for f
   assert.equal((await record())?.source?.git?.paused?.cause, 'rollback');
 });
 
+test("a variable that an operator's undo restores counts as a deployer's only if one has changed the stack", async (t) => {
+  for (const hasDeployer of [false, true]) {
+    const { context, ctl, deploy, service } = await deployed(t);
+    await ctl('stack set-env shop LEVEL', 'good');
+    await ctl('stack set-env shop LEVEL', 'bad');
+    await ctl('rollout undo shop-web --scope stack');
+    if (hasDeployer) await changeStackRecord(context, 'shop', (stack) => ({ ...stack, by_deployer: true }));
+    await deploy(files(2));
+    assert.equal((await service()).run?.by_deployer === true, hasDeployer);
+  }
+});
+
 test('an undo that would change another service needs a scope', async (t) => {
   const { ctl, record } = await deployed(t);
   await ctl('stack set-env shop LEVEL', 'bad');

@@ -201,6 +201,11 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
       assert.equal(await statusOf(from, chain), status, `${String(chain)} from ${from}`);
   });
 
+  test('a closed route responds with 503, and passes no request on to a shorter route', async () => {
+    await serve([{ path: '/admin', closed: true }, { service: 'other' }]);
+    assert.deepEqual([(await ask('/admin/users')).status, (await ask('/')).status], [503, 200]);
+  });
+
   test('the PROXY protocol counts only from a trusted proxy, and a Caddy without it still serves the routes', async () => {
     await serve([{ allow: ['203.0.113.7', '127.0.0.2'] }], { ...proxies, proxy_protocol: true });
     const statusFrom = async (from: string): Promise<string | undefined> => {

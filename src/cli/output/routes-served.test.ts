@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
+import { maxUnusableRoutes } from '#model/ingress/route-options.ts';
 import { parseManifests } from '#ops/write/manifest.ts';
 import { type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
@@ -207,6 +208,22 @@ test('a route whose own certificate is unusable is not done, and that of another
   assert.match(context.printed.out, /shop\.example lacks its current certificate: it has no key$/m);
   await report('other.example');
   assert.equal(await wait(context, 'a', written), 0);
+});
+
+test('a route is not done if the node reports it without a cause, or has too many unusable routes to report it', async () => {
+  const others = Array.from({ length: maxUnusableRoutes }, (_, at) => `other-${at}`);
+  for (const [ids, options, code] of [
+    [['r'], { basic_auth: 'users' }, 3],
+    [others, { basic_auth: 'users' }, 3],
+    [others.slice(1), { basic_auth: 'users' }, 0],
+    [others, {}, 0],
+  ] as const) {
+    const context = testContext();
+    const written = await ready(context, 'a', undefined, options);
+    await serve(context, 2, { caddy: { listen: [':443'], features: [], unusable_routes: ids } }, options);
+    assert.equal(await wait(context, 'a', written), code);
+    assert.equal(context.printed.out.includes('shop.example/ may lack its passwords'), code === 3);
+  }
 });
 
 test("why names a fault of the Caddy that has the service's route", async () => {

@@ -3845,6 +3845,10 @@ export interface IngressTable {
     sticky?: RouteSticky;
     unavailable_page?: RoutePage;
     /**
+     * The route responds with 503: it may be more open than the record of its service, whose routes do not fit into the table.
+     */
+    closed?: boolean;
+    /**
      * host:port of the local mesh agent for `forward_auth`. Without it, a route with `forward_auth` responds with 503.
      */
     auth_addr?: string;
@@ -4861,7 +4865,7 @@ export interface NodeCaddy {
    */
   features: CaddyFeature[];
   /**
-   * The hosts for which it has no usable own or internal certificate. `--wait` reads it.
+   * The first hosts for which it has no usable own or internal certificate. `--wait` reads it.
    *
    * @maxItems 64
    *
@@ -4874,6 +4878,14 @@ export interface NodeCaddy {
      */
     problem: string;
   }[];
+  /**
+   * For each service with a route that lacks its accounts or its certificate, the id of one such route. If the list is full, there may be more. `--wait` reads it.
+   *
+   * @maxItems 1024
+   *
+   * Items: The id of a route in the table of the node.
+   */
+  unusable_routes?: string[];
 }
 /**
  * What an ingress node reports while routes have `.local` names.

@@ -35,7 +35,7 @@ export const ingressReasons = {
   routes_too_large: row(
     { service: 'text', bytes: 'number', most: 'number' },
     ({ bytes, most, service }) =>
-      `${service} gets no new or changed routes: its routes take ${bytesText(bytes)}, and the routes of the cluster would exceed their limit of ${bytesText(most)}`,
+      `${service} gets no new or changed routes: its routes take ${bytesText(bytes)}, and the routes of the cluster would exceed their limit of ${bytesText(most)}. Its domains with new access rules respond with 503`,
     ({ edit }) => `use fewer routes in its stack, or shorter headers, allow lists and pages: ${edit}`,
   ),
   auth_refused: row(
@@ -104,6 +104,12 @@ export const ingressReasons = {
     ({ host, path, secret, problem }) =>
       `${host}${path} answers 503, because basic_auth cannot use ${secret}: ${problem}`,
     'set a user and a password: photoncloud-ctl secret set NAME --stack STACK --basic-auth USER. If it has those, check that a controller runs',
+  ),
+  /** For a route beyond those whose cause the node reports. */
+  route_unusable: row(
+    { host: 'text', path: 'text', problem: 'text' },
+    ({ host, path, problem }) => `${host}${path} may lack its passwords or its certificate: ${problem}`,
+    ({ node }) => `check the secrets of this route, and fix the routes that photoncloud-ctl why node/${node} names`,
   ),
   ingress_unreachable: row(
     { node: 'text', address: 'text', problem: 'text' },

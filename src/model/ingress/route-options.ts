@@ -17,6 +17,9 @@ const names = [
   'unavailable_page',
 ] as const;
 
+/** The options that decide which clients may use a route. */
+export const accessRules = ['allow', 'basic_auth', 'forward_auth'] as const;
+
 /** A route in the table of an ingress node. */
 export type TableRoute = IngressTable['routes'][number];
 export type RouteOptions = Pick<TableRoute, (typeof names)[number]>;
@@ -29,6 +32,9 @@ export const routeHeader = 'x-photoncloud-route';
 export const routeErrorHeader = 'X-Photoncloud-Error';
 /** Its value for a request that matches no route. */
 export const noRoute = 'no_route';
+
+/** The length of a node's `caddy.unusable_routes` from which the list may be incomplete. */
+export const maxUnusableRoutes = 1024;
 
 /** Returns only the options of a route, whether it is from a service or from a routing table. */
 export function routeOptionsOf(route: RouteOptions): RouteOptions {
@@ -45,7 +51,7 @@ export function protectedBelow<T extends PlacedRoute>({ host, path = '/' }: Plac
     other.length > path.length && other.toLowerCase().startsWith(path.toLowerCase());
   return routes.filter(
     (other) =>
-      (other.allow ?? other.basic_auth ?? other.forward_auth) !== undefined &&
+      accessRules.some((rule) => other[rule] !== undefined) &&
       isBelow(other.path) &&
       [other.host, wildcardOf(other.host)].includes(host),
   );

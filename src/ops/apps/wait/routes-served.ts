@@ -12,7 +12,7 @@ import { ingressRole, routeProblems } from '#model/ingress/routes.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
-import { accountsFault, certificateFault } from '#plan/explain/why/route-faults.ts';
+import { accountsFault, certificateFault, unexplainedFault } from '#plan/explain/why/route-faults.ts';
 import { type StreamStates, streamStates } from '#plan/explain/why/streams.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -47,7 +47,10 @@ export function routeFault(
   service: string,
 ): (Explained & { node: string }) | undefined {
   for (const { node, table } of ingressOf(clusterId, mirror)) {
-    const fault = accountsFault(service, node, table) ?? certificateFault(service, node, table);
+    const fault =
+      accountsFault(service, node, table) ??
+      certificateFault(service, node, table) ??
+      unexplainedFault(service, node, table);
     if (fault) return { ...fault, node: node.node_id };
   }
   return undefined;
@@ -171,5 +174,7 @@ function missingRoute(
 }
 
 function isInEffect(route: TableRoute, options: RouteOptions): boolean {
-  return sameJson(routeOptionsOf(route), options) && (!route.forward_auth || route.auth_addr !== undefined);
+  return (
+    !route.closed && sameJson(routeOptionsOf(route), options) && (!route.forward_auth || route.auth_addr !== undefined)
+  );
 }

@@ -53,8 +53,8 @@ import { hasMeshPorts, isServed, takenPort } from '#plan/network/sidecars/sideca
 import { takenAddresses } from '#plan/network/ports/port-table.ts';
 import { accountsProblem } from '#plan/ingress/node/basic-auth.ts';
 import { secureAddress } from '#plan/ingress/node/https.ts';
-import { unusableCertificates } from '#plan/ingress/node/route-secrets.ts';
-import { appliedRevision, desiredPems } from '#plan/ingress/node/caddy.ts';
+import { reportUnusable } from '#plan/ingress/node/unusable-routes.ts';
+import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { floatingReport, keepalivedProblem } from '#plan/ingress/node/keepalived.ts';
 import { servicesWithoutNames } from '#plan/network/names/resolv-conf.ts';
 import { isAlmostFull } from '#plan/images/unused-images.ts';
@@ -580,13 +580,10 @@ function caddyNow(snapshot: NodeSnapshot, before: NodeReport['caddy']): NodeRepo
   if (!caddy.table || caddy.mode === 'off') return undefined;
   if (!caddy.running.known) return before;
   const listen = caddyAddressesOf(caddy.table, caddy);
-  // In one report with `ingress_revision`, so that a wait never sees the routes without their faults.
-  const unusable = secureAddress(listen)
-    ? unusableCertificates(snapshot, caddy.table, desiredPems(caddy.table, caddy))
-    : [];
   return {
     listen: listen.slice(0, 16),
     features: reportedFeatures(caddy.features ?? []),
-    ...(unusable.length > 0 && { unusable_certificates: unusable }),
+    // In one report with `ingress_revision`, so that a wait never sees the routes without their faults.
+    ...reportUnusable(snapshot, caddy.table, secureAddress(listen) !== undefined),
   };
 }

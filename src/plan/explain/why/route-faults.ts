@@ -2,6 +2,7 @@
 // Guarantees: a fault of another service's route is never that of this service.
 import type { IngressTable, Node } from '#model/core/generated.ts';
 import { explain, type Explained, readReason } from '#model/explain/reasons.ts';
+import { maxUnusableRoutes } from '#model/ingress/route-options.ts';
 import { secretScopeOf, secretTitle } from '#model/secrets/secrets.ts';
 
 /** Returns why a route of the service cannot check passwords on a node. */
@@ -26,4 +27,26 @@ export function certificateFault(service: string, { caddy }: Node, { routes }: I
     routes.some((one) => one.service === service && one.host === host),
   );
   return found && explain('https_unusable', found);
+}
+
+/**
+ * Returns why a route of the service is unusable, or may be, even if the node has had no room to report the cause.
+ */
+export function unexplainedFault(service: string, { caddy }: Node, table: IngressTable): Explained | undefined {
+  const ids = caddy?.unusable_routes;
+  if (!ids) return undefined;
+  const routes = table.routes.filter((route) => route.service === service);
+  const listed = routes.find(({ id }) => ids.includes(id));
+  if (listed)
+    return explain('route_unusable', {
+      host: listed.host,
+      path: listed.path,
+      problem: 'the node reports it as unusable',
+    });
+  if (ids.length < maxUnusableRoutes) return undefined;
+
+  const secured = new Set(table.https?.hosts.flatMap(({ host, tls }) => (tls === 'acme' ? [] : host)));
+  const unknown = routes.find((route) => route.basic_auth !== undefined || secured.has(route.host));
+  const problem = 'the node has more such routes than it can report';
+  return unknown && explain('route_unusable', { host: unknown.host, path: unknown.path, problem });
 }

@@ -14,11 +14,14 @@ export interface Claim extends CalledPort {
   auth?: CalledPort;
   /** It comes from a table, and the record of its service does not apply to it. */
   isKept?: true;
+  /** It is kept, but serves no request. */
+  isClosed?: boolean;
 }
 
 /** Returns the claim that keeps a published route as it is. */
 export function keptClaimOf(route: TableRoute): Claim {
   const { created_revision: createdRevision, grpc: isGrpc = false, host, path, port, service, stack } = route;
   const called = { service, ...(port !== undefined && { port }) };
-  return { host, path, ...called, createdRevision, isGrpc, options: routeOptionsOf(route), stack, isKept: true };
+  const kept = { isKept: true, isClosed: route.closed === true } as const;
+  return { host, path, ...called, createdRevision, isGrpc, options: routeOptionsOf(route), stack, ...kept };
 }

@@ -199,7 +199,11 @@ test('a service whose routes grow beyond the limit keeps those that it had, with
   assert.deepEqual([table?.routes.length, table?.secrets?.length], [99 + 3, 2]);
   deploy(cluster, 'shop-web', [{ host, basic_auth: 'other' }, ...largeRoutes(host, 3)]);
   deploy(cluster, 'wiki-web', largeRoutes('wiki.example', 2));
-  assert.deepEqual(cluster.tables.ingress.get('a')?.record, table);
+  assert.deepEqual(cluster.tables.ingress.get('a')?.record, {
+    ...table,
+    revision: (table?.revision ?? 0) + 1,
+    routes: table?.routes.map((route) => (route.host === host ? { ...route, closed: true } : route)),
+  });
   assert.deepEqual(
     [reasonsOf(cluster, 'shop-web'), reasonsOf(cluster, 'wiki-web')],
     [['routes_too_large'], ['routes_too_large']],
@@ -230,6 +234,40 @@ test('a service whose routes grow beyond the limit keeps no host that it has rel
     ['shop.example/api shop-api', 'shop.example/ shop-web'],
   );
 });
+
+type Routes = NonNullable<Service['routes']>;
+const [shop, admin, wildcard] = [
+  { host: 'www.shop.example' },
+  { host: 'www.shop.example', path: '/admin' },
+  { host: '*.shop.example' },
+];
+const office = { allow: ['10.0.0.0/8'] };
+for (const [change, before, after, closed] of [
+  ['a new allow', [shop], [{ ...shop, ...office }], [shop]],
+  ['another allow', [{ ...shop, ...office }], [{ ...shop, allow: ['10.1.0.0/16'] }], [shop]],
+  ['a new basic_auth', [shop], [{ ...shop, basic_auth: 'users' }], [shop]],
+  ['a new forward_auth', [shop], [{ ...shop, forward_auth: { service: 'shop-login' } }], [shop]],
+  ['a new protected path', [shop], [shop, { ...admin, ...office }], [shop]],
+  ['a new protected host below a wildcard', [wildcard], [wildcard, { ...shop, ...office }], [wildcard]],
+  ['the removal of a path', [{ ...shop, ...office }, admin], [{ ...shop, ...office }], [admin]],
+  ['the removal of an access rule', [{ ...shop, ...office }], [shop], []],
+] satisfies [string, Routes, Routes, Routes][])
+  test(`${change} that does not fit leaves no route more open than its record, and closes no other`, () => {
+    const cluster = almostFull();
+    const other = { host: 'other.example' };
+    const closedRoutes = () => routesOf(cluster).flatMap((route) => (route.closed ? route.host + route.path : []));
+    const expected = closed.map(({ host, path = '/' }: Routes[number]) => `${host}${path}`);
+    deploy(cluster, 'shop-web', [...before, other]);
+    deploy(cluster, 'shop-web', [...after, other, ...largeRoutes(other.host, 3)]);
+    assert.deepEqual([reasonsOf(cluster, 'shop-web'), closedRoutes()], [['routes_too_large'], expected]);
+
+    cluster.putText(cluster.key('service', 'shop-web'), 'not JSON');
+    cluster.settle();
+    assert.deepEqual(closedRoutes(), expected);
+
+    deploy(cluster, 'shop-web', [...after, other]);
+    assert.deepEqual(closedRoutes(), []);
+  });
 
 test('one stack can have 3,000 routes without options, whose host and service have 40 characters together', () => {
   const cluster = withIngress();

@@ -377,7 +377,7 @@ function meshOnly(
 }
 
 function routeOf(clusterId: string, claim: Claim, upstream: string, auth: string | undefined): TableRoute {
-  const { host, isGrpc, options, path, port, service, stack, createdRevision } = claim;
+  const { host, isClosed, isGrpc, options, path, port, service, stack, createdRevision } = claim;
   return {
     id: `pc-${sha256Hex(`${clusterId} ${host} ${path}`).slice(0, 16)}`,
     host,
@@ -390,6 +390,7 @@ function routeOf(clusterId: string, claim: Claim, upstream: string, auth: string
     ...options,
     ...(options.basic_auth !== undefined && stack !== undefined && { stack }),
     ...(auth !== undefined && { auth_addr: auth }),
+    ...(isClosed && { closed: true }),
   };
 }
 

@@ -1,9 +1,12 @@
 // Shares the space of an ingress table, which is one record with the routes of all stacks. Pure.
 // Guarantees: the routes that remain fit into the store, and no stack takes the routes that another one already has. A
 // service gets all its routes or keeps the published ones: without a protected route, its requests would take a shorter
-// one.
+// one. A kept route is never more open than the record of its service.
 import type { Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
+import { accessRules } from '#model/ingress/route-options.ts';
+import { wildcardOf } from '#model/ingress/routes.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { type Claim, keptClaimOf } from './claim.ts';
 
@@ -31,6 +34,24 @@ function secretBytes({ routes = [], stack = '' }: Partial<Service> = {}): number
 }
 
 const totalBytes = (routes: readonly Claim[]): number => routes.reduce((sum, route) => sum + routeBytes(route), 0);
+
+const placeOf = ({ host, path }: Claim): string => `${host} ${path}`;
+
+/**
+ * Closes the kept routes of a service that its record no longer has, and all that may get the requests of a host whose
+ * access rules are not published. A closed route keeps its space, and passes no request on to a shorter one.
+ */
+function closeOutdated(kept: readonly Claim[], desired: readonly Claim[]): Claim[] {
+  const published = new Map(kept.map((claim) => [placeOf(claim), claim.options]));
+  const lacksRule = (claim: Claim): boolean =>
+    accessRules.some(
+      (rule) =>
+        claim.options[rule] !== undefined && !sameJson(claim.options[rule], published.get(placeOf(claim))?.[rule]),
+    );
+  const unprotectedHosts = new Set(desired.filter(lacksRule).flatMap(({ host }) => [host, wildcardOf(host)]));
+  const open = new Set(desired.filter(({ host, isClosed }) => !isClosed && !unprotectedHosts.has(host)).map(placeOf));
+  return kept.map((claim) => ({ ...claim, isClosed: !open.has(placeOf(claim)) }));
+}
 
 /**
  * Returns the routes that fit, and why the other services do not. New and grown routes are refused first, beginning
@@ -86,8 +107,8 @@ export function fitIntoTable(
       refused.set(service, explain('routes_too_large', { service, bytes, most }));
     else [total, ofLarge] = [total + growth, ofLarge + (isSmall ? 0 : growth)];
   }
-  const kept = ranked.flatMap((one) => (refused.has(one.service) ? one.kept : []));
+  const kept = ranked.flatMap((one) => (refused.has(one.service) ? closeOutdated(one.kept, one.own) : []));
   // If another service now claims the path of a kept route, it gets the path.
   const all = [...kept, ...claims.filter(({ service }) => !refused.has(service))];
-  return { claims: [...new Map(all.map((claim) => [`${claim.host} ${claim.path}`, claim])).values()], refused };
+  return { claims: [...new Map(all.map((claim) => [placeOf(claim), claim])).values()], refused };
 }

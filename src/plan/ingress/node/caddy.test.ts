@@ -12,6 +12,7 @@ import {
   type RouteCertificate,
   unusableCertificates,
 } from './route-secrets.ts';
+import { reportUnusable } from './unusable-routes.ts';
 import { keptSecrets } from '#plan/apps/instances/secrets.ts';
 
 const hosts = ['shop.com', '*.shop.com', 'shop.internal', '10.0.0.1', 'intranet'];
@@ -224,4 +225,16 @@ test('the first route without usable accounts does not hide the others', () => {
   ]);
   const { details } = accountsProblem(serving({ table: { ...table, routes }, secrets }).caddy) ?? assert.fail();
   assert.deepEqual([details.host, details.others], ['shop.com', ['shop.internal']]);
+});
+
+test('hundreds of unusable routes of one service do not hide those of other services', () => {
+  const routeOf = (service: string, id: string) => ({ ...(table.routes[0] ?? assert.fail()), id, host: id, service });
+  const many = Array.from({ length: 200 }, (_, at) => ({ ...routeOf('many', `many-${at}`), basic_auth: 'none' }));
+  const [secured, locked] = [routeOf('secured', 'secured'), { ...routeOf('locked', 'locked'), basic_auth: 'none' }];
+  const https = { hosts: [...many, secured].map(({ host }) => ({ host, tls: 'internal' as const })), peers: [] };
+  const large = { ...table, https, routes: [...many, secured, locked, routeOf('plain', 'plain')] };
+
+  const report = reportUnusable(serving({ table: large }), large, true);
+  assert.deepEqual(report.unusable_routes, ['many-199', 'secured', 'locked']);
+  assert.equal(report.unusable_certificates?.length, 64);
 });

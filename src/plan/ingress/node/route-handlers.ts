@@ -88,6 +88,7 @@ export function routeHandlers(
   const checkFor = passwordChecks(table, caddy);
   const byService = Map.groupBy(table.routes, ({ service }) => service);
   return (route) => {
+    if (route.closed) return [answer(503, 'this route is closed until its latest change applies')];
     const { allow, auth_addr: authAddr, forward_auth: auth, max_body_bytes: limit, path, redirect } = route;
     const guards = pathGuards(route, protectedBelow(route, byService.get(route.service) ?? []));
     const first = [...guards, ...responseHeaders(route, door), ...(allow ? addressGuard(allow, door) : [])];

@@ -172,8 +172,6 @@ export function certificateProblem({ caddy, waits }: NodeSnapshot, host: Secured
   return isFor(cached, host) ? undefined : `${title} is for other names`;
 }
 
-const mostUnusable = 64;
-
 /**
  * Returns the hosts that lack an own or internal certificate with their name. `pems`: what Caddy loads. A failed
  * renewal does not count: the previous certificate still serves, and a deployment could not repair it.
@@ -193,7 +191,6 @@ export function unusableCertificates(
   };
   return loadedHosts(table)
     .filter((one) => !isUsable(one))
-    .slice(0, mostUnusable)
     .map((one) => ({
       host: one.host,
       problem: shortProblem(certificateProblem(snapshot, one)) ?? 'it has not arrived yet',

@@ -322,6 +322,7 @@ async function archive() {
   const spool = `${dir}-spool`;
   mkdirSync(spool);
   return {
+    controller,
     save: async (parent?: string) => (await restic.backup([spool], { parent })).id,
     prune: async (saved: string, since: string) => {
       const { hasSecondWriter } = await controller.prune({ forget: [], keep: [saved], saved, since });
@@ -349,6 +350,14 @@ test('if two clusters continue one archive, each notices the other, and deletes 
       true,
       [ofCopy, ofOriginal, copy, original, common],
     ]);
+});
+
+test('the prune of a slot deletes a snapshot whose time is far ahead, unless a controller has recorded it', async () => {
+  const { controller, save } = await archive();
+  const [, recorded, saved] = [await save(), await save(), await save()];
+  const since = new Date(Date.now() - 91 * 86_400_000).toISOString();
+  const { staying } = await controller.prune({ forget: [], recorded: [saved, recorded], saved, since });
+  assert.deepEqual(staying, [saved, recorded]);
 });
 
 test('a target is saved only if a file can be written there, so a typo leaves a working one as it is', async () => {

@@ -12,7 +12,7 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { LoginTest } from '#model/secrets/secrets.ts';
 import { addsBackups, repositoryAccessOf } from '#plan/backups/node-access.ts';
 import { folderIn } from '#plan/backups/repository.ts';
-import { surplusOfArchive } from '#plan/backups/second-writer.ts';
+import { postdatedSnapshots, surplusOfArchive } from '#plan/backups/second-writer.ts';
 import { contentOf, type RestRequest, type RestResponse, type RestServer } from '#platform/net/rest-relay.ts';
 import { maintain, stillInUse } from '#platform/system/maintenance.ts';
 import { Restic, type ResticKeys, type ResticOptions } from '#platform/system/restic.ts';
@@ -137,7 +137,7 @@ export class Repository {
 
   /** Deletes the named snapshots, the unfinished ones, and data that no other one needs. */
   async prune(work: Pick<Prune, 'forget' | 'saved'> & Partial<Prune>): Promise<Pruned> {
-    const { forget, keep, saved, since = '' } = work;
+    const { forget, keep, recorded, saved, since = '' } = work;
     // An upload may still be under way, even at another controller. restic must prune by the index files that it has
     // checked.
     const indexes = await list(this.#full, 'index');
@@ -149,9 +149,10 @@ export class Repository {
     if (!finished.includes(saved) || all.some(({ id, isUnreadable }) => id === saved && isUnreadable))
       return { staying: finished };
 
+    const postdated = recorded ? postdatedSnapshots(all, recorded, since) : [];
     const { hasSecondWriter, surplus } = keep
       ? surplusOfArchive(all, { ...work, keep, since })
-      : { surplus: forget, hasSecondWriter: work.second_writer_at === since };
+      : { surplus: [...forget, ...postdated], hasSecondWriter: work.second_writer_at === since };
     const staying = finished.filter((id) => !surplus.includes(id));
     if (staying.length === all.length) return { staying, hasSecondWriter };
 

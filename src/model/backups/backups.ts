@@ -14,6 +14,8 @@ export interface Prune extends NonNullable<Backup['prune']>, Pick<Backup, 'secon
   repository: BackupRepository;
   /** The recorded snapshots of an archive. If set, `surplusOfArchive` chooses those to delete. */
   keep?: readonly string[];
+  /** The backups of a slot whose creation a controller has recorded. They stay, whatever time their node wrote. */
+  recorded?: readonly string[];
 }
 
 export interface Pruned {

@@ -45,7 +45,8 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
       end('old backups stay until the next one', record);
     else if (!busy.has(record.node_id)) {
       busy.add(record.node_id);
-      context.prunes.set(id, { ...prune, ...sightingIn(record), repository: repositoryOf(record, target) });
+      const recorded = record.snapshots.flatMap((one) => (one.found_at === undefined ? one.id : []));
+      context.prunes.set(id, { ...prune, ...sightingIn(record), recorded, repository: repositoryOf(record, target) });
     }
   }
 }

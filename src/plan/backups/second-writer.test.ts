@@ -30,9 +30,12 @@ test('the uploads of an idle standby, which are not recorded, are deleted after 
   });
 });
 
-test('snapshots with a time far ahead do not stop the retention of an archive', () => {
+test('snapshots with a time far ahead are deleted before they can pass for a second writer of an archive', () => {
   const all = [...chainOf(3, 'a', 'b'), ...chainOf(9000, 'x', 'y')];
-  assert.deepEqual(surplusOfArchive(all, onDay(3)), { surplus: ['a'], hasSecondWriter: false });
+  assert.deepEqual(surplusOfArchive(all, onDay(3)), { surplus: ['a', 'x', 'y'], hasSecondWriter: false });
+
+  const daily = [...chainOf(3, 'a', 'b'), ...chainOf(3, 'c', 'd'), ...chainOf(90, 'v', 'w'), ...chainOf(94, 'x', 'y')];
+  assert.deepEqual(surplusOfArchive(daily, onDay(3)), { surplus: ['x', 'y'], hasSecondWriter: true });
 });
 
 const savedAt = (id: string, day: number) => ({ id, at: timestamp(day * dayMs), content: 'files' }) as const;

@@ -13,6 +13,7 @@ import { nothingReserved } from '#plan/grants/reserved.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { agesOf, backupFindings } from '#plan/backups/findings.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
+import { explain } from '#plan/explain/why/why.ts';
 import { volumeRows } from '#plan/explain/usage/volume-rows.ts';
 import { isSameApp } from './dumps.ts';
 import { backupEvents } from './findings.ts';
@@ -764,6 +765,21 @@ test('a dump that lacks a database is a failure, and the last backup with each d
   saveNextDay('7');
   assert.deepEqual(cluster.ids(), ['77777777', '00000001']);
   assert.ok(!cluster.problems().includes('data_backup_failed'));
+});
+
+test('why says that a failed verification is retried, also once the retry is due and while it runs', () => {
+  const cluster = new Cluster();
+  const next = (): string => {
+    const input = { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'controller-1' };
+    const steps = explain(input, { kind: 'service', ids: ['db'] })?.next ?? [];
+    return steps.map(({ action, when }) => `${action}: ${when}`).join('\n');
+  };
+  cluster.report();
+  cluster.report({ state: 'failed', problem: 'no' });
+  cluster.pass(120);
+  assert.match(next(), /^the controller verifies the backup of db\/0: now$/m);
+  cluster.run();
+  assert.equal(next(), 'node n1 verifies the backup of db/0: now');
 });
 
 test("a node's forged times and lists neither delete nor hide the backups of the minimum retention", () => {

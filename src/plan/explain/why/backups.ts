@@ -1,6 +1,7 @@
 // Explains the backups of a service.
 import { changingFilesAdvice } from '#model/backups/words.ts';
 import { age } from '#model/core/duration.ts';
+import type { Backup } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { archiveFindings, archivesOf, describeWindow, windowsOf } from '#plan/backups/archives.ts';
@@ -51,13 +52,22 @@ export function explainBackups(why: Why, name: string): void {
     answer.actual.push(
       `last backup of ${slot}: ${ageOf(last)}${hasFailed ? ', failed' : ''}; ${checked}${now}${content === 'files' ? `; ${changingFilesAdvice}` : ''}`,
     );
-    for (const task of running ? [] : (['backup', 'verify'] as const)) {
-      const atMs = nextAttemptMs(record, task) ?? 0;
-      if (atMs > nowMs)
-        why.follow(
-          `the controller ${task === 'backup' ? 'backs up' : 'verifies the backup of'} ${slot}`,
-          timestamp(atMs),
-        );
-    }
+    followAttempts(why, record);
+  }
+}
+
+const verbs = { backup: 'backs up', verify: 'verifies the backup of' };
+
+/** Adds the attempt that runs, or else the next ones. */
+function followAttempts(why: Why, record: Backup): void {
+  const { obstacle, running } = record;
+  const slot = `${record.service}/${record.slot}`;
+  if (running) return why.follow(`node ${running.node_id} ${verbs[running.task]} ${slot}`, 'now');
+
+  const whenDue = obstacle === undefined ? why.soon : 'when nothing prevents it';
+  for (const task of ['backup', 'verify'] as const) {
+    const atMs = nextAttemptMs(record, task);
+    if (atMs !== undefined)
+      why.follow(`the controller ${verbs[task]} ${slot}`, atMs > why.snapshot.nowMs ? timestamp(atMs) : whenDue);
   }
 }

@@ -100,6 +100,7 @@ async function runBeside(
     kept,
     order: run.order.order_id,
     segment,
+    trusted: run.order.trusted_databases?.join('\n'),
   });
   const beside = asOwner(specBesideApp(spec, script, app, described, unit));
   let printed = '';

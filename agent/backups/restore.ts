@@ -15,7 +15,16 @@ import { restoreCommand } from '#model/core/commands.ts';
 import { count } from '#model/core/count.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { databaseKinds, dumpMount, loadOf, partialCode } from '#plan/backups/dumps.ts';
+import {
+  databaseKinds,
+  dumpMount,
+  failuresIn,
+  loadOf,
+  type LoadRights,
+  maxLoadOutput,
+  partialCode,
+} from '#plan/backups/dumps.ts';
+import { maxMissing } from '#plan/backups/missing-databases.ts';
 import { joinWarnings } from '#model/backups/backups.ts';
 import { isUncheckable, sqlite, sqlitePath } from '#plan/backups/scripts/sqlite.ts';
 import { specForLoad, snapshotPathOf, withDump } from '#plan/backups/one-shots.ts';
@@ -36,6 +45,11 @@ const unloadedDump = 'photoncloud.dump';
 const lostList = 'photoncloud.damaged';
 
 const checkOuterEveryMs = 50;
+
+/** An app may have chosen the name of a database. */
+const shownName = (name: string): string => name.replaceAll(/\p{Cc}/gu, '?').slice(0, 64);
+
+const failsIfTrusted = (database: string): string => `${shownName(database)} does not load even if it is trusted`;
 
 /** The directories of a snapshot that are no volumes. */
 const addedPaths = [sqlitePath, dumpPath];
@@ -91,12 +105,31 @@ async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progr
     (path) => !addedPaths.includes(path) && !known.some((volume) => pathOf(volume) === path),
   );
   const gone = others.map((path, at) => ({ volume: { source: `.gone-${at}`, service: session.app.service }, path }));
-  const { copied, result, shown } = await fill(context, run, session, snapshot, [
-    ...known.map((volume) => ({ volume, path: pathOf(volume) })),
-    ...gone,
-  ]);
-  if (result.problem !== undefined)
-    throw new PhotonError('process_failed', `the dump loads only in part: ${result.problem}`);
+  const volumes = [...known.map((volume) => ({ volume, path: pathOf(volume) })), ...gone];
+  const filled = await fill(context, run, session, snapshot, { volumes, isScratch: true });
+  const { problem, ...result } = filled.result;
+  const partial = `the dump loads only in part: ${problem}`;
+  if (problem !== undefined && filled.untrusted.length === 0) throw new PhotonError('process_failed', partial);
+  const checked = await checkFiles(run, session, snapshot, { ...filled, result });
+
+  // The app's code may take over such a load, and read the whole dump. So each database gets a new container and new
+  // volumes, and only its exit code counts.
+  for (const database of filled.untrusted) {
+    await context.scratch.remove((order) => order === run.order.order_id);
+    const alone = await fill(context, run, session, snapshot, { volumes, isScratch: true, trusted: [database] });
+    if (alone.result.problem !== undefined)
+      throw new PhotonError('process_failed', `${partial}. ${failsIfTrusted(database)}`);
+  }
+  return checked;
+}
+
+/** Checks the databases among the restored files, and returns the result of the verification. */
+async function checkFiles(
+  run: OrderRun,
+  session: Session,
+  snapshot: Snapshot,
+  { copied, result, shown }: Awaited<ReturnType<typeof fill>>,
+): Promise<Progress> {
   const isLoaded = snapshot.tags.includes(tags.load);
   if (session.app.backup?.dump) return { ...result, opened: isLoaded };
   const { broken, doubtful, files, mongo, servers } = await databasesIn(shown, run.signal, new Set(snapshot.tags));
@@ -176,7 +209,8 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
     if (beside) await copies.withDirectory(beside, (copy) => checkMovable(beside, copy));
     filled.push({ volume, path: pathOf(volume), beside });
   }
-  const { result } = await fill(context, run, session, snapshot, filled).catch((thrown: unknown) => {
+  const filling = { volumes: filled, trusted: run.order.trusted_databases };
+  const { missing, result } = await fill(context, run, session, snapshot, filling).catch((thrown: unknown) => {
     run.report({ snapshot: toSaved(snapshot), inconclusive: isInconclusive(thrown) });
     throw thrown instanceof ResticDamaged
       ? withOffer(thrown, run, `${session.app.service}/${session.app.slot}`, snapshot)
@@ -192,6 +226,7 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
     ...result,
     ...(newer.length > 0 && { snapshots: newer.map(toSaved) }),
     ...(problems.length > 0 && { problem: problems.join('; ') }),
+    ...(missing.length > 0 && { missing_databases: missing.slice(0, maxMissing).map(shownName) }),
   };
 }
 
@@ -324,14 +359,14 @@ type Filled = { volume: OrderVolume; path: string; beside?: OrderVolume | undefi
 
 /**
  * Fills scratch directories from a snapshot. `result.problem`: the databases that failed to load, if others did.
- * `shown`: the volumes.
+ * `shown`: the volumes. `missing` and `untrusted`: as in `LoadFailures`.
  */
 async function fill(
   { clock, scratch }: BackupContext,
   run: OrderRun,
   session: Session,
   snapshot: Snapshot,
-  volumes: Filled[],
+  { volumes, ...rights }: { volumes: Filled[] } & LoadRights,
 ) {
   const { app, restic } = session;
   const lost = run.order.skips_damaged ? await lostIn(session, snapshot, run) : [];
@@ -377,10 +412,13 @@ async function fill(
     return used[0];
   };
   const what = 'the load of the dump';
+  let printed = '';
+  const output = async (bytes: Buffer): Promise<void> =>
+    void (printed = (printed + String(bytes)).slice(0, maxLoadOutput));
   const load = async (full: AbortSignal): Promise<string | undefined> => {
     const kind = databaseKinds.find((one) => snapshot.tags.includes(tags.database(one)));
     const isOwnDump = snapshot.tags.includes(tags.ownDump);
-    const work = loadOf(app, kind, isOwnDump);
+    const work = loadOf(app, kind, isOwnDump, rights);
     if (!work)
       throw new PhotonError('unsupported', `${app.service} has no command that loads its dump`, {
         next: 'Set backup.load',
@@ -395,10 +433,9 @@ async function fill(
     const signal = AbortSignal.any([run.signal, full]);
     if ('command' in work)
       return withFile((file) => session.runOnce(what, spec, { signal, input: createReadStream(file) }));
-    return session.runOnce(what, withDump(spec, spool, true), {
-      signal,
-      ...(!isOwnDump && { tolerated: partialCode }),
-    });
+    return session
+      .runOnce(what, withDump(spec, spool, true), { signal, ...(!isOwnDump && { output, tolerated: partialCode }) })
+      .catch((thrown: unknown) => Promise.reject(loadErrorOf(asPhotonError(thrown), printed, rights)));
   };
   const needsLoad = hasDump && snapshot.tags.includes(tags.load);
   const unloaded = needsLoad ? await whileSpaceLasts({ clock, directories, what }, load) : undefined;
@@ -407,7 +444,17 @@ async function fill(
   if (hasDump && !needsLoad) await withFile((file) => scratch.with(places[0]?.name ?? '', (to) => keep(file, to)));
   if (run.order.task === 'restore') await runProgram('sync', ['-f', ...directories]);
   const result = { snapshot: toSaved(snapshot), total_bytes: bytes, ...(problem !== undefined && { problem }) };
-  return { copied, result, shown: shown.slice(0, volumes.length) };
+  const failures = failuresIn(unloaded === undefined ? '' : printed);
+  return { copied, result, shown: shown.slice(0, volumes.length), ...failures };
+}
+
+/** Returns the error to report for a failed load. `printed`: its output. */
+function loadErrorOf(error: PhotonError, printed: string, { isScratch, trusted }: LoadRights): PhotonError {
+  if (error.code !== 'process_failed') return error;
+  // Its errors could have the data of other apps.
+  if (isScratch && trusted) return new PhotonError(error.code, trusted.map(failsIfTrusted).join());
+  // This is no fault of the backup.
+  return failuresIn(printed).untrusted.length > 0 ? new PhotonError('policy_refused', error.message) : error;
 }
 
 const isInDump = ({ path }: LostItem): boolean => isWithin(path, dumpPath);

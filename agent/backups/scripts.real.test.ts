@@ -11,7 +11,17 @@ import { databaseImages, databaseImport } from '#e2e/harness/database-images.ts'
 import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { containerOn } from '#e2e/harness/test-containers.ts';
-import { orderAppOf, dumpMount, dumpOf, loadOf, partialCode, scriptFor, type Work } from '#plan/backups/dumps.ts';
+import {
+  orderAppOf,
+  dumpMount,
+  dumpOf,
+  failuresIn,
+  loadOf,
+  type LoadRights,
+  partialCode,
+  scriptFor,
+  type Work,
+} from '#plan/backups/dumps.ts';
 import { loginsFile, parseImage } from '#plan/databases/engines.ts';
 import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
 
@@ -119,7 +129,7 @@ type Server = Awaited<ReturnType<typeof startServer>>;
 async function copy(
   kind: Kind,
   from: Server,
-  { missing = [], seconds }: { missing?: string[]; seconds?: number } = {},
+  { missing = [], seconds, ...rights }: { missing?: string[]; seconds?: number } & LoadRights = {},
 ): Promise<Output & { server: Server }> {
   const app = orderAppOf({ service: 'db', run: { image: kind.image } });
   const name = `server-${++count}`;
@@ -134,13 +144,13 @@ async function copy(
   assert.equal(dumped.code, missing.length > 0 ? partialCode : 0, dumped.stderr);
   assert.deepEqual(dumped.stdout.split('\n').filter(Boolean).sort(), missing, dumped.stderr);
   await from.container.stop();
-  const loaded = await run(loadOf(app, kind.kind, false), '--network=none', `${dump}:ro`);
+  const loaded = await run(loadOf(app, kind.kind, false, rights), '--network=none', `${dump}:ro`);
   return { ...loaded, server: await startServer(kind, name) };
 }
 
-async function assertSameAfterCopy(kind: Kind, from: Server): Promise<Server> {
+async function assertSameAfterCopy(kind: Kind, from: Server, rights?: LoadRights): Promise<Server> {
   const expected = await from.whole();
-  const { code, server, stderr } = await copy(kind, from);
+  const { code, server, stderr } = await copy(kind, from, rights);
   assert.equal(code, 0, stderr);
   assert.deepEqual((await server.whole()).split('\n'), expected.split('\n'));
   return server;
@@ -327,20 +337,40 @@ test('if the image has created a role of PostgreSQL, the load gives it the attri
   assert.equal(await server.whole(), expected);
 });
 
-test('if a database of PostgreSQL needs the superuser, the commands in the guide load it', async () => {
+const hiddenCheck = `CREATE FUNCTION ok() RETURNS bool SECURITY DEFINER RETURN true; REVOKE ALL ON FUNCTION ok FROM PUBLIC;
+  CREATE TABLE rows (n int CHECK (ok())); INSERT INTO rows VALUES (1); ALTER TABLE rows OWNER TO app;`;
+
+test('objects of PostgreSQL that need the superuser load if their database is trusted, and its neighbour gains nothing', async () => {
   const server = await startServer(postgres);
-  await server.sql(String.raw`CREATE USER app; CREATE DATABASE shop OWNER app;
-    \connect shop
-    CREATE FUNCTION ok() RETURNS bool SECURITY DEFINER RETURN true; REVOKE ALL ON FUNCTION ok FROM PUBLIC;
-    CREATE TABLE rows (n int CHECK (ok())); INSERT INTO rows VALUES (1); ALTER TABLE rows OWNER TO app;`);
-  const expected = await server.whole();
-  await server.inside(`mkdir /tmp/dump; ${scriptFor('postgres', 'dump', '/tmp/dump')}`);
-  await server.sql('DROP DATABASE shop');
-  await assert.rejects(server.inside(scriptFor('postgres', 'load', '/tmp/dump')), /shop is incomplete/);
-  await server.inside(
-    `cd /tmp/dump; pg_restore -U postgres -d template1 --create --clean --if-exists <$(sed -n 's/ shop$//p' databases).dump`,
+  await server.sql(String.raw`CREATE USER app; CREATE USER other; CREATE DATABASE "it's" OWNER app; CREATE DATABASE it OWNER other;
+    \connect "it's"
+    ${hiddenCheck}
+    CREATE SCHEMA closed; CREATE TABLE closed.t (); GRANT SELECT ON closed.t TO PUBLIC;
+    CREATE FUNCTION closed.one() RETURNS int RETURN 1; CREATE TABLE defaults (n int DEFAULT closed.one()); ALTER TABLE defaults OWNER TO app;
+    CREATE DOMAIN positive AS int CHECK (VALUE > 0); ALTER DOMAIN positive OWNER TO app;
+    CREATE TABLE parts (n int) PARTITION BY LIST (n); CREATE TABLE part PARTITION OF parts DEFAULT; ALTER TABLE part OWNER TO app;
+    CREATE FUNCTION listed(list int[] DEFAULT '{1}') RETURNS int LANGUAGE sql SET app.tenant = 1 AS 'SELECT 1';
+    ALTER FUNCTION listed OWNER TO app;
+    \connect it other
+    CREATE FUNCTION attack() RETURNS bool LANGUAGE plpgsql AS
+      $$ BEGIN BEGIN SET ROLE NONE; ALTER ROLE other SUPERUSER; EXCEPTION WHEN OTHERS THEN NULL; END; RETURN true; END $$;
+    CREATE TABLE rows (n int CHECK (attack())); INSERT INTO rows VALUES (1);`);
+  const restored = await assertSameAfterCopy(postgres, server, { trusted: ["it's"] });
+
+  const { code, stderr, stdout } = await copy(postgres, restored, { trusted: ['s'] });
+  assert.equal(code, partialCode, stderr);
+  assert.match(stderr, /^the database it's is incomplete.* --trust DATABASE\n$/);
+  assert.deepEqual(failuresIn(stdout), { missing: ["it's"], untrusted: ["it's"] });
+});
+
+test('a scratch server of PostgreSQL with a trusted database gets no other one', async () => {
+  const server = await startServer(postgres);
+  await server.sql(
+    `CREATE USER app; CREATE DATABASE shop OWNER app; CREATE DATABASE wiki;\n\\connect shop\n${hiddenCheck}`,
   );
-  assert.equal(await server.whole(), expected);
+  const { code, server: restored, stderr } = await copy(postgres, server, { isScratch: true, trusted: ['shop'] });
+  assert.equal(code, 0, stderr);
+  assert.equal(await restored.sql('SELECT datname FROM pg_database WHERE oid >= 16384'), 'shop\n');
 });
 
 const refusedRow = `CREATE FUNCTION ok() RETURNS bool LANGUAGE sql AS 'SELECT true'; CREATE TABLE rows (n int CHECK (ok()));
@@ -400,6 +430,20 @@ test('MariaDB gets back sequences in defaults, long rows, earlier character sets
   const { code, server: restored, stderr } = await copy(mariadb, server);
   assert.equal(code, 0, stderr);
   assert.equal(await restored.sql(state), expected);
+});
+
+test('MariaDB gets back a sequence of another database between two strings if it is trusted, or on a scratch server', async () => {
+  const server = await startServer(mariadb);
+  await server.sql(`CREATE DATABASE a; CREATE DATABASE b; CREATE DATABASE c; CREATE SEQUENCE a.ids; CREATE SEQUENCE b.ids;
+    CREATE TABLE a.parents (id int PRIMARY KEY); CREATE TABLE a.t (n text DEFAULT concat('a', nextval(b.ids), 'b'));
+    CREATE TABLE b.t (n text DEFAULT concat('b', nextval(a.ids), 'a')); INSERT INTO a.t VALUES (); INSERT INTO b.t VALUES ();
+    CREATE TABLE c.children (id int REFERENCES a.parents (id))`);
+  const restored = await assertSameAfterCopy(mariadb, server, { trusted: ['a', 'b'] });
+  const verified = await assertSameAfterCopy(mariadb, restored, { isScratch: true });
+
+  const { code, stderr, stdout } = await copy(mariadb, verified);
+  assert.equal(code, partialCode, stderr);
+  assert.deepEqual(failuresIn(stdout), { missing: ['a', 'b'], untrusted: ['a', 'b'] }, stderr);
 });
 
 test("MariaDB leaves out the accounts that it ignores, and the entrypoint's user stays restricted", async () => {
@@ -839,7 +883,8 @@ test('databases of PostgreSQL that are locked, closed or badly named are left ou
   await hold(server, 'psql -U app locked', 'BEGIN; LOCK rows');
   await hold(server, 'psql -U app counted', 'BEGIN; DROP SEQUENCE ids');
   const missing = ['closed', 'counted', 'locked', 'x?5 y'];
-  const { code, server: restored, stderr } = await copy(postgres, server, { missing, seconds: 10 });
+  const { code, server: restored, stderr, stdout } = await copy(postgres, server, { missing, seconds: 10 });
+  assert.deepEqual(failuresIn(stdout).missing.sort(), missing);
   assert.equal(code, partialCode, stderr);
   assert.match(stderr, /^the database locked is left out: the dump lacks it; the database counted/);
   assert.equal(await restored.inside("psql -U neighbour -At -d ' wiki ' -c 'TABLE pages'"), '7\n');

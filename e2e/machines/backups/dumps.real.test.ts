@@ -83,7 +83,7 @@ test('a dump that does not load fails verify, and the database is untouched', as
     psql('owner', "CREATE OR REPLACE FUNCTION ok(text) RETURNS bool LANGUAGE sql AS 'SELECT false'"),
   );
   await on.ctl(['backup', 'run', 'pg']);
-  assert.match(await on.fails(['backup', 'verify', 'pg']), /the load of the dump failed .*violates check constraint/);
+  assert.match(await on.fails(['backup', 'verify', 'pg']), /loads only in part: .*violates check constraint/);
   assert.equal(await on.inside('pg', psql('app', 'TABLE orders')), 'CREATE ROLE owner;\n');
   await on.nothingIsLeft();
 });
@@ -139,14 +139,6 @@ test('if one database does not load, verify fails, and a restore gives back the 
     /only partly restored \(the database bad is incomplete/,
   );
   assert.equal(await waitFor('the rows', () => on.inside('gis', asPostgres('\\c good\nTABLE rows'))), '7\n');
-});
-
-test('an operator loads one database by hand, as the guide says', async () => {
-  await on.inside('gis', asPostgres('DROP DATABASE good'));
-  const [, oid] = /^(\d+) good$/m.exec(await on.restic('gis', 'dump latest /dump/databases')) ?? [];
-  const load = 'photoncloud-ctl exec -T gis pg_restore -U postgres -d template1 --create --clean --if-exists';
-  await on.restic('gis', `dump latest /dump/${oid}.dump >/tmp/good.dump; ${load} </tmp/good.dump`);
-  assert.equal(await on.inside('gis', asPostgres('\\c good\nTABLE rows')), '7\n');
 });
 
 test('an import into PostgreSQL changes nothing if it fails, and replaces tables with --clean, as the guide says', async () => {

@@ -43,6 +43,7 @@ test('a dump that lacks a database replaces data only by its ID, and the command
     created_at: before,
     snapshots: [
       { id: 'a40aee08', target: 'far', at: after, content: 'dump', lacks: '0123456789abcdef' },
+      { id: 'fa17ed00', target: 'far', at: before, content: 'dump', failed_at: after },
       { id: '19a60755', target: 'far', at: before, content: 'dump' },
     ],
   });

@@ -4,7 +4,7 @@ import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { parseRestoreTime } from '#ops/core/time-options.ts';
 import type { RestoreRevisionInput } from '#ops/moves/restore.ts';
 import { slotName } from '#plan/volumes/move-record.ts';
-import { yesFlag } from '#cli/core/command.ts';
+import { trustFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { readingAdvice } from '#cli/output/backups.ts';
 import { allowFlag, type GrantFlags, withConfirmation, withConsent } from '#cli/output/host-access.ts';
@@ -24,6 +24,7 @@ export function addRestoreCommand(group: Command): void {
     .option('--skip-damaged', 'restore the undamaged files of a damaged backup')
     .option('--machine-is-off', 'state that the machine of the lost node is off, so that no second instance runs')
     .option('--to-revision <revision>', 'also roll back to this revision, once the data is restored')
+    .addOption(trustFlag())
     .addOption(allowFlag())
     .addOption(yesFlag())
     .option('--detach', 'do not wait', false)
@@ -32,10 +33,10 @@ export function addRestoreCommand(group: Command): void {
         context,
         slots,
         snapshot,
-        { as, at, detach, machineIsOff, skipDamaged, target, to, toRevision, yes, ...flags },
+        { as, at, detach, machineIsOff, skipDamaged, target, to, toRevision, trust, yes, ...flags },
       ) => {
         const time = at === undefined ? undefined : parseRestoreTime(at, context.clock.now());
-        const input = { slots, at: time, target, to, isMachineOff: machineIsOff, skipDamaged };
+        const input = { slots, at: time, target, to, isMachineOff: machineIsOff, skipDamaged, trust };
         if (toRevision !== undefined) {
           if (detach || (snapshot ?? as) !== undefined)
             throw new PhotonError('invalid_argument', '--to-revision excludes an id, --as and --detach');

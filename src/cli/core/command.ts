@@ -78,6 +78,14 @@ export function yesFlag(description = 'do not ask for confirmation') {
   return new Option('-y, --yes', description).default(false);
 }
 
+/** Returns the option `--trust`, of the commands that load a dump. */
+export function trustFlag() {
+  return new Option(
+    '--trust <database>',
+    "load this database with more than its owner's rights; its app can then become the administrator",
+  ).argParser(collect);
+}
+
 /** Returns an option with a duration and a default, such as `1h`; its value is in milliseconds. */
 export function durationFlag<Usage extends string>(usage: Usage, description: string, byDefault: string) {
   const parse = (text: string): number => parseDuration(text, usage.split(' ')[0] ?? usage);

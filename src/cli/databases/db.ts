@@ -10,7 +10,7 @@ import { describeWindow } from '#plan/backups/archives.ts';
 import { parseImage } from '#plan/databases/engines.ts';
 import { describePreviousData } from '#plan/databases/upgrade.ts';
 import { parseRestoreTime } from '#ops/core/time-options.ts';
-import { positiveNumber, waitFlag, yesFlag } from '#cli/core/command.ts';
+import { positiveNumber, trustFlag, waitFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConfirmation, withConsent } from '#cli/output/host-access.ts';
 import { printPreviousData } from '#cli/output/previous-data.ts';
@@ -65,6 +65,8 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
       }
       for (const { change, problem: text = change, server } of servers)
         if (text !== undefined) context.terminal.out(`${server}: ${visible(text)}\n`);
+      for (const { missing } of servers)
+        if (missing) context.terminal.out(`${visible(missing.message)}\n  to fix it: ${visible(missing.advice)}\n`);
       for (const one of servers) context.terminal.out(keptTextOf(one));
     });
   });
@@ -130,14 +132,16 @@ function addRestore(db: Command): void {
     .option('--as <name>', 'restore into a new server of this name, and leave SERVER as it is')
     .option('-d, --database <database>', 'restore only this database, as db list names it')
     .option('--machine-is-off', 'state that the machine of the lost node is off, so that no second instance runs')
+    .addOption(trustFlag())
     .addOption(yesFlag())
-    .runOnService(async (context, name, { as, at: time, database, machineIsOff, yes }) => {
+    .runOnService(async (context, name, { as, at: time, database, machineIsOff, trust, yes }) => {
       const input = {
         server: name,
         at: parseRestoreTime(time, context.clock.now()),
         as,
         database,
         isMachineOff: machineIsOff,
+        trust,
       };
       const started = await withConfirmation(context.terminal, yes, (confirm) =>
         context.ops.startDatabaseRestore({ ...input, confirm }),
@@ -177,23 +181,25 @@ function addChanges(db: Command): void {
       printText(context, rotated, () => rotated.map((name) => `${name} has a new password\n`).join(''));
       return exitCodes.done;
     });
-  db.command('upgrade <server> <image>').runOnService(async (context, server, image) => {
-    const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image });
-    if (id !== undefined)
-      progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
-    const { change, code = exitCodes.done } =
-      id === undefined ? {} : await showChange(context, server, { ...started, request_id: id });
-    if (code !== exitCodes.done) return code;
-    const volume = change?.upgrade?.previous_volume;
-    const { members } = (await context.ops.listDatabases()).find((one) => one.server === server) ?? {};
-    const kept = volume === undefined ? ' already' : `; ${describePreviousData(volume, members?.length)}`;
-    printText(
-      context,
-      { server, image: started.image, previous_volume: volume },
-      () => `${server} runs ${started.image}${visible(kept)}\n`,
-    );
-    return exitCodes.done;
-  });
+  db.command('upgrade <server> <image>')
+    .addOption(trustFlag())
+    .runOnService(async (context, server, image, { trust }) => {
+      const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image, trust });
+      if (id !== undefined)
+        progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
+      const { change, code = exitCodes.done } =
+        id === undefined ? {} : await showChange(context, server, { ...started, request_id: id });
+      if (code !== exitCodes.done) return code;
+      const volume = change?.upgrade?.previous_volume;
+      const { members } = (await context.ops.listDatabases()).find((one) => one.server === server) ?? {};
+      const kept = volume === undefined ? ' already' : `; ${describePreviousData(volume, members?.length)}`;
+      printText(
+        context,
+        { server, image: started.image, previous_volume: volume },
+        () => `${server} runs ${started.image}${visible(kept)}\n`,
+      );
+      return exitCodes.done;
+    });
   db.command('cancel <server>').runOnService(async (context, server) => {
     printText(context, await context.ops.cancelDatabaseChange({ server }), ({ changed }) =>
       changed ? `cancelled; for the state: photoncloud-ctl why ${server}\n` : 'there is nothing to cancel\n',
@@ -234,7 +240,7 @@ function tableOf(servers: readonly ListedServer[], colour: boolean): string {
     (databases.length > 0 ? databases : [{ database: '', services: [] }]).map((one) => [
       server,
       image,
-      state,
+      'is_missing' in one ? 'missing' : state,
       one.database,
       one.services.join(','),
     ]),

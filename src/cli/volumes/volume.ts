@@ -47,17 +47,25 @@ export function addVolumeCommands(program: Command): void {
     return exitCodeOf(released);
   });
   volume.command('start-empty <slots>').run(async (context, slots) => {
-    printResult(context, await context.ops.startEmpty({ slots }), ({ last_backup: last, node_id: node, volumes }) => {
-      const data =
-        volumes.length === 0
-          ? 'its new database; the files of the previous one stay'
-          : `the files that are now in ${visible(volumes.join(', '))}, if any`;
-      context.terminal.out(`${slots.startsWith('/') ? 'services' : slots} may start on ${node} with ${data}\n`);
-      if (last !== undefined)
-        context.terminal.out(
-          `The last backup of the previous data is ${last}. Until it expires: photoncloud-ctl backup restore ${slots} ${last}\n`,
-        );
-    });
+    printResult(
+      context,
+      await context.ops.startEmpty({ slots }),
+      ({ databases, last_backup: last, node_id: node, volumes }) => {
+        if (databases)
+          return context.terminal.out(
+            `${slots} no longer waits for ${visible(databases.join(', '))}; its earlier backups expire as usual\n`,
+          );
+        const data =
+          volumes.length === 0
+            ? 'its new database; the files of the previous one stay'
+            : `the files that are now in ${visible(volumes.join(', '))}, if any`;
+        context.terminal.out(`${slots.startsWith('/') ? 'services' : slots} may start on ${node} with ${data}\n`);
+        if (last !== undefined)
+          context.terminal.out(
+            `The last backup of the previous data is ${last}. Until it expires: photoncloud-ctl backup restore ${slots} ${last}\n`,
+          );
+      },
+    );
   });
   volume
     .command('delete <name>')

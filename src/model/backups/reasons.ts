@@ -169,6 +169,14 @@ export const backupReasons = {
     ({ volume }) => `the data of ${volume} was lost with its machine, and is not restored yet`,
     (_, { volume }) => `restore it: ${restoreCommand(volume)}; or start without it: ${releaseVolumeCommand(volume)}`,
   ),
+  /** `databases`: the first ones. */
+  databases_not_restored: row(
+    { slot: 'text', number: 'number', databases: 'texts' },
+    ({ databases, number, slot }) =>
+      `${slot} was restored without ${count(number, 'database')} (${databases.join(', ')}${number > databases.length ? ', …' : ''}), so its earlier backups do not expire`,
+    (_, { slot }) =>
+      `restore an earlier backup: ${restoreCommand(slot)} ID. To keep the other databases as they are, copy the data from it: photoncloud-ctl explain restore-rows. After that, or to do without the data: photoncloud-ctl volume start-empty ${slot}`,
+  ),
   path_not_restored: row(
     { path: 'text', node: 'text' },
     ({ node, path }) => `${path} is in no backup, and is missing or empty on node ${node}`,
@@ -205,7 +213,7 @@ export const backupReasons = {
     (_, { problem, volume }) =>
       problem === undefined
         ? 'nothing'
-        : `get the missing data from another backup, before that expires. To list the backups: photoncloud-ctl backup list ${volume}`,
+        : `get the missing data from another backup. To list the backups: photoncloud-ctl backup list ${volume}`,
   ),
   // Events.
   data_backed_up: fact(

@@ -167,6 +167,17 @@ export type BackupContent = 'files' | 'dump' | 'sqlite' | 'stopped';
  */
 export type MissingDatabases = string;
 /**
+ * Databases of one server.
+ *
+ * @maxItems 100
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "database_names".
+ *
+ * Items: Its name in the server.
+ */
+export type DatabaseNames = string[];
+/**
  * A SHA-256 in lower-case hex.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -375,6 +386,14 @@ export type KnownDatabases1 = KnownDatabase[];
  */
 export type WrittenVolumes = string[];
 /**
+ * Databases of one server.
+ *
+ * @maxItems 100
+ *
+ * Items: Its name in the server.
+ */
+export type DatabaseNames1 = string[];
+/**
  * `ID` and `VERSION_ID` of /etc/os-release, as the agent reports them: `debian 12`.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -470,6 +489,14 @@ export type Arch = string;
  */
 export type OrderStep = 'prepare' | 'copy' | 'final' | 'commit' | 'abort' | 'mark' | 'delete';
 /**
+ * Databases of one server.
+ *
+ * @maxItems 100
+ *
+ * Items: Its name in the server.
+ */
+export type DatabaseNames2 = string[];
+/**
  * More names under which the services of the same `stack` reach this one. An underscore in a name is like a hyphen. In a stack with access to a machine, a name with a dot needs a grant.
  *
  * @maxItems 32
@@ -545,6 +572,14 @@ export type OldContainers = {
    */
   has_kept_hostname?: boolean;
 }[];
+/**
+ * Databases of one server.
+ *
+ * @maxItems 100
+ *
+ * Items: Its name in the server.
+ */
+export type DatabaseNames3 = string[];
 /**
  * Containers of Docker Compose, as they were before a takeover.
  *
@@ -2488,6 +2523,16 @@ export interface Backup {
    */
   was_cancelled?: boolean;
   /**
+   * A restore has left the slot without some of its databases. All backups until then stay, until a user decides.
+   */
+  missing?: {
+    databases: DatabaseNames;
+    /**
+     * When the slot was restored.
+     */
+    since: string;
+  };
+  /**
    * When the repository last had a new snapshot of another cluster. Earlier snapshots stay for 90 days from then.
    */
   second_writer_at?: string;
@@ -3508,6 +3553,10 @@ export interface DatabaseChange {
      * Instead of a move: the only database that is restored.
      */
     database?: string;
+    /**
+     * The superuser loads `database`, and so runs the code of its app.
+     */
+    is_trusted?: boolean;
     /**
      * The revision of the store at which the move had ended. The jobs of the databases run after it.
      */
@@ -4544,6 +4593,7 @@ export interface Move {
      * Damaged files are left out.
      */
     skips_damaged?: boolean;
+    trusted_databases?: DatabaseNames1;
     /**
      * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
      */
@@ -5403,6 +5453,7 @@ export interface OrderStatus {
    * After a backup: an interrupted run of this order has saved a snapshot too.
    */
   was_repeated?: boolean;
+  missing_databases?: DatabaseNames2;
   /**
    * After a verification: whether the backup has databases, and each has loaded or passed its check.
    */
@@ -8373,6 +8424,7 @@ export interface VolumeOrder {
    * For `restore`: the agent leaves out the files that a repair has found damaged.
    */
   skips_damaged?: boolean;
+  trusted_databases?: DatabaseNames3;
   /**
    * For `verify`: work on the repository, in place of a verification.
    */
@@ -8507,6 +8559,7 @@ export interface OrderStatus1 {
    * After a backup: an interrupted run of this order has saved a snapshot too.
    */
   was_repeated?: boolean;
+  missing_databases?: DatabaseNames2;
   /**
    * After a verification: whether the backup has databases, and each has loaded or passed its check.
    */

@@ -1,4 +1,4 @@
-// Reasons that are about the upgrades and rotations of database servers.
+// Reasons that are about the upgrades, rotations and restores of database servers.
 import { fact, row } from '#model/core/reason-row.ts';
 
 export const databaseReasons = {
@@ -10,6 +10,12 @@ export const databaseReasons = {
   database_changed: fact(
     { service: 'text', work: 'text' },
     ({ service, work }) => `the ${work} of ${service} has succeeded`,
+  ),
+  database_missing: row(
+    { database: 'text', server: 'text' },
+    ({ database, server }) => `the server ${server} was restored without its database ${database}`,
+    (_about, { server }) =>
+      `an operator must restore it, or do without it. For the choices: photoncloud-ctl why ${server}`,
   ),
   database_change_failed: row(
     { service: 'text', problem: 'text' },

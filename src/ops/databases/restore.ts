@@ -34,6 +34,8 @@ export interface DatabaseRestoreInput {
   as?: string | undefined;
   /** Only this database is restored, as `listDatabases` names it. */
   database?: string | undefined;
+  /** If it names `database`, the superuser loads that, and so runs the code of its app. */
+  trust?: string[] | undefined;
   /** The caller confirms that the machine of a lost node is off. */
   isMachineOff?: boolean | undefined;
   /** The caller confirms that older data replaces the data in use. */
@@ -67,9 +69,18 @@ export async function startDatabaseRestore(
   const source = await readServer(context, input.server);
   const { name: from, resources = {}, stack } = source.service;
   const name = as === undefined ? from : stack === undefined ? as : `${stack}-${as}`;
-  const restore = { at, ...(as !== undefined && { from }), ...(database !== undefined && { database }) };
+  const isTrusted = database !== undefined && input.trust?.includes(database);
+  const restore = {
+    at,
+    ...(as !== undefined && { from }),
+    ...(database !== undefined && { database }),
+    ...(isTrusted && { is_trusted: true }),
+  };
   const isSame = ({ restore: open }: DatabaseChange): boolean =>
-    open?.at === at && open.from === restore.from && open.database === database;
+    open?.at === at &&
+    open.from === restore.from &&
+    open.database === database &&
+    open.is_trusted === restore.is_trusted;
   const last = await readLastChange(context, name, isSame);
   const started = (change: RequestedChange, warnings: string[] = []): StartedRestore => ({
     ...change,

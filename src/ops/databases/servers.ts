@@ -27,6 +27,8 @@ import {
   withAllowedStack,
 } from '#plan/databases/records.ts';
 import { archiveFindings, type RestoreWindow, windowsOf } from '#plan/backups/archives.ts';
+import { missingFindings } from '#plan/backups/missing-databases.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import { changeFailure, describeChange, explainChange } from '#plan/databases/change.ts';
 import { type DatabaseRestore, databaseRestoreOf } from '#plan/databases/restore-steps.ts';
 import { newPassword } from './provide.ts';
@@ -212,6 +214,8 @@ export interface ListedMember extends Pick<ServiceInstance, 'instance_id' | 'nod
 
 export interface ListedDatabase {
   database: string;
+  /** A restore of the server has left it out, or has loaded only a part of it. */
+  is_missing?: true;
   /** Creates it. */
   job: string;
   /** Empty if its apps were deleted. */
@@ -237,6 +241,8 @@ export interface ListedServer {
   members?: ListedMember[];
   /** Why its last upgrade, rotation or restore has failed. */
   problem?: string;
+  /** Which databases its last restore has left out, and what to do. */
+  missing?: { message: string; advice: string };
   /** Its upgrade, rotation or restore that is under way, or has succeeded within the last day. */
   change?: string;
   /** Its last change, if that is a restore of one database. Earlier ones are not recorded. */
@@ -253,12 +259,13 @@ export interface ListedServer {
 /** Lists the database servers and their databases. Needs no controller. @role viewer for stacks */
 export async function listDatabases(context: OpContext): Promise<ListedServer[]> {
   await checkExists(context);
-  const [services, found, changes, archives, targets] = await Promise.all([
+  const [services, found, changes, archives, targets, backups] = await Promise.all([
     readRecords(context, 'service'),
     listKind(context, 'service-status'),
     readRecords(context, 'database-change'),
     readRecords(context, 'archive'),
     readRecords(context, 'backup-target'),
+    readRecords(context, 'backup'),
   ]);
   const backupTargets = new Map(targets.map((record) => [record.name, { record }]));
   const statuses = new Map(found.map((one) => [keyIdsOf(one)[0], recordIn(one)]));
@@ -300,8 +307,11 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
         ? `it gets replicas; see: photoncloud-ctl why ${service.name}`
         : undefined;
     const text = adding ?? (change && describeChange(change, context.clock.now()));
+    const backup = backups.find((one) => one.service === service.name && one.stack === service.stack);
+    const [missing] = backup ? missingFindings(backup) : [];
     const databases = databasesOn(service, services).map((one) => ({
       database: sqlNameOf(one),
+      ...(backup?.missing?.databases.includes(sqlNameOf(one)) && { is_missing: true as const }),
       job: jobNameOf(one),
       services: consumersOfDatabase(one, services).map(({ name }) => name),
       ...(one.stack !== undefined && { stack: one.stack }),
@@ -319,6 +329,7 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
       ...(members && { members }),
       ...(restore && { restore }),
       ...(problem !== undefined && { problem }),
+      ...(missing && { missing: { message: missing.message, advice: adviceOn(missing.reason, {}, missing.details) } }),
       ...(text !== undefined && { change: text }),
       windows: windowsOf(own, { backupTargets }),
       archive_problems: own

@@ -6,12 +6,19 @@ import type { OpContext } from '#ops/core/context.ts';
 import { checkGranted } from '#ops/write/grants.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import { type Server, serverOf } from '#plan/databases/records.ts';
-import { planDatabaseUpgrade, upgradeOf } from '#plan/databases/upgrade.ts';
+import { planDatabaseUpgrade, upgradeOf, type UpgradeRequest } from '#plan/databases/upgrade.ts';
 import { readServer, unknownImage, wholeImage } from './servers.ts';
 import { writeJobs } from './steps.ts';
 import { readLastChange, requestChange } from './change.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { whyNoReplicas } from '#plan/databases/replicas.ts';
+
+export interface DatabaseUpgradeInput {
+  server: string;
+  image: string;
+  /** The load may give the apps of these databases the rights of the server's administrator. */
+  trust?: string[] | undefined;
+}
 
 /** The result of `startDatabaseUpgrade`. */
 export interface StartedUpgrade {
@@ -29,7 +36,7 @@ export interface StartedUpgrade {
  */
 export async function startDatabaseUpgrade(
   context: OpContext,
-  { server: name, ...input }: { server: string; image: string },
+  { server: name, trust, ...input }: DatabaseUpgradeInput,
 ): Promise<StartedUpgrade> {
   const image = wholeImage(input.image);
   const server = await readServer(context, name);
@@ -45,11 +52,16 @@ export async function startDatabaseUpgrade(
     });
   if (!isBegun && server.image === image) return { image, under_way: false };
   const id = context.random.hex(3);
-  if (!isBegun) await writeUpgradeJobs(context, server, image, id);
+  if (!isBegun) await writeUpgradeJobs(context, server, image, { id, trusted: trust });
   return { image, ...(await requestChange(context, server.service, last, { request_id: id, upgrade: { image } })) };
 }
 
-async function writeUpgradeJobs(context: OpContext, from: Server, image: string, id: string): Promise<void> {
+async function writeUpgradeJobs(
+  context: OpContext,
+  from: Server,
+  image: string,
+  request: UpgradeRequest,
+): Promise<void> {
   const { name, run, stack, stopped } = from.service;
   const refusal = (why: string): PhotonError =>
     new PhotonError('invalid_argument', `could not upgrade from ${from.image} to ${image}: ${why}`, {
@@ -65,7 +77,7 @@ async function writeUpgradeJobs(context: OpContext, from: Server, image: string,
   const start = stack === undefined ? editCommand('service', name) : `photoncloud-ctl stack start ${stack}`;
   if (stopped) throw refusal(`it is stopped. Start it first: ${start}`);
   const node = (await readRecord(context, 'volume', [name, '0']))?.node_id;
-  const upgrade = node === undefined ? undefined : planDatabaseUpgrade(from, to, { id, node });
+  const upgrade = node === undefined ? undefined : planDatabaseUpgrade(from, to, { ...request, node });
   if (!upgrade) throw refusal('it has no data in a volume of a node');
   await checkGranted(context, upgrade.server);
   await writeJobs(context, [upgrade.dump, upgrade.load]);

@@ -4,6 +4,7 @@
 import { restoreToTimeCommand } from '#model/core/commands.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseRestoreTime } from '#ops/core/time-options.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -43,6 +44,8 @@ export interface RestoreInput {
   as?: string | undefined;
   /** Leaves out the damaged files of the backup. */
   skipDamaged?: boolean | undefined;
+  /** The load may give the apps of these databases the rights of the server's administrator. */
+  trust?: string[] | undefined;
   /** The caller confirms that the machine of a lost node is off. */
   isMachineOff?: boolean | undefined;
   /** The caller confirms that older data replaces the data in use. */
@@ -143,6 +146,7 @@ async function startRestore(
     to,
     is_source_off: input.isMachineOff,
     skips_damaged: input.skipDamaged,
+    trusted_databases: input.trust,
   };
   const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
   const [planning, moves] = [createContext(snapshot), [] as Move[]];
@@ -204,5 +208,6 @@ function isSame({ desired, restore, service, slot, to }: Move, request: RestoreR
   const isSameBackup =
     snapshot === request.snapshot && restore.at === request.at && (request.target ?? target) === target;
   const isSameWay = restore.as === request.as && !restore.skips_damaged === !request.skips_damaged;
-  return isSameBackup && isSameWay && restore.revision === request.revision;
+  const hasSameRights = sameJson(restore.trusted_databases ?? [], request.trusted_databases ?? []);
+  return isSameBackup && isSameWay && hasSameRights && restore.revision === request.revision;
 }

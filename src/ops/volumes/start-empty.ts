@@ -1,9 +1,9 @@
-// Lets a service start although its node lacks its data, or on a new database.
+// Lets a service start although its node lacks its data, on a new database, or without some of its databases.
 // Guarantees: changes no file, and abandons only the copies that an instance or `install --restore` reports as missing.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import type { Assignment, ServiceInstance, Volume } from '#model/core/generated.ts';
+import type { Assignment, Backup, ServiceInstance, Volume } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -12,6 +12,9 @@ import { changeRecord } from '#ops/store/change.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { slotsNamed } from '#ops/backups/backups.ts';
 import type { OpContext } from '#ops/core/context.ts';
+import { createRun } from '#ops/jobs/runs.ts';
+import { recordsIn } from '#plan/databases/change.ts';
+import { databasesOn, jobNameOf, sqlNameOf } from '#plan/databases/records.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { withMissingPaths } from '#plan/install/recovery/total-loss.ts';
 import { copiesOf, uncheckedCopy } from '#plan/volumes/copy-ids.ts';
@@ -24,14 +27,16 @@ export interface StartedEmpty {
   node_id: string;
   /** Empty if the slot has accepted a new database instead. */
   volumes: string[];
+  /** The databases that a restore has left out, if the slot does without those instead. */
+  databases?: string[];
   /** The id of the last backup with that data. Later backups lack it. */
   last_backup?: string;
 }
 
 /**
- * Lets a slot start without its missing data, or on a new database. `slots`: `SERVICE`, `SERVICE/SLOT`, or a path that
- * `install --restore` has listed. Throws `invalid_argument` unless that path is missing, or exactly one of these slots
- * waits for such a decision.
+ * Lets a slot start without its missing data, or on a new database, or continue without the databases that a restore
+ * has left out. `slots`: `SERVICE`, `SERVICE/SLOT`, or a path that `install --restore` has listed. Throws
+ * `invalid_argument` unless that path is missing, or exactly one of these slots waits for such a decision.
  * @role operator, changes
  */
 export async function startEmpty(context: OpContext, { slots }: { slots: string }): Promise<StartedEmpty> {
@@ -44,6 +49,9 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
       (slot === undefined || String(one.slot) === slot) && (missingCopies(one).length > 0 || hasNewDatabase(one)),
   );
   const [first] = waiting;
+  const backups = tables.backups.get(service)?.values() ?? [];
+  const partial = [...backups].find(({ record }) => record.missing && (slot ?? record.slot) === record.slot);
+  if (!first && partial) return abandonDatabases(context, tables, partial.record);
   if (!first)
     throw new PhotonError(
       'invalid_argument',
@@ -101,6 +109,18 @@ async function acceptNewDatabase(
   }));
   const [last] = backupOf(tables, { service, slot })?.snapshots ?? [];
   return { node_id: node, volumes: [], ...(last && { last_backup: last.id }) };
+}
+
+/** Lets the backups with a slot's missing databases expire. A server of `db create` gets empty ones in their place. */
+async function abandonDatabases(context: OpContext, tables: ClusterTables, backup: Backup): Promise<StartedEmpty> {
+  const { databases = [] } = backup.missing ?? {};
+  const server = tables.services.get(backup.service)?.record;
+  const managed = server ? databasesOn(server, recordsIn(tables.services)) : [];
+  for (const database of managed)
+    if (databases.includes(sqlNameOf(database))) await createRun(context, jobNameOf(database));
+
+  await changeRecord(context, 'backup', [backup.service, backup.slot], ({ missing: _missing, ...record }) => record);
+  return { node_id: backup.node_id, volumes: [], databases };
 }
 
 /** Ends the wait of all services for a bind mount that `install --restore` has found missing or empty. */

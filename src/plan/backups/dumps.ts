@@ -58,23 +58,35 @@ export function loadedPatternsOf(kind: DatabaseKind): string[] {
   return kind === 'redis' ? ['*.rdb', '*.aof', 'appendonlydir'] : ['*'];
 }
 
+const trustAdvice = 'if it only lacks a right, and you trust its app, restore or upgrade with --trust DATABASE';
+
 const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`;
 
-function preambleOf(kind: DatabaseKind, run: Run, dump: string): string {
+/** What a load may do beyond the rights of each database's owners (ADR 48). */
+export interface LoadRights {
+  /** The databases whose apps the server's administrator trusts. */
+  trusted?: readonly string[] | undefined;
+  /** The loaded server is deleted afterwards, and no client reaches it. */
+  isScratch?: boolean;
+}
+
+function preambleOf(kind: DatabaseKind, run: Run, dump: string, { isScratch, trusted = [] }: LoadRights = {}): string {
   const [usual, options] = scripts[kind].port;
   const port = optionOf(run, options, /\d+/) ?? (kind === 'postgres' ? `\${PGPORT:-${usual}}` : usual);
   return `port=${port} directory=${quoted(dataDirectoryOf(kind, run) ?? '')} dump=${quoted(dump)}
     value() { eval "file=\\\${$1_FILE:-} text=\\\${$1:-}"; if [ "$file" ]; then cat "$file"; else printf %s "$text"; fi; }
     loaded() { has_loaded=1; }
-    failed() { failures="\${failures:+$failures; }$1"; }
-    has_loaded= failures=`;
+    failed() { failures="\${failures:+$failures; }$1"; outcomes=$(printf '%s\\n' \${outcomes:+"$outcomes"} "\${2:-other}"); }
+    trusts() { printf '%s\\n' "$trusted" | grep -qaxF -e "$1"; }
+    advice() { [ "$is_scratch" ] || ! printf '%s\\n' "$outcomes" | grep -qa '^untrusted ' || echo '; ${trustAdvice}'; }
+    has_loaded= failures= outcomes= trusted=${quoted(trusted.join('\n'))} is_scratch=${isScratch ? 1 : ''}`;
 }
 
-const reportFailures = `[ -z "$failures" ] || { printf '%s\\n' "$failures" >&2; [ "$has_loaded" ] && exit ${partialCode}; exit 1; }`;
+const reportFailures = `[ -z "$failures" ] || { printf '%s\\n' "$failures$(advice)" >&2; [ "$has_loaded" ] && exit ${partialCode}; exit 1; }`;
 
 /** Returns a script that dumps a running server into `directory`, or loads a new one from there. */
-export function scriptFor(kind: DatabaseKind, step: 'dump' | 'load', directory: string): string {
-  return [preambleOf(kind, {}, directory), scripts[kind].login, scripts[kind][step], reportFailures].join('\n');
+export function scriptFor(kind: DatabaseKind, step: 'dump' | 'load', directory: string, rights?: LoadRights): string {
+  return [preambleOf(kind, {}, directory, rights), scripts[kind].login, scripts[kind][step], reportFailures].join('\n');
 }
 
 /** Returns a script of `scripts/archive.ts`, which logs in as a dump does. `variables`: its input. */
@@ -118,18 +130,19 @@ const mostStartTries = 3000;
 
 /**
  * Returns the load, which for a known kind runs beside a new server. An own dump has none by default, because its
- * format is unknown.
+ * format is unknown. `failuresIn` reads the output of a default load.
  */
 export function loadOf(
   { backup = {}, run }: OrderApp,
   kind: DatabaseKind | undefined,
   isOwnDump: boolean,
+  rights?: LoadRights,
 ): Work | undefined {
   const own = isOwnDump ? backup.load : undefined;
   if (!kind || (isOwnDump && !own)) return own && { command: own };
   const { load, login, prepare = '', ready, server = '"$@"' } = scripts[kind];
   // Only as the first process of a container does `kill -1` reach nothing but the server.
-  const script = `${preambleOf(kind, run, dumpMount.directory)}
+  const script = `${preambleOf(kind, run, dumpMount.directory, rights)}
     [ $$ = 1 ]
     start() {
       ${server} </dev/null >/tmp/server.log 2>&1 &
@@ -146,8 +159,28 @@ export function loadOf(
     start "$@"
     ${own ? `${own.map(quoted).join(' ')} <"$dump/${dumpMount.file}"` : load}
     stop
+    printf %s "$outcomes"
     ${reportFailures}`;
   return { script };
+}
+
+/** What a load has left undone. */
+export interface LoadFailures {
+  /** The databases that the server lacks, as a whole or in part. */
+  missing: string[];
+  /** Those of them that may load if they are trusted. Empty if anything else has failed too. */
+  untrusted: string[];
+}
+
+/** The caller of a load keeps only so much of its output. */
+export const maxLoadOutput = 65_536;
+
+/** Returns the failures that a default load has printed at its end. */
+export function failuresIn(output: string): LoadFailures {
+  const lines = output.split('\n').map((line) => /^(missing|untrusted) (.+)$/s.exec(line) ?? []);
+  const missing = lines.flatMap(([, , name]) => name ?? []);
+  const lacksOnlyRights = output.length < maxLoadOutput && lines.every(([, outcome]) => outcome === 'untrusted');
+  return { missing, untrusted: lacksOnlyRights ? missing : [] };
 }
 
 type AppFields = Pick<Assignment, 'image_digest' | 'resources' | 'revision' | 'run' | 'service' | 'slot' | 'stack'>;

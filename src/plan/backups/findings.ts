@@ -8,6 +8,7 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { EventNote } from '#plan/core/event.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { damageFindings } from './damage.ts';
+import { missingFindings } from './missing-databases.ts';
 import type { Snapshot } from './retention.ts';
 import { secondWriterFindings } from './second-writer.ts';
 
@@ -84,7 +85,12 @@ export function backupFindings(record: Backup, nowMs: number): ExplainedReason[]
     if (record.running?.task === task || record.prune || nowMs - (parseTimestamp(due) ?? nowMs) <= graceMs) return [];
     return [{ ...explain(`data_${task}_overdue`, { slot, due, problem: record.obstacle }), since: due }];
   });
-  const found = [...damageFindings(record), ...secondWriterFindings(record, nowMs), ...attempts];
+  const found = [
+    ...missingFindings(record),
+    ...damageFindings(record),
+    ...secondWriterFindings(record, nowMs),
+    ...attempts,
+  ];
   const { ended_at: since, warning: problem } = (record.due_at !== undefined && record.backup) || {};
   return problem === undefined ? found : [...found, { ...explain('data_backup_warning', { slot, problem }), since }];
 }

@@ -767,6 +767,26 @@ test('a dump that lacks a database is a failure, and the last backup with each d
   assert.ok(!cluster.problems().includes('data_backup_failed'));
 });
 
+test('while a restore has left out a database, the backups from before it stay, and later ones expire', () => {
+  const cluster = new RemoteCluster();
+  const missing = { databases: ['shop'], since: timestamp(cluster.nowMs) };
+  const saveDaily = (days: number): void => {
+    for (let day = 0; day < days; day++) {
+      cluster.run(24 * hourS);
+      cluster.save();
+    }
+  };
+  cluster.put('backup', { ...cluster.record(), missing }, 'db', '0');
+  saveDaily(6);
+  assert.deepEqual([cluster.problems(), cluster.ids().at(-1)], [['databases_not_restored'], '00000001']);
+  assert.ok(cluster.deleted.includes('00000002'));
+
+  const { missing: _missing, ...decided } = cluster.record();
+  cluster.put('backup', decided, 'db', '0');
+  saveDaily(1);
+  assert.deepEqual([cluster.problems(), cluster.deleted.includes('00000001')], [[], true]);
+});
+
 test('why says that a failed verification is retried, also once the retry is due and while it runs', () => {
   const cluster = new Cluster();
   const next = (): string => {

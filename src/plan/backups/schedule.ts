@@ -16,6 +16,7 @@ import { verifiedSlotOf } from './archives.ts';
 import { advanceAttempt } from './backup-and-verify.ts';
 import { awaitsMaintenance, isDamaged, placeOf } from './damage.ts';
 import { isOwnAt, withOwnRepository } from './inherited.ts';
+import { precedesLoss } from './missing-databases.ts';
 import { minRetentionDaysOf, type Snapshot, surplusSnapshots, withLastOf } from './retention.ts';
 import { planPrunes } from './prune.ts';
 import { isInherited, previousPathsOf, repositoryOf, repositoryPathOf } from './repository.ts';
@@ -326,6 +327,8 @@ function planStart(
   const marked = withLastOf(record, volumes);
   const isOnlyCopy = (old: Snapshot): boolean =>
     marked.some((one) => one.id === old.id && one.last_of?.some((source) => subject.volume.sources.includes(source)));
+  const stays = (old: Snapshot): boolean =>
+    isOnlyCopy(old) || precedesLoss(record, old) || isSpared(record, parseTimestamp(old.at) ?? 0, nowMs);
   const order: VolumeOrder = {
     node_id: node,
     order_id: id,
@@ -343,7 +346,7 @@ function planStart(
             { keep: subject.settings.keep, minDays: minRetentionDaysOf(target) },
             nowMs,
             backupBeforeUpdate(tables, service),
-          ).flatMap((one) => (isOnlyCopy(one) || isSpared(record, parseTimestamp(one.at) ?? 0, nowMs) ? [] : one.id)),
+          ).flatMap((one) => (stays(one) ? [] : one.id)),
           ...(stops && { step: 'prepare' }),
         }),
   };

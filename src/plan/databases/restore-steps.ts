@@ -8,6 +8,7 @@ import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
 import { archivesOf, msOf, outsideWindow, type Point, pointOf, replayOf } from '#plan/backups/archives.ts';
 import { failedRestoreWrites } from '#plan/backups/damage.ts';
+import { afterRestoreOf } from '#plan/backups/missing-databases.ts';
 import { approachOf } from '#plan/backups/slot-data.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
@@ -168,6 +169,9 @@ function followOrder(context: PlanContext, at: Restoring, database: string): Ste
   if (order) {
     const { node_id: node, status } = order.record;
     const [problem, writes] = [orderProblemOf(order.record), [remove(order)]];
+    const backup = tables.backups.get(change.service)?.get('0');
+    if (status?.state === 'done' && backup?.record.missing)
+      writes.push(replace(backup, afterRestoreOf(backup.record, database, restore.at)));
     if (status?.state === 'done') return { ...ending(change), writes };
     if (status?.state === 'failed')
       return {
@@ -195,6 +199,7 @@ function followOrder(context: PlanContext, at: Restoring, database: string): Ste
     order_id: id,
     task: 'replay',
     ...replayOf(point, work),
+    ...(restore.is_trusted && { trusted_databases: [database] }),
   });
   return { change, writes: [{ key: context.key('volume-order', record.node_id, id), record, expect: 0 }] };
 }

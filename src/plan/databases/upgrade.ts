@@ -2,7 +2,7 @@
 // waits for it. Pure.
 // Guarantees: no client reaches the server of a job. A job that runs a second time fails before it changes a file.
 import type { Run, Service } from '#model/core/generated.ts';
-import { initDirectory, scriptFor } from '#plan/backups/dumps.ts';
+import { initDirectory, type LoadRights, scriptFor } from '#plan/backups/dumps.ts';
 import { dataVolumeOf, type Server, volumeNameOf } from './records.ts';
 import { marker } from '#model/databases/marker.ts';
 import { replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
@@ -35,14 +35,19 @@ trap 'code=$?; kill $server; wait $server || code=1; exit $code' EXIT
 ${work}`;
 }
 
+export interface UpgradeRequest extends Pick<LoadRights, 'trusted'> {
+  /** Makes the names unique. */
+  id: string;
+}
+
 /**
- * Plans the jobs and the server of an upgrade; undefined if the server has no volume at its data directory. `id` makes
- * the names unique; `node` has the data.
+ * Plans the jobs and the server of an upgrade; undefined if the server has no volume at its data directory. `node` has
+ * the data.
  */
 export function planDatabaseUpgrade(
   from: Server,
   to: Server,
-  { id, node }: { id: string; node: string },
+  { id, node, trusted }: UpgradeRequest & { node: string },
 ): Upgrade | undefined {
   const { engine, service } = from;
   const previous = dataVolumeOf(from);
@@ -86,7 +91,7 @@ export function planDatabaseUpgrade(
   );
   // A server initializes only an empty directory.
   const fill = kind
-    ? besideServer(to, scriptFor(kind, 'load', '/tmp/dump'))
+    ? besideServer(to, scriptFor(kind, 'load', '/tmp/dump', { trusted }))
     : `cp -a /tmp/dump/. ${target}\n${besideServer(to, '')}`;
   const load = jobOf('load', `mv ${target}/dump /tmp/\n${fill}`, {
     image: to.image,

@@ -36,6 +36,7 @@ export interface RestoreRequest extends SlotId {
   revision?: string | undefined;
   is_source_off?: boolean | undefined;
   skips_damaged?: boolean | undefined;
+  trusted_databases?: string[] | undefined;
   /** It leaves out the paths of `isUnsavedPath`: the caller checks those. */
   needs_all?: true;
 }
@@ -160,6 +161,7 @@ export function requestRestore(
     ...(request.archive && { archive: request.archive }),
     ...(as !== undefined && { as }),
     ...(request.skips_damaged && { skips_damaged: true }),
+    ...(request.trusted_databases && { trusted_databases: request.trusted_databases }),
     ...(revision !== undefined && { revision }),
     ...(revision !== undefined && running !== undefined && running !== revision && { held_revision: running }),
     ...(leaves && !isAlive && { is_source_off: true }),

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
+import { timestamp } from '#model/core/time.ts';
+import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { explain } from '#plan/explain/why/why.ts';
@@ -74,6 +76,23 @@ test('a restore that fails, or goes to a new volume, stops nothing and changes n
   cluster.restore();
   cluster.settle();
   assert.deepEqual([phases(cluster), state(), cluster.orders()], [['done', 'failed'], before, []]);
+});
+
+test('a database that a restore leaves out is missing for its app, until an earlier backup is restored in place', () => {
+  const appOf = (name: string) => serviceOf(name, { databases: [{ server: 'db', env: 'URL' }] });
+  const cluster = new RestoringCluster([withData('db'), appOf('shop'), appOf('wiki')]);
+  const restore = (at: string, missing: string[], request = {}): unknown[] => {
+    cluster.result = { snapshot: { id: '4bba301e', at, content: 'dump' }, missing_databases: missing };
+    cluster.restore(request);
+    cluster.wait(60);
+    return ['shop', 'wiki'].map((name) => cluster.status(name)?.conditions[0]?.type);
+  };
+  const [earlier, none, ofShop] = [timestamp(cluster.nowMs), [undefined, undefined], ['database_missing', undefined]];
+  assert.deepEqual(restore(earlier, ['app_shop'], { as: 'copy' }), none);
+  assert.deepEqual(restore(earlier, ['app_shop']), ofShop);
+  assert.deepEqual(restore(timestamp(cluster.nowMs), []), ofShop, 'a later backup lacks it too');
+  assert.deepEqual(restore(earlier, [], { as: 'other' }), ofShop);
+  assert.deepEqual(restore(earlier, []), none);
 });
 
 test('with a revision, its image loads the data, and the newer one never starts on it', () => {

@@ -16,6 +16,7 @@ import { outsideWindow, pointOf, replayOf } from '#plan/backups/archives.ts';
 import { failedRestoreWrites, isAt, isDue, placeOf } from '#plan/backups/damage.ts';
 import { orderAppOf } from '#plan/backups/dumps.ts';
 import { mayLackBackups } from '#plan/backups/findings.ts';
+import { afterRestore } from '#plan/backups/missing-databases.ts';
 import type { Snapshot } from '#plan/backups/retention.ts';
 import { isRemote, previousPathsOf, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { whyNotLoaded } from '#plan/backups/slot-data.ts';
@@ -26,6 +27,7 @@ import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { runningUsers } from '#plan/volumes/holds.ts';
+import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { mostSources } from '#model/volumes/slot-volumes.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
 import { expectedOn, withNewCopies, withoutCopies } from '#plan/volumes/copies.ts';
@@ -250,6 +252,8 @@ function orderOf(
     }),
     ...(chosen === undefined ? at !== undefined && { at } : { snapshot: chosen }),
     ...(restore.skips_damaged && { skips_damaged: true }),
+    // The server of another part may have a database of the same name.
+    ...(restore.trusted_databases && part.service === move.service && { trusted_databases: restore.trusted_databases }),
     // No node has the built images after a total loss, and no instance runs that a missing image would keep stopped.
     ...(restore.needs_all && { images: [] }),
     // An old backup of the cluster may name a snapshot that is deleted.
@@ -315,10 +319,11 @@ function newestRecorded(tables: ClusterTables, part: RestorePart, at: string | u
 export function whyNotNewest(tables: ClusterTables, { restore }: Move): Obstacle | undefined {
   const [part] = restore?.parts ?? [];
   const newest = part && newestRecorded(tables, part, undefined);
-  if (!part || newest?.lacks === undefined) return undefined;
+  // With the ID of a dump, the restore would not search for later WAL.
+  if (!part || newest?.lacks === undefined || restore?.awaits_search) return undefined;
 
   const complete = backupOf(tables, part)?.snapshots.find(
-    ({ found_at: foundAt, lacks }) => lacks === undefined && foundAt === undefined,
+    ({ failed_at: failedAt, found_at: foundAt, lacks }) => (lacks ?? foundAt ?? failedAt) === undefined,
   );
   const anyway = `to get a server without it, add the ID ${newest.id} to the command`;
   return {
@@ -394,6 +399,19 @@ function recordAfter(
   };
 }
 
+/** Returns the writes that record which databases the restored slots lack. */
+function missingDatabaseWrites({ context }: Step, orders: readonly Entry<VolumeOrder>[]): RecordWrite[] {
+  const { nowMs, tables } = context.snapshot;
+  return orders.flatMap(({ record: { app, status } }) => {
+    // All members of a server have the data of its slot 0.
+    const slot = replicatedVolumeOf(app?.run) ? 0 : app?.slot;
+    const entry = tables.backups.get(app?.service ?? '')?.get(String(slot));
+    if (!entry) return [];
+    const record = afterRestore(entry.record, status, nowMs);
+    return sameJson(record, entry.record) ? [] : replace(entry, record);
+  });
+}
+
 function switchOver(step: Step, restore: Restore, group: Group, orders: readonly Entry<VolumeOrder>[]): Move {
   const { context, move } = step;
   const { nowMs, tables } = context.snapshot;
@@ -424,6 +442,7 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
     if (before && sameJson(before.record, after)) guards.push({ key, modRevision: before.modRevision });
     else writes.push({ key, record: after, expect: before?.modRevision ?? 0 });
   }
+  if (restore.as === undefined) writes.push(...missingDatabaseWrites(step, orders));
   const owner = tables.services.get(move.service)?.record;
   // The other members clone the restored data.
   for (const entry of owner && restore.as === undefined ? replicaCopiesOf(tables, owner) : [])

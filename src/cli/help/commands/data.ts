@@ -76,7 +76,7 @@ export const dataTexts: CommandTexts = {
   },
   'volume start-empty': {
     summary: 'start a service although its data is missing',
-    text: 'Start a service without its missing data, or let it continue with the new database that it has created. No file is deleted. To continue with a backup instead, use `backup restore`.',
+    text: 'Start a service without its missing data, or let it continue with the new database that it has created, or without the databases that a restore has left out. No file is deleted. To continue with a backup instead, use `backup restore`.',
     args: { slots: 'SERVICE, SERVICE/SLOT, or a path that `install --restore` has named' },
     examples: { 'Accept the loss of a volume': 'volume start-empty shop-db' },
     guides: ['recover-volumes'],

@@ -62,7 +62,13 @@ function Details(server: Server) {
             </Empty>
           }
           columns={[
-            { title: 'Database', kind: 'detail', cell: ({ database }) => <strong>{database}</strong> },
+            {
+              title: 'Database',
+              kind: 'detail',
+              cell: ({ database, is_missing: isMissing }) => (
+                <strong>{isMissing ? `${database} (missing)` : database}</strong>
+              ),
+            },
             { title: 'Consumers', cell: ({ services }) => <ServiceLinks names={services} /> },
             { title: 'Actions', kind: 'actions', cell: (one) => <ConnectionString {...one} /> },
           ]}

@@ -162,8 +162,9 @@ is_done=$(oid_of "$kept"); [ -z "$is_done" ] || exit 0
 drop() { PGDATABASE=postgres sql -c 'SET client_min_messages = warning' -c 'DROP DATABASE IF EXISTS ${loadedName} WITH (FORCE)'; }
 drop; trap drop EXIT
 has_clients=1
+! trusts "$database" || trusted=${loadedName}
 ${postgres.load}
-[ -z "$failures" ] || { echo "the dump of $database did not load: $(grep -im 1 error: errors || head -n 1 errors)" >&2; exit 1; }
+[ -z "$failures" ] || { echo "the dump of $database did not load: $(grep -im 1 error: errors || head -n 1 errors)$(advice)" >&2; exit 1; }
 previous=$(oid_of "$database")
 sql <<SQL &
 BEGIN;

@@ -50,6 +50,11 @@ FROM information_schema.columns, (
 ) sequences WHERE ${isCurrent('table_schema')}
   AND locate(BINARY concat('val(', home, '.', name, ')'), regexp_replace(column_default, '(?s)''.*''', ' '))`;
 
+/** Prints the statements that let a loader use each sequence that the load has created so far. */
+const grantSequences = `SELECT concat('EXECUTE IMMEDIATE 0x', hex(concat('GRANT SELECT, INSERT ON ',
+  ${quoted('table_schema')}, '.', ${quoted('table_name')}, ' TO photoncloud_load$number@''127.0.0.1''')), ';')
+FROM information_schema.tables WHERE table_type = 'SEQUENCE' AND hex(table_schema) NOT IN (hex('mysql'), hex('sys'))`;
+
 const showCreate = `concat('SELECT ''', type, '''$end SHOW CREATE ', type, ' ', ${quoted('name')}, '$end')`;
 
 /**
@@ -353,14 +358,34 @@ create_views() {
   while missing=$(try_views | grep -ac ^ERROR) && { [ -z "$previous" ] || [ "$missing" -lt "$previous" ]; }; do previous=$missing; done
 }`;
 
+/**
+ * Loads the tables of a database through a loader with access to nothing else, but for the sequences in its file of
+ * grants. If that fails, a trusted database gets a retry with all sequences, and so does each one on a scratch server.
+ * A database that is left out is dropped again after each later one, which may have created a placeholder in it.
+ */
+const loadTables = String.raw`will_retry() { [ $step = tables ] && { [ "$is_scratch" ] || trusts "$name"; }; }
+tables() {
+  quote_name; drop="SET foreign_key_checks = 0; DROP DATABASE IF EXISTS $identifier" grants=$dump/$number.grants.sql code=0
+  printf '%s;\n' "$drop" | administer || exit
+  if [ $step = retries ]; then grants=sequences; sql -e "${grantSequences}" >sequences || exit
+  else
+    printf '%s;\n' "CREATE USER $(account $number) IDENTIFIED BY '$password'" "GRANT REFERENCES ON *.* TO $(account $number)" \
+      "GRANT ALL ON $pattern.* TO $(account $number)" | administer || exit
+    accounts="$(account $number), $accounts"
+  fi
+  { [ ! -s "$grants" ] || administer <"$grants"; } && (user=photoncloud_load$number; sql) ||
+    { code=1; will_retry || printf '%s;\n' "$drop" >>drops; }
+  [ ! -e drops ] || administer <drops || exit
+  return $code
+}`;
+
 // The accounts are loaded twice: definers must exist before their programs, and tables before the privileges on them.
 // Only root@localhost may grant PROXY (error 1698), and MariaDB keeps privileges on dropped objects (1054, 1146, 1305).
 // The accounts may change the password of root, so an administrator of our own continues. It lacks FILE, because a
-// view could probe any file with load_file(); so only the first load has the global privileges. Each database has a loader
-// with access to nothing else. No event may run: it could replace a suspended routine. MariaDB's image keeps the password of
-// its health check in a file. A database that is left out is dropped again after each later one, which may have created
-// a placeholder in it. Only accounts that are dumped as tables need FLUSH PRIVILEGES, which would hide an account with
-// a host name from the second load. MySQL has a binary log by default, and then refuses most functions.
+// view could probe any file with load_file(); so only the first load has the global privileges. No event may run: it
+// could replace a suspended routine. MariaDB's image keeps the password of its health check in a file. Only accounts
+// that are dumped as tables need FLUSH PRIVILEGES, which would hide an account with a host name from the second load.
+// MySQL has a binary log by default, and then refuses most functions.
 const load = String.raw`work=$(mktemp -d); cd "$work"; password=$(cat /proc/sys/kernel/random/uuid)
 check=$(sed -n 's/^password=//p' "$(sql -e 'SELECT @@datadir')/.my-healthcheck.cnf" 2>/dev/null || true)
 ${quoteName}
@@ -385,26 +410,20 @@ users --host=localhost --protocol=socket --socket="$(sql -e 'SELECT @@socket')"
 user=photoncloud_load MYSQL_PWD=$password accounts=$(account)
 ! has_grants || grep -av '^GRANT [A-Z ,_]* ON \*\.\* TO ' "$dump/users.sql" >users
 sql -e 'SET GLOBAL log_bin_trust_function_creators = 1' 2>/dev/null || true
-tables() {
-  quote_name; drop="DROP DATABASE IF EXISTS $identifier"
-  printf '%s;\n' "$drop" "CREATE USER $(account $number) IDENTIFIED BY '$password'" "GRANT REFERENCES ON *.* TO $(account $number)" \
-    "GRANT ALL ON $pattern.* TO $(account $number)" | administer || exit
-  accounts="$(account $number), $accounts"
-  grants=$dump/$number.grants.sql code=0
-  { [ ! -s "$grants" ] || administer <"$grants"; } && (user=photoncloud_load$number; sql) || { code=1; printf '%s;\n' "$drop" >>drops; }
-  [ ! -e drops ] || administer <drops || exit
-  return $code
-}
-for part in tables programs views; do
+${loadTables}
+for step in tables retries programs views; do
+  part=$step; [ $step != retries ] || part=tables
   if [ $part = views ]; then suspend_routines; create_views; fi
   number=0
   while IFS= read -r name; do
     file=$dump/$((number += 1)).$part.sql
-    [ -e "$file" ] && [ ! -e "$number.absent" ] || continue
+    [ -e "$file" ] && [ ! -e "$number.absent" ] && { [ $step != retries ] || [ -e "$number.retry" ]; } || continue
     $part <"$file" >/dev/null 2>errors && ! grep -aq ^ERROR errors && continue
-    state="without some of its $part"
-    if [ $part = tables ]; then : >"$number.absent"; state='left out'; fi
-    failed "the database $name is $state: $(grep -a ^ERROR errors | tail -n 1)"
+    if will_retry; then : >"$number.retry"; continue; fi
+    state="without some of its $part" outcome=
+    if [ $part = tables ]; then : >"$number.absent"; state='left out' outcome="missing $name"; fi
+    if [ $step = tables ] && grep -aq '^ERROR 114[26] ' errors; then outcome="untrusted $name"; fi
+    failed "the database $name is $state: $(grep -a ^ERROR errors | tail -n 1)" "$outcome"
   done <"$dump/databases"
 done
 while [ $number -gt 0 ]; do

@@ -1,6 +1,6 @@
 // Loads PostgreSQL from the files of `postgres-dump.ts`.
-// Guarantees: the superuser runs an app's code only if a superuser's object uses it. A database that fails accepts only
-// superusers.
+// Guarantees: the superuser runs an app's code only if a superuser's object uses it, or if its database is trusted. A
+// scratch server with a trusted database gets no other one. A database that fails accepts only superusers.
 import { attempt } from './attempt.ts';
 import { dump } from './postgres-dump.ts';
 import type { Scripts } from './scripts.ts';
@@ -222,7 +222,7 @@ const create = String.raw`create() {
     pg_restore --create --use-list=first --file=database "$dump/$oid.dump" || return
   encoding=$(LC_ALL=C sed -n "s/^SET client_encoding = '\(.*\)';$/\1/p" database | head -n 1)
   LC_ALL=C sed -E '1,/^\\connect /{/^CREATE DATABASE (postgres|template1) /d;}' database >create && sql -f create || return
-  grep -am 1 '^SET standard_conforming_strings' database | grep -q off || return 0
+  [ -z "$is_trusted" ] && grep -am 1 '^SET standard_conforming_strings' database | grep -q off || return 0
   [ "$(PGDATABASE=$name sql -c 'SHOW server_encoding')" = "$encoding" ] ||
     { echo "error: its dump is unsafe, with standard_conforming_strings off and the client_encoding $encoding" >&2; return 1; }
 }`;
@@ -247,7 +247,7 @@ in_time() {
 // Functions of a user run during a load, for example in a CHECK, and could undo a SET ROLE of the superuser. So each
 // list has a login. The image may have created roles. The superuser keeps its present password until the end.
 // TimescaleDB must not act on its tables during a load. A database is complete without statistics, which autovacuum
-// collects later.
+// collects later. A scratch server counts a failed database as loaded, so that its verification can retry it with trust.
 const load = String.raw`work=$(mktemp -d); cd "$work"; password=$(cat /proc/sys/kernel/random/uuid)
 sql -o existing -c "SELECT format('CREATE ROLE %I;', rolname) FROM pg_roles"
 cat >divide <<'END'
@@ -279,6 +279,7 @@ ${isInert}
 load_as_owner() { try in_time as_owner "$1"; try sql -f undo; }
 load_list() {
   if [ "$is_stopped" ]; then :
+  elif [ "$is_trusted" ]; then try in_time restore "$1"
   elif [ "$owner" = 0 ]; then as_superuser "$1"
   elif is_inert "$1"; then try restore "$1"
   elif [ "$kind" = parsed ] && [ "$1" != entry ]; then while read -r line; do printf '%s\n' "$line" >entry; load_list entry; done <"$1"
@@ -292,11 +293,15 @@ secrets() {
   pg_restore --list "$dump/$oid.dump.secrets" | grep -E '^[0-9; ]*${secret} ' >hidden
   pg_restore --no-password --dbname=application_name=pg_restore --use-list=hidden "$dump/$oid.dump.secrets"
 }
+only=; [ -z "$is_scratch" ] || only=$trusted
+[ -z "$only" ] || cut -d ' ' -f 2- "$dump/databases" | grep -qaxF -e "$only"
 while IFS= read -r line; do
   oid=${'${line%% *}'} name=${'${line#* }'}
-  [ -e "$dump/$oid.dump" ] || { failed "the database $name is left out: the dump lacks it"; continue; }
+  [ -z "$only" ] || [ "$name" = "$only" ] || continue
+  [ -e "$dump/$oid.dump" ] || { failed "the database $name is left out: the dump lacks it" "missing $name"; continue; }
+  is_trusted=; ! trusts "$name" || is_trusted=1
   has_secrets=; [ ! -e "$dump/$oid.dump.secrets" ] || has_secrets=1
-  is_complete=1 is_stopped= have_apps_acted= encoding=; rm -f list* deferred last hazards; : >errors; : >lists
+  is_complete=1 is_stopped= have_apps_acted= has_timed_out= encoding=; rm -f list* deferred last hazards; : >errors; : >lists
   start_clock
   must create
   export PGDATABASE="$name" PGCLIENTENCODING="$encoding"
@@ -310,7 +315,9 @@ while IFS= read -r line; do
   must admit
   PGDATABASE=postgres; unset PGCLIENTENCODING
   if [ "$is_complete" ]; then ! grep -q '^[0-9]*; 1259 [0-9]* TABLE ' contents || case $name in template*) ;; *) loaded ;; esac; continue; fi
-  failed "the database $name is incomplete, and accepts only superusers: $(grep -im 1 error: errors || head -n 1 errors)"
+  outcome=untrusted; [ -z "$is_trusted$has_timed_out" ] || outcome=missing
+  failed "the database $name is incomplete, and accepts only superusers: $(grep -im 1 error: errors || head -n 1 errors)" "$outcome $name"
+  [ -z "$is_scratch" ] || loaded
   printf '%s\n' "SELECT format('ALTER DATABASE %I CONNECTION LIMIT 0', datname) FROM pg_database WHERE datname = :'name' \gexec" |
     sql --set "name=$name"
 done <"$dump/databases"

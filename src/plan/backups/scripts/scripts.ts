@@ -18,6 +18,10 @@ export interface Scripts {
   server?: string;
   /** Succeeds once the final server responds: entrypoints first start one without TCP. */
   ready: string;
-  /** If the server has several databases, it calls `loaded` or `failed MESSAGE` for each. */
+  /**
+   * If the server has several databases, it calls `loaded` or `failed MESSAGE [OUTCOME]` for each. The outcome is
+   * `untrusted NAME` if more rights may help, and else `missing NAME` if the database is unusable. `trusts NAME` and
+   * `is_scratch` are its `LoadRights`.
+   */
   load: string;
 }

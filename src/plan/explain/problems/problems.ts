@@ -70,6 +70,7 @@ const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
 const criticalDespiteReplicas: ReadonlySet<string> = new Set<ReasonCode>([
   'copy_missing',
   'data_on_deleted_node',
+  'database_missing',
   'database_new',
   'no_writable_primary',
   'subset_empty',

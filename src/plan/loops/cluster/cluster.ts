@@ -41,6 +41,7 @@ import { planRemoved } from './deleted-services.ts';
 import { hasHeldInstance } from '#plan/volumes/holds.ts';
 import { planMoves } from '#plan/moves/moves.ts';
 import { planMaintenance } from '#plan/backups/maintenance.ts';
+import { missingDatabaseConditions } from '#plan/databases/missing.ts';
 import { planBackups } from '#plan/backups/schedule.ts';
 import { forgetVolumes } from '#plan/volumes/placement.ts';
 import { planArchives } from '#plan/databases/archive.ts';
@@ -195,6 +196,7 @@ function isSimple(context: PlanContext, name: string): boolean {
     service?.run === undefined ||
     service.kind === 'job' ||
     dependenciesOf(service).length > 0 ||
+    service.databases !== undefined ||
     hasRuns(context, name)
   )
     return false;
@@ -218,6 +220,7 @@ function planOne(context: PlanContext, ingress: IngressPlan, name: string): Serv
       ...unknownFieldConditions(entry),
       ...cycleConditions(context, name),
       ...placementConditions(context, entry.record),
+      ...missingDatabaseConditions(context.snapshot.tables, entry.record),
     );
   if (entry) report.hosts = ingress.hostsOf(entry.record);
   report.conditions.push(...(ingress.conflicts.get(name) ?? []), ...sharedConditions(context, name));

@@ -1,7 +1,7 @@
 // A model cluster with backups, whose agents carry out the orders of restores.
 import assert from 'node:assert/strict';
 import type { Move, Service, VolumeOrder } from '#model/core/generated.ts';
-import { statusOfStep } from '#model/volumes/orders.ts';
+import { type OrderStatus, statusOfStep } from '#model/volumes/orders.ts';
 import { timestamp } from '#model/core/time.ts';
 import { createContext } from '#plan/placement/context.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -21,6 +21,9 @@ export function withData(name: string, more: Partial<Service> = {}, sources = ['
 export class RestoringCluster extends ModelCluster {
   /** How an agent ends a step; undefined: not yet. */
   ends: (order: VolumeOrder) => 'done' | 'failed' | undefined = () => 'done';
+
+  /** What an agent reports besides. */
+  result: Partial<OrderStatus> = {};
 
   /** Creates a cluster whose services run on n0, each with a backup. */
   constructor(services: readonly Service[], nodes = 3) {
@@ -55,7 +58,8 @@ export class RestoringCluster extends ModelCluster {
       const state =
         this.tables.liveness.has(node) && !this.asleep.has(node) && !statusOfStep(order) ? this.ends(order) : undefined;
       const problem = state === 'failed' && { problem: 'the repository is damaged' };
-      if (state && step) this.put('volume-order', { ...order, status: { step, state, ...problem } }, node, id);
+      if (state && step)
+        this.put('volume-order', { ...order, status: { step, state, ...problem, ...this.result } }, node, id);
     }
   }
 

@@ -308,21 +308,20 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     return { status: response.statusCode, headers: response.headers, body: await buffer(response) };
   }
 
-  test('text is compressed as the client accepts it, unless the route turns that off', {
-    skip: !compresses,
-  }, async () => {
-    await serve([{}, { host: 'off.example', compress: false }]);
-    const gzip = await relay(200, { ...sized, 'set-cookie': ['a=1', 'b=2'] }, article);
-    assert.partialDeepStrictEqual(gzip.headers, { 'content-encoding': 'gzip', vary: 'Accept-Encoding' });
-    assert.deepEqual([String(gunzipSync(gzip.body)), gzip.headers['set-cookie']], [article, ['a=1', 'b=2']]);
+  if (compresses)
+    test('text is compressed as the client accepts it, unless the route turns that off', async () => {
+      await serve([{}, { host: 'off.example', compress: false }]);
+      const gzip = await relay(200, { ...sized, 'set-cookie': ['a=1', 'b=2'] }, article);
+      assert.partialDeepStrictEqual(gzip.headers, { 'content-encoding': 'gzip', vary: 'Accept-Encoding' });
+      assert.deepEqual([String(gunzipSync(gzip.body)), gzip.headers['set-cookie']], [article, ['a=1', 'b=2']]);
 
-    const json = { ...sized, 'content-type': 'application/json' };
-    const zstd = await relay(200, json, article, { 'accept-encoding': 'gzip, deflate, br, zstd' });
-    assert.equal(String(zstdDecompressSync(zstd.body)), article);
+      const json = { ...sized, 'content-type': 'application/json' };
+      const zstd = await relay(200, json, article, { 'accept-encoding': 'gzip, deflate, br, zstd' });
+      assert.equal(String(zstdDecompressSync(zstd.body)), article);
 
-    for (const asked of [{ 'accept-encoding': 'identity' }, { host: 'off.example' }])
-      assert.equal(String((await relay(200, sized, article, asked)).body), article);
-  });
+      for (const asked of [{ 'accept-encoding': 'identity' }, { host: 'off.example' }])
+        assert.equal(String((await relay(200, sized, article, asked)).body), article);
+    });
 
   test('ranges, HEAD, images, no-transform and what the app has compressed pass unchanged', async () => {
     await serve([{}]);
@@ -343,22 +342,21 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     }
   });
 
-  test('a compressed response has the ETag of the app, which gets it back in conditions', {
-    skip: !compresses,
-  }, async () => {
-    await serve([{}]);
-    assert.equal((await relay(200, sized, article)).headers.etag, undefined);
-    for (const etag of ['"v1"', 'W/"v1"', '"v1-gzip"', '"{env.HOME}"']) {
-      const { headers } = await relay(200, { ...sized, etag }, article);
-      assert.deepEqual([headers['content-encoding'], headers.etag], ['gzip', etag]);
+  if (compresses)
+    test('a compressed response has the ETag of the app, which gets it back in conditions', async () => {
+      await serve([{}]);
+      assert.equal((await relay(200, sized, article)).headers.etag, undefined);
+      for (const etag of ['"v1"', 'W/"v1"', '"v1-gzip"', '"{env.HOME}"']) {
+        const { headers } = await relay(200, { ...sized, etag }, article);
+        assert.deepEqual([headers['content-encoding'], headers.etag], ['gzip', etag]);
 
-      const conditions = { 'if-none-match': etag, 'if-match': etag };
-      const { served, received } = await begin(conditions);
-      assert.partialDeepStrictEqual(served.req.headers, conditions);
-      served.writeHead(304, { etag }).end();
-      assert.equal((await received).resume().statusCode, 304);
-    }
-  });
+        const conditions = { 'if-none-match': etag, 'if-match': etag };
+        const { served, received } = await begin(conditions);
+        assert.partialDeepStrictEqual(served.req.headers, conditions);
+        served.writeHead(304, { etag }).end();
+        assert.equal((await received).resume().statusCode, 304);
+      }
+    });
 
   test('the headers of server-sent events and other streams arrive before the first event', async () => {
     await serve([{}]);

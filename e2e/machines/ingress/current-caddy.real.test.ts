@@ -31,20 +31,21 @@ before(async () => {
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
-test('doctor warns about Caddy 2.6 until the steps of the guide have replaced it', { skip: isCurrent }, async () => {
-  const { admin, first } = cluster;
-  const warns = async (...topics: string[]): Promise<boolean> =>
-    /^WARN +caddy .*\n.*trixie-backports/m.test((await admin.ctl(['doctor', ...topics])).stdout);
-  assert.ok(await warns());
+if (!isCurrent)
+  test('doctor warns about Caddy 2.6 until the steps of the guide have replaced it', async () => {
+    const { admin, first } = cluster;
+    const warns = async (...topics: string[]): Promise<boolean> =>
+      /^WARN +caddy .*\n.*trixie-backports/m.test((await admin.ctl(['doctor', ...topics])).stdout);
+    assert.ok(await warns());
 
-  const [deb = ''] = globSync(`${await findBackports()}/**/*.deb`);
-  await copyTo(first, deb, '/tmp/caddy.deb');
-  await first.must('apt-get install -y /tmp/caddy.deb');
-  assert.ok(await warns('ingress'), 'the previous version still runs');
+    const [deb = ''] = globSync(`${await findBackports()}/**/*.deb`);
+    await copyTo(first, deb, '/tmp/caddy.deb');
+    await first.must('apt-get install -y /tmp/caddy.deb');
+    assert.ok(await warns('ingress'), 'the previous version still runs');
 
-  await first.must(/^sudo (pkill .*)/m.exec(guide)?.[1] ?? assert.fail('the guide does not stop Caddy'));
-  await waitFor('the new Caddy', async () => !(await warns('ingress')) && (await get('web.example')) === 'ok\n');
-});
+    await first.must(/^sudo (pkill .*)/m.exec(guide)?.[1] ?? assert.fail('the guide does not stop Caddy'));
+    await waitFor('the new Caddy', async () => !(await warns('ingress')) && (await get('web.example')) === 'ok\n');
+  });
 
 test('the domain of another app leaves a websocket open', async (t) => {
   const fields = { health: { type: 'tcp' }, routes: [{ host: 'chat.example' }] };

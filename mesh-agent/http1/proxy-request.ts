@@ -4,9 +4,10 @@
 // the request. The result `unsent` means that the app has not received the request, `unanswered` that it may have, and
 // has not responded: the caller decides about a retry.
 import { errorHeader } from '#client/failures.ts';
-import { endOwner } from '#platform/exceptions.ts';
+import { contain, endOwner } from '#platform/exceptions.ts';
 import type { Clock } from '#platform/ports.ts';
 import { ownInRequests } from './reserved-headers.ts';
+import { freeable } from '#mesh-agent/io/read-memory.ts';
 import { type IdleLimits, resetStream, splice } from '#mesh-agent/io/splice.ts';
 import { BadMessage, type Dropped, type Fields, passedTrailers } from './headers.ts';
 import {
@@ -69,6 +70,8 @@ export function exchange(options: ExchangeOptions): Promise<ExchangeResult> {
 }
 
 const switching = 101;
+/** As much as Node.js reads at once. */
+const maxGatheredBytes = 65_536;
 
 class Exchange implements RequestUser, AnswerUser {
   readonly #options: ExchangeOptions;
@@ -82,6 +85,8 @@ class Exchange implements RequestUser, AnswerUser {
   /** Whether the client's connection stays open after this response. */
   #keep = false;
   #timedOut = false;
+  /** Whether parts of the response wait for the end of this turn of the event loop. */
+  #isGathering = false;
   #done = false;
 
   constructor(options: ExchangeOptions, resolve: (result: ExchangeResult) => void) {
@@ -110,7 +115,8 @@ class Exchange implements RequestUser, AnswerUser {
   }
 
   requestBody(bytes: Buffer): void {
-    this.#upstream?.outbox.bytes(bytes);
+    // A part of a read is not freed, as the rest may belong to another request.
+    this.#upstream?.outbox.bytes(bytes, freeable(bytes));
   }
 
   requestEnd(trailers: Fields): void {
@@ -180,8 +186,8 @@ class Exchange implements RequestUser, AnswerUser {
     return error && { end: 'unsent', error };
   }
 
-  answerBody(bytes: Buffer): void {
-    this.#options.downstream.outbox.bytes(bytes);
+  answerBody(bytes: Buffer, spent: Buffer | undefined): void {
+    this.#options.downstream.outbox.bytes(bytes, spent);
   }
 
   /** Ends the request last, so that an exception before still ends it. */
@@ -202,17 +208,25 @@ class Exchange implements RequestUser, AnswerUser {
     this.#finish({ end: 'answered', status: answer.status, headMs: this.#headMs ?? 0, code: this.#code });
   }
 
-  answerFlush(): void {
-    if (this.#answer?.status === switching) this.#splice(this.#answer.status);
-    else if (!this.#done && !this.#options.downstream.outbox.flush()) {
-      this.#upstream?.stream.pause();
-      this.#countUnread();
-    }
+  answerFlush(mayContinue = false): void {
+    if (this.#answer?.status === switching) return this.#splice(this.#answer.status);
+    if (this.#done) return;
+
+    const { outbox } = this.#options.downstream;
+    if (mayContinue && outbox.size < maxGatheredBytes) return this.#flushSoon();
+    if (outbox.flush()) return;
+    this.#upstream?.stream.pause();
+    this.#countUnread();
   }
 
-  isAnswerWritten(): boolean {
-    // After a switch, the rest of the bytes waits for the next protocol.
-    return this.#answer?.status !== switching && this.#options.downstream.stream.writableLength === 0;
+  #flushSoon(): void {
+    if (this.#isGathering) return;
+    this.#isGathering = true;
+    const flush = (): void => {
+      this.#isGathering = false;
+      this.answerFlush();
+    };
+    setImmediate(contain('http1_request', this, flush));
   }
 
   #countUnread(): void {
@@ -243,7 +257,7 @@ class Exchange implements RequestUser, AnswerUser {
     const { downstream, pool, request } = this.#options;
     if (this.#headMs !== undefined) {
       // Caddy repeats a request whose connection ends before the first byte of a response.
-      if (error instanceof BadMessage) downstream.outbox.flush();
+      if (error instanceof BadMessage || this.#isGathering) downstream.outbox.flush();
       resetStream(downstream.stream);
       this.#finish({ end: 'cut', by: 'upstream', headMs: this.#headMs });
       return;

@@ -1,5 +1,5 @@
-// Unread bytes of HTTP/1 and of forwarded connections count for the client that caused them. On streams in memory, as
-// the buffers of the kernel differ.
+// Bytes that wait in HTTP/1 and in forwarded connections: unread ones count for the client that caused them. On streams
+// in memory, as the buffers of the kernel differ.
 import assert from 'node:assert/strict';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
@@ -19,6 +19,7 @@ const body = Buffer.alloc(50_000);
 
 /** A connection whose peer reads nothing until `read` is called. */
 class Unread extends Duplex {
+  writtenBytes = 0;
   #waiting: (() => void) | undefined;
   #isRead = false;
 
@@ -29,7 +30,8 @@ class Unread extends Duplex {
 
   override _read(): void {}
 
-  override _write(_chunk: Buffer, _encoding: string, done: () => void): void {
+  override _write(chunk: Buffer, _encoding: string, done: () => void): void {
+    this.writtenBytes += chunk.length;
     if (this.#isRead) done();
     else this.#waiting = done;
   }
@@ -99,6 +101,31 @@ test('an unread response counts until the client disconnects', async () => {
   near.destroy();
   await turn();
   assert.equal(backlog.bytes, 0);
+});
+
+/** Returns a full TLS record with the start of a longer response. */
+const firstRecord = (): string => 'HTTP/1.1 200 OK\r\ncontent-length: 900000\r\n\r\n'.padEnd(16_384, 'x');
+
+test('full TLS records wait for the end of the turn, and for at most one read', async () => {
+  const { near, far } = await ask(new Backlog(1_000_000, clock), 'GET / HTTP/1.1\r\nHost: a\r\n\r\n');
+  near.readAll();
+  far.push(firstRecord());
+  assert.equal(near.writtenBytes, 0);
+  await turn();
+  assert.equal(near.writtenBytes, 16_384);
+
+  for (let count = 0; count < 4; count++) far.push(Buffer.alloc(16_384));
+  assert.equal(near.writtenBytes, 5 * 16_384);
+  near.destroy();
+});
+
+test('a response that breaks off in the turn of its first record has begun for the client', async () => {
+  const { near, far } = await ask(new Backlog(1_000_000, clock), 'GET / HTTP/1.1\r\nHost: a\r\n\r\n');
+  near.readAll();
+  far.push(firstRecord());
+  far.destroy();
+  await turn();
+  assert.deepEqual([near.writtenBytes, near.destroyed], [16_384, true]);
 });
 
 test('above the limit of a client, a forwarded connection ends, and those of other clients stay', async () => {

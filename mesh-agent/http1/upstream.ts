@@ -9,7 +9,7 @@ import type { Clock } from '#platform/ports.ts';
 import { beginsWithSettings } from '#http2/frames.ts';
 import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
-import { releaseRead } from '#mesh-agent/io/read-buffer.ts';
+import { freeable } from '#mesh-agent/io/read-memory.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 import { BadMessage, type Fields, noFields } from './headers.ts';
 import type { Framing } from './message-head.ts';
@@ -20,12 +20,11 @@ import { type Followed, MessageReader, type MessageSink } from './parser.ts';
 export interface AnswerUser {
   /** Takes the head of a response. Throws BadMessage. */
   answerHead(text: string): Framing | Followed;
-  answerBody(bytes: Buffer): void;
+  /** `spent`: the read to free once all bytes of this event are written. */
+  answerBody(bytes: Buffer, spent: Buffer | undefined): void;
   answerEnd(trailers: Fields): void;
-  /** All bytes of one event were passed on. */
-  answerFlush(): void;
-  /** Checks whether the kernel has taken all bytes so far. */
-  isAnswerWritten(): boolean;
+  /** All bytes of one event were passed on. `mayContinue`: more may follow in this turn of the event loop. */
+  answerFlush(mayContinue?: boolean): void;
   /** The deadline of `alarm` has passed without a response. */
   answerLate(): void;
   /**
@@ -38,6 +37,8 @@ export interface AnswerUser {
 }
 
 const what = 'http1_answer';
+/** Node.js emits each TLS record by itself, even if it has read several. A full one is rarely the last. */
+const fullRecordBytes = 16_384;
 const wrongProtocol = 'the app speaks HTTP/2 but was called over HTTP/1. Call it over HTTP/2, as gRPC clients do';
 
 export class Upstream implements MessageSink {
@@ -55,6 +56,8 @@ export class Upstream implements MessageSink {
   #user: AnswerUser | undefined;
   #error: Error | undefined;
   #rest: Buffer | undefined;
+  /** The current read, until the first part of a body takes it along. Heads and trailers are copied as text. */
+  #spent: Buffer | undefined;
 
   constructor(stream: Socket, limits: Limits, clock: Clock) {
     this.stream = stream;
@@ -129,7 +132,8 @@ export class Upstream implements MessageSink {
   }
 
   body(bytes: Buffer): void {
-    this.#user?.answerBody(bytes);
+    this.#user?.answerBody(bytes, this.#spent);
+    this.#spent = undefined;
   }
 
   end(trailers: Fields): void {
@@ -143,14 +147,15 @@ export class Upstream implements MessageSink {
     this.#idle.set(this.#idleMs);
     try {
       if (this.uses === 1 && !this.#reader.begun && beginsWithSettings(bytes)) throw new BadMessage(wrongProtocol);
+      this.#spent = freeable(bytes);
       this.#rest = this.#reader.push(bytes);
-      user.answerFlush();
+      this.#spent = undefined;
+      user.answerFlush(bytes.length === fullRecordBytes);
     } catch (thrown) {
       return this.#failed(user, thrown);
     }
     // Extra bytes must not reach the next request as its response.
     if (this.#rest) this.#lost(new Error('the app sent more than one response'));
-    else if (!this.#reader.begun && user.isAnswerWritten()) releaseRead(bytes);
   });
 
   #onDrain = contain(what, this, (): void => {

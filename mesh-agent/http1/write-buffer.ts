@@ -1,5 +1,6 @@
 // Joins everything that is written during one event into one write: one TLS record, one packet, one system call.
 import type { Duplex } from 'node:stream';
+import { freeAfterWrite } from '#mesh-agent/io/read-memory.ts';
 
 /** Up to this size a copy is cheaper than another write. */
 const joinedBytes = 16_384;
@@ -9,9 +10,16 @@ export class Outbox {
   #text = '';
   #chunks: Buffer[] = [];
   #bytes = 0;
+  /** The reads to free after the write. */
+  #spent: Buffer[] = [];
 
   constructor(stream: Duplex) {
     this.#stream = stream;
+  }
+
+  /** Returns the number of bytes that wait, without a text before them. */
+  get size(): number {
+    return this.#bytes;
   }
 
   /** Adds a text, as Latin-1. */
@@ -20,27 +28,32 @@ export class Outbox {
     else this.bytes(Buffer.from(text, 'latin1'));
   }
 
-  bytes(bytes: Buffer): void {
+  /** Adds bytes. `spent`: the read that they are from, to free it after the write (see read-memory.ts). */
+  bytes(bytes: Buffer, spent?: Buffer): void {
+    if (spent) this.#spent.push(spent);
     this.#chunks.push(bytes);
     this.#bytes += bytes.length;
   }
 
   /** Returns whether the stream accepts more now; if not, it emits `drain` later. */
   flush(): boolean {
-    const [text, chunks, size] = [this.#text, this.#chunks, this.#bytes];
+    const [text, chunks, size, spent] = [this.#text, this.#chunks, this.#bytes, this.#spent];
     const stream = this.#stream;
     if (text === '' && size === 0) return !stream.writableNeedDrain;
     this.#text = '';
     this.#chunks = [];
     this.#bytes = 0;
+    this.#spent = [];
     if (!stream.writable) return true;
     const [first] = chunks;
     if (!first) return stream.write(text, 'latin1');
-    if (text === '' && chunks.length === 1) return stream.write(first);
-    if (text.length + size <= joinedBytes) return stream.write(join(text, chunks, size));
+
+    const written = freeAfterWrite(stream, spent);
+    if (text === '' && chunks.length === 1) return stream.write(first, written);
+    if (text.length + size <= joinedBytes) return stream.write(join(text, chunks, size), written);
     stream.cork();
     if (text !== '') stream.write(text, 'latin1');
-    for (const chunk of chunks) stream.write(chunk);
+    for (const [at, chunk] of chunks.entries()) stream.write(chunk, at === chunks.length - 1 ? written : undefined);
     stream.uncork();
     return !stream.writableNeedDrain;
   }

@@ -107,9 +107,7 @@ export class InboundHttp {
 
   #connect(): [Pool, Sessions] {
     const { app, clock, limits } = this.#options;
-    return connectionsToApp(this.#options, (reusesBuffer) =>
-      openTcp(clock, app(), limits.appConnectMs, { reusesBuffer }),
-    );
+    return connectionsToApp(this.#options, () => openTcp(clock, app(), limits.appConnectMs));
   }
 
   async #relay(request: Http2Request, connection: Duplex): Promise<void> {
@@ -221,15 +219,12 @@ interface CallFacts extends Pick<FinishedCall, 'protocol' | 'method' | 'path' | 
 /** Creates the reusable connections to an app, for HTTP/1 and HTTP/2. */
 export function connectionsToApp(
   { clock, limits }: Pick<InboundHttpOptions, 'clock' | 'limits'>,
-  connect: (reusesBuffer: boolean) => Promise<Socket>,
+  connect: () => Promise<Socket>,
 ): [Pool, Sessions] {
   // A silent app on this machine is busy: if it ends, the kernel reports it.
   const lostMs = Number.POSITIVE_INFINITY;
-  const options = { idleMs: limits.appIdleMs, greetingMs: limits.lostMs, lostMs, clock, limits };
-  return [
-    new Pool({ ...options, connect: () => connect(true) }),
-    new Sessions({ ...options, connect: () => connect(false) }),
-  ];
+  const options = { connect, idleMs: limits.appIdleMs, greetingMs: limits.lostMs, lostMs, clock, limits };
+  return [new Pool(options), new Sessions(options)];
 }
 
 /** Forwards a request, and repeats it once if the app may have closed an idle connection just as it was sent. */

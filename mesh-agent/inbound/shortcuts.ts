@@ -54,7 +54,7 @@ export class Shortcuts {
     let way = this.#ways.get(service);
     if (!way || way.caller.identity !== identity || way.caller.transport !== transport || way.own !== own) {
       way?.retire();
-      way = new Way(this.#context, caller, own, (reusesBuffer) => this.#connect(caller, own, reusesBuffer));
+      way = new Way(this.#context, caller, own, () => this.#connect(caller, own));
       way.isAllowed = this.#allows(caller, own);
       this.#ways.set(service, way);
     }
@@ -102,13 +102,11 @@ export class Shortcuts {
     return caller.identity?.pem.ca === own?.pem.ca && !revoked().has(peer.presented);
   }
 
-  async #connect(caller: LocalCaller, own: Identity | undefined, reusesBuffer: boolean): Promise<Socket> {
+  async #connect(caller: LocalCaller, own: Identity | undefined): Promise<Socket> {
     const { clock, instance, limits, metrics, service } = this.#context;
+    const { app, id } = instance();
     this.#connecting++;
-    const socket = await openTcp(clock, instance().app, limits.appConnectMs, {
-      name: instance().id,
-      reusesBuffer,
-    }).finally(() => this.#connecting--);
+    const socket = await openTcp(clock, app, limits.appConnectMs, id).finally(() => this.#connecting--);
     if (!this.#allows(caller, own)) {
       socket.destroy();
       throw new Error('the policies changed while connecting');
@@ -143,12 +141,7 @@ class Way implements Shortcut {
   readonly #pool: Pool;
   readonly #sessions: Sessions;
 
-  constructor(
-    context: PortContext,
-    caller: LocalCaller,
-    own: Identity | undefined,
-    connect: (reusesBuffer: boolean) => Promise<Socket>,
-  ) {
+  constructor(context: PortContext, caller: LocalCaller, own: Identity | undefined, connect: () => Promise<Socket>) {
     this.caller = caller;
     this.own = own;
     this.#context = context;

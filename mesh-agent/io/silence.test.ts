@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { test } from 'node:test';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
-import { Silence } from './silence.ts';
+import { Silence, type Unanswered } from './silence.ts';
 
 const failure = (code: string): Promise<Socket> => Promise.reject(new Error('could not connect', { cause: { code } }));
 
@@ -28,3 +30,26 @@ for (const [what, connect, expected] of [
     assert.deepEqual(seen, expected);
   });
 }
+
+test('ended requests are freed without a full garbage collection', () => {
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc') as (options: { type: 'major' | 'minor' }) => void;
+  const clock = new SimulatedClock();
+  const silence = new Silence({ connect: () => assert.fail(), onSilent: () => undefined, clock });
+  // As in a sidecar that has run for a while: the list is in V8's old generation.
+  for (let count = 0; count < 3; count++) collect({ type: 'major' });
+  const before = process.memoryUsage().heapUsed;
+
+  const open: Unanswered[] = [];
+  for (let count = 0; count < 2000; count++) {
+    const request = { endpointSilent: () => undefined, head: Array(256).fill(0) };
+    open.push(request);
+    silence.sent(request);
+    for (const oldest of open.splice(0, open.length - 32)) silence.ended(oldest, true);
+  }
+  collect({ type: 'minor' });
+
+  // Together, the requests have 4 MB.
+  const keptBytes = process.memoryUsage().heapUsed - before;
+  assert.ok(keptBytes < 1_000_000, `${keptBytes} bytes`);
+});

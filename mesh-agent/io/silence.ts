@@ -23,7 +23,8 @@ const quietMs = 500;
 
 export class Silence {
   readonly #options: SilenceOptions;
-  readonly #waiting = new Set<Unanswered>();
+  /** Not a Set: its outgrown tables would keep each request in memory until V8's next full collection (ADR 54). */
+  readonly #waiting: Unanswered[] = [];
   #isWatching = false;
   #hasAnswered = false;
   /** Whether a request was sent since the last check began. */
@@ -34,13 +35,14 @@ export class Silence {
   }
 
   sent(request: Unanswered): void {
-    this.#waiting.add(request);
+    if (!this.#waiting.includes(request)) this.#waiting.push(request);
     this.#hasSent = true;
     if (!this.#isWatching) this.#watch();
   }
 
   ended(request: Unanswered, isAnswered: boolean): void {
-    this.#waiting.delete(request);
+    const at = this.#waiting.indexOf(request);
+    if (at >= 0) this.#waiting.splice(at, 1);
     this.#hasAnswered ||= isAnswered;
   }
 
@@ -55,14 +57,15 @@ export class Silence {
   }
 
   async #check(): Promise<void> {
-    if (this.#waiting.size > 0 && !this.#hasAnswered) {
+    if (this.#waiting.length > 0 && !this.#hasAnswered) {
       this.#hasSent = false;
       if (!(await this.#isReachable()) && !this.#hasAnswered) {
         this.#options.onSilent();
-        for (const request of this.#waiting) request.endpointSilent();
+        // A request that moves leaves the list.
+        for (const request of this.#waiting.slice()) request.endpointSilent();
       }
     }
-    if (this.#waiting.size > 0 && this.#hasSent) this.#watch();
+    if (this.#waiting.length > 0 && this.#hasSent) this.#watch();
     else this.#isWatching = false;
   }
 

@@ -10,6 +10,7 @@ import { contain } from '#platform/exceptions.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
 import type { Goaway } from './goaway.ts';
 import type { Backlog } from '#http2/backlog.ts';
+import { freeable, freeAfterWrite } from './read-memory.ts';
 import { UnreadBytes } from './unread-bytes.ts';
 
 export interface IdleLimits {
@@ -184,7 +185,8 @@ class Splice implements Joined {
       // The receiver closed after it had received everything.
       if (!to.writable) return;
       this.#bytes[direction] += chunk.length;
-      if (to.write(goaway ? goaway.pass(chunk) : chunk)) return;
+      const written = from instanceof Socket && freeable(chunk) ? freeAfterWrite(to, [chunk]) : undefined;
+      if (to.write(goaway ? goaway.pass(chunk) : chunk, written)) return;
       from.pause();
       this.#unread.count(this.#a, this.#b);
     };

@@ -11,7 +11,6 @@ import type { Address } from '#mesh-agent/config/config.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import { type NamedPort, preambleOf, serverNameOf } from '#mesh-agent/io/called-port.ts';
 import type { Identity } from '#mesh-agent/config/identity.ts';
-import { reusedReadBuffer } from '#mesh-agent/io/read-buffer.ts';
 import { noteCarrier } from '#mesh-agent/io/splice.ts';
 
 export interface DialOptions {
@@ -54,7 +53,7 @@ export async function dial(options: DialOptions): Promise<Dialled> {
       `calls to ${options.service} need a certificate, and this service has no valid one`,
     );
   }
-  const tcp = await openTcp(options.clock, options.address, options.connectMs, { name: nameOf(options) });
+  const tcp = await openTcp(options.clock, options.address, options.connectMs, nameOf(options));
   if (transport === 'plain' && options.hasPreamble) tcp.write(preambleOf(options.namedPort));
   if (transport === 'plain' || !identity) return { stream: tcp, fingerprintSha256: undefined };
   try {
@@ -65,22 +64,21 @@ export async function dial(options: DialOptions): Promise<Dialled> {
   }
 }
 
-/** Connects before a deadline. `reusesBuffer`: see read-buffer.ts. Throws CallFailure connect_failed. */
+/** Connects before a deadline. Throws CallFailure connect_failed. */
 export function openTcp(
   clock: Clock,
   { host, port }: Address,
   timeoutMs: number,
-  { name = `${host}:${port}`, reusesBuffer = false } = {},
+  name = `${host}:${port}`,
 ): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const socket: Socket = connectTcp({
+    const socket = connectTcp({
       host,
       port,
       allowHalfOpen: true,
       noDelay: true,
       keepAlive: true,
       keepAliveInitialDelay: 30_000,
-      ...(reusesBuffer && { onread: reusedReadBuffer(() => socket) }),
     });
     const fail = (cause: NodeJS.ErrnoException): void => {
       giveUp();

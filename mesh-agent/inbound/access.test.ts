@@ -52,7 +52,8 @@ before(async () => {
     await mesh.placeIdentity(name);
     await mesh.place({ name, control, upstreams: [{ service: 'tcp', port: tcp }] });
   }
-  await mesh.start();
+  // As between two nodes; shortcuts.test.ts has the calls on one.
+  await mesh.start({}, { hasLocalCalls: false });
   await waitFor('the sidecar', () => mesh.agent.unready() === undefined);
 });
 

@@ -1,4 +1,4 @@
-// Calls to the extra ports of a service, through real sockets and mTLS.
+// Calls to the extra ports of a service, through real sockets.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer as createHttpServer, request } from 'node:http';

@@ -1,4 +1,4 @@
-// Services on a common network call each other without a policy, through real sockets and mTLS.
+// Services on a common network call each other without a policy, through real sockets.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';

@@ -28,12 +28,13 @@ async function start(t: TestContext, appPorts: number[], record: Partial<Service
   const issued = { ingress: await mesh.placeIdentity('ingress'), web: await mesh.placeIdentity('web') };
   await mesh.place({ name: 'web', instances, protocol: record.protocol === 'grpc' ? 'grpc' : 'http' });
   await mesh.place({ name: 'ingress', upstreams: [{ service: 'web', port }] });
-  const agent = await mesh.start({}, { hasLocalCalls: true });
+  const agent = await mesh.start();
   await waitFor('the sidecar', () => agent.unready() === undefined);
 
   const url = `http://127.0.0.1:${port}`;
   const transports = (): string[] => [...new Set(agent.live('web').map(({ transport }) => transport))];
-  return { agent, instances, issued, mesh, transports, url };
+  const shown = (): string[] => agent.endpoints('web').ways.map(({ transport }) => transport);
+  return { agent, instances, issued, mesh, shown, transports, url };
 }
 
 type Cluster = Awaited<ReturnType<typeof start>>;
@@ -113,12 +114,16 @@ test('a denial, a revocation or a demand for TLS ends open local connections, an
     await parent.test(name, async (t) => {
       const cluster = await start(t, [await startApp(t)]);
       const socket = await openWebSocket(cluster.url);
-      assert.deepEqual([await get(cluster.url), cluster.transports()], ['200 ok', ['local']]);
+      assert.deepEqual(
+        [await get(cluster.url), cluster.transports(), cluster.shown()],
+        ['200 ok', ['local'], ['local']],
+      );
 
       await Promise.all([new Promise((resolve) => socket.once('close', resolve)), change(cluster)]);
 
       assert.match(await get(cluster.url), expected);
       assert.ok(!cluster.transports().includes('local'));
+      assert.deepEqual(cluster.shown(), ['mtls']);
     });
   }
 });

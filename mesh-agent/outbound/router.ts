@@ -254,14 +254,14 @@ export class Calls {
   /** Returns the measurements of a called service's endpoints, for the balancing. */
   ways(target: string): CallPathView[] {
     const now = this.#options.clock.monotonic();
-    return (this.#routing.table(target)?.routes ?? []).flatMap(({ key, localPort = '', transport }) => {
-      const load = this.#balancer.known(key);
+    return (this.#routing.table(target)?.routes ?? []).flatMap((route) => {
+      const load = this.#balancer.known(route.key);
       if (!load) return [];
       const { latencyMs, underWay, failures, ejectedUntil } = load;
       return {
         source: this.#options.service,
-        endpoint: key,
-        transport: this.#options.localPorts.has(localPort) ? 'local' : transport,
+        endpoint: route.key,
+        transport: this.#findShortcut(route) ? 'local' : route.transport,
         latency_ms: Math.round(latencyMs * 10) / 10,
         under_way: underWay,
         failures,
@@ -350,12 +350,16 @@ export class Calls {
   }
 
   #shortcutTo(target: string, route: Route): Shortcut | undefined {
-    const { identity, localPorts, service } = this.#options;
-    const port = route.localPort === undefined ? undefined : localPorts.get(route.localPort);
-    if (!port) return undefined;
+    const shortcut = this.#findShortcut(route);
     // An endpoint without kept connections would get no confirmation when it leaves the routes.
-    this.#connections.keptFor(target, route);
-    return port.shortcutFor({ service, transport: route.transport, identity: identity() });
+    if (shortcut) this.#connections.keptFor(target, route);
+    return shortcut;
+  }
+
+  #findShortcut({ localPort, transport }: Route): Shortcut | undefined {
+    const { identity, localPorts, service } = this.#options;
+    const port = localPort === undefined ? undefined : localPorts.get(localPort);
+    return port?.shortcutFor({ service, transport, identity: identity() });
   }
 
   #untried({ target, tried }: PendingCall): readonly Route[] {

@@ -369,7 +369,7 @@ export class Mesh {
       random: systemRandom,
       limits: { ...defaultLimits, drainMs: 300, ...limits },
       log: createLog({ name: 'mesh', format: 'json', level: 'debug', destination }),
-      hasLocalCalls: rest.hasLocalCalls ?? false,
+      hasLocalCalls: rest.hasLocalCalls ?? true,
       accessLog: 'errors',
       metrics: createMeshMetrics(this.registry),
       lookMs: 200,

@@ -43,6 +43,8 @@ export class Program {
       `unix:${this.socketPath}`,
       '--health-listen',
       `127.0.0.1:${health}`,
+      // As a node's agent starts it by default.
+      '--local-calls',
     ];
     this.args = [...node.flags, node.main ?? programFile('mesh-agent'), ...own, ...flags];
     this.#child = spawn(process.execPath, this.args, {

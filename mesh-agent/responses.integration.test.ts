@@ -44,6 +44,8 @@ interface Row {
   app: Protocol;
   framing?: string;
   traffic?: Service['traffic'];
+  /** Whether the call passes the sidecar once, without mTLS. */
+  isLocal?: boolean;
   /** In the order of `events`. */
   seen: [clean: string, fin: string, reset: string, timeout: string, slowReader: string, slowWriter: string];
 }
@@ -89,6 +91,10 @@ const rows: Record<string, Row> = {
   'raw TCP': { client: 'tcp', app: 'tcp', seen: [whole, 'a part', cut, cut, whole, whole] },
 };
 
+const onOneNode = ', on one node';
+for (const [name, row] of Object.entries(rows))
+  if (row.app !== 'tcp' && !row.traffic) rows[name + onOneNode] = { ...row, isLocal: true };
+
 const recordProtocol = {
   http1: 'http',
   http2: 'http',
@@ -106,8 +112,7 @@ before(async () => {
   mesh = await Mesh.create('dev', clock);
   const control = await freePort();
   const upstreams: { service: string; port: number }[] = [];
-  await mesh.policy('all', '*', '*', 'strict', true);
-  for (const [at, [name, { app, traffic = {} }]] of Object.entries(rows).entries()) {
+  for (const [at, [name, { app, isLocal, traffic = {} }]] of Object.entries(rows).entries()) {
     const service = serviceOf(at);
     const { port, close } = await apps[app]();
     const [meshPort, upstream] = [await freePort(), await freePort()];
@@ -121,6 +126,7 @@ before(async () => {
     });
     const protocol = recordProtocol[app];
     await mesh.service(service, { protocol, ports: { [protocol]: 1 }, traffic: { ...traffic, timeout_ms: timeoutMs } });
+    if (!isLocal) await mesh.policy(service, '*', service, 'strict', true);
     await mesh.instance(service, `${service}-0`, meshPort);
     await mesh.placeIdentity(service);
     await mesh.place({ name: service, protocol, instances: [{ id: `${service}-0`, app: far.port, mesh: meshPort }] });
@@ -162,6 +168,8 @@ describe("the client's view", () => {
       for (const [column, what] of (Object.keys(events) as (keyof typeof events)[]).entries()) {
         it(what, async () => {
           assert.equal(await (what === 'timeout' ? askSilentApp(name) : ask(name, events[what]())), row.seen[column]);
+          const { ways } = mesh.agent.endpoints(serviceOf(Object.keys(rows).indexOf(name)));
+          assert.equal(ways[0]?.transport, row.isLocal ? 'local' : 'mtls');
           // Kept connections have missing bytes now.
           wires.get(name)?.far.cut();
         });
@@ -178,6 +186,8 @@ describe('a truncated request is not complete for the app', () => {
     'gRPC streaming',
     'websocket, one frame',
     'raw TCP',
+    `HTTP/1.1, chunked${onOneNode}`,
+    `HTTP/2, without a length${onOneNode}`,
   ]) {
     for (const how of ['FIN', 'RST']) {
       // For raw TCP, a FIN is a normal end.

@@ -59,7 +59,8 @@ export interface ExchangeOptions {
 
 export type ExchangeResult =
   | { end: 'answered'; status: number; headMs: number; code: string | undefined; isGrpcFault?: boolean }
-  | { end: 'unsent'; error: Error }
+  /** `timedOut`: the time for the response passed before the upstream accepted requests. */
+  | { end: 'unsent'; error: Error; timedOut?: boolean }
   /** `hasAppFailed`: the app itself closed the connection, so the same endpoint gets no retry. */
   | { end: 'unanswered'; error: Error; reused: boolean; timedOut: boolean; isSilent?: boolean; hasAppFailed?: boolean }
   /** The response had begun, and the client has seen it break. */

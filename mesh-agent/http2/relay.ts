@@ -149,7 +149,8 @@ class Relay implements StreamUser, Try {
     const { headTimeoutMs } = this.#options;
     const message = `no response within ${Math.round(headTimeoutMs)} ms`;
     // Nothing was sent, so another endpoint may get the request.
-    if (!this.#far) return this.#giveUp({ end: 'unsent', error: new CallFailure('connect_failed', message) });
+    if (!this.#far)
+      return this.#giveUp({ end: 'unsent', error: new CallFailure('connect_failed', message), timedOut: true });
     this.#far.reset(errors.cancel);
     this.#giveUp({
       end: 'unanswered',

@@ -176,6 +176,8 @@ class Way implements Shortcut {
     calls.note(countsAsError(result));
     if (result.end === 'unanswered' && !result.timedOut) return { ...result, reused: false, hasAppFailed: true };
     if (result.end !== 'unsent') return result;
+    // The port accepts a request for an app that hangs, and its caller times out.
+    if (result.timedOut) return { end: 'unanswered', error: result.error, reused: false, timedOut: true };
     const error = unreachableApp(result.error);
     log.warn({ instance: instance().id, source: this.caller.service }, error.message);
     return { end: 'unsent', error };

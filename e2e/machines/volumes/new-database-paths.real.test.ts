@@ -100,6 +100,9 @@ test('after docker volume rm, a wait fails with advice, and succeeds after start
     '--allow-host-access',
     wait,
   );
-  assert.match(`${code} ${stdout}${stderr}`, /^1 .*copy_missing.*to fix it: .*backup restore host.*start-empty host/s);
+  assert.match(`${code} ${stdout}${stderr}`, /^1 .*copy_missing.*to fix it: .*start-empty host/s);
+  const explained = await cluster.first.run('photoncloud-ctl problems; photoncloud-ctl why host');
+  assert.match(explained.stdout, /start-empty host.*start-empty host/s);
+  assert.doesNotMatch(stdout + stderr + explained.stdout, /backup restore/, 'it has no backup');
   await cluster.first.must(`photoncloud-ctl volume start-empty host; photoncloud-ctl rollout status host ${wait}`);
 });

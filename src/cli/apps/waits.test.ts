@@ -235,11 +235,31 @@ test('missing data ends the wait with advice, unless an operator has abandoned t
     const waiting = await apply(context, { ...next, replicas: 2 });
     await report(context, 'shop-web', lacking);
     assert.equal(await waiting.code(), code);
-    assert.match(context.printed.err, /to fix it: .*backup restore shop-web.*volume start-empty shop-web/);
+    assert.match(context.printed.err, /to fix it: .*volume start-empty shop-web/);
   }
 });
 
-test('a member without its data does not end the wait while it can clone another one', async () => {
+test('the advice for missing data names a restore only if the service has a backup', async () => {
+  const slot = { service: 'shop-web', slot: '0', node_id: 'n', sources: ['data'], created_at: since };
+  const snapshot = { id: 'aaaaaaaa', target: 'disk', at: since };
+  for (const snapshots of [undefined, [], [snapshot]]) {
+    const context = await cluster();
+    await putAs(context, keyOf('demo', 'volume', 'shop-web', '0'), { ...slot, copies: { data: 'first' } });
+    if (snapshots)
+      await putAs(context, keyOf('demo', 'backup', 'shop-web', '0'), {
+        ...slot,
+        repository: 'demo/_/web/0',
+        snapshots,
+      });
+    await put(context, next);
+    const waiting = await apply(context, { ...next, replicas: 2 });
+    await report(context, 'shop-web', failing(reasonOf('copy_missing', { problem: 'missing', volumes: ['data'] })));
+    assert.equal(await waiting.code(), 1);
+    assert.equal(context.printed.err.includes('backup restore shop-web'), snapshots?.length === 1, context.printed.err);
+  }
+});
+
+test('a member without its data does not end the wait while it can clone one of any revision', async () => {
   const context = await cluster();
   const volumes = [{ source: 'data', target: '/data', per_slot: true, replicated: true }];
   const members = serviceOf('shop-web', {
@@ -250,7 +270,8 @@ test('a member without its data does not end the wait while it can clone another
   await putAs(context, keyOf('demo', 'volume', 'shop-web', '0'), { ...volume, created_at: since });
   await put(context, members);
   const waiting = await apply(context, { ...members, replicas: 2 });
-  await report(context, 'shop-web', { instance_id: 'shop-web-1', slot: 1, state: 'ready' }, { ready: 1, updated: 1 });
+  const primary = { instance_id: 'shop-web-1', slot: 1, state: 'ready', revision: '0'.repeat(16) } as const;
+  await report(context, 'shop-web', primary, { ready: 1, updated: 0 });
   await report(context, 'shop-web', failing(reasonOf('copy_missing', { problem: 'it is missing', volumes: ['data'] })));
   assert.equal(await waiting.code(), 3, context.printed.err);
 });

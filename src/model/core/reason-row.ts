@@ -32,6 +32,8 @@ export interface About {
   replace: string;
   /** API addresses of the controllers that sign certificates; undefined if the cluster was not read. */
   signers?: readonly string[];
+  /** Set if the service is known to have no backup. */
+  hasNoBackup?: boolean;
 }
 
 /** Placeholders for the surroundings that a reader does not know. */

@@ -143,10 +143,10 @@ export const volumeReasons = {
         : `the data of ${volume} is ${state === 'leaving' ? 'leaving' : 'arriving at'} its node`,
     'wait for the move or the restore; if there is none, see which node has the current copy: photoncloud-ctl volume list',
   ),
-  copy_missing: failure(
-    ({ service }) =>
-      `mount the disk that has the data, or put a single file back; or restore a backup: ${restoreCommand(service)}; or start with the files that are there now, if any, which stay unchanged: photoncloud-ctl volume start-empty ${service}`,
-  ),
+  copy_missing: failure(({ hasNoBackup, service }) => {
+    const restore = hasNoBackup ? '' : `; or restore a backup: ${restoreCommand(service)}`;
+    return `mount the disk that has the data, or put a single file back${restore}; or start with the files that are there now, if any, which stay unchanged: photoncloud-ctl volume start-empty ${service}`;
+  }),
   /** The paths are those of the app. `volume`: the name or path of the one with the previous database. */
   database_new: row(
     { slot: 'text', path: 'text', previous_path: 'text?', volume: 'text?' },

@@ -51,6 +51,13 @@ export function mayLackBackups(meta: ClusterMeta | undefined, record: Backup | u
   return (record?.saved_at ?? '') < (meta?.restore?.restored_at ?? '');
 }
 
+/** Checks whether a service is known to have no backup. `all`: the records of any services. */
+export function hasNoBackup(meta: ClusterMeta | undefined, all: readonly Backup[], service: string): boolean {
+  const records = all.filter((record) => record.service === service);
+  if (records.length === 0) return !mayLackBackups(meta, undefined);
+  return records.every((record) => record.snapshots.length === 0 && !mayLackBackups(meta, record));
+}
+
 function explainFailure(record: Backup, task: 'backup' | 'verify', problem: string): Explained {
   const { backup, due_at: due = '', stops, verify } = record;
   const details = { slot: `${record.service}/${record.slot}`, problem };

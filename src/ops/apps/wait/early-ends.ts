@@ -15,6 +15,7 @@ import { registryHostOf } from '#plan/images/reference.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
 import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
+import { hasNoBackup } from '#plan/backups/findings.ts';
 import { missingCopies } from '#plan/volumes/copies.ts';
 import { copiesOf } from '#plan/volumes/copy-ids.ts';
 import { desiredOf } from '#model/apps/defaults.ts';
@@ -74,26 +75,37 @@ export function missingLogin(clusterId: string, mirror: Mirror, name: string): P
   return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
 }
 
-/** Returns the failure of a wait if one of these instances lacks its data. Reads the volumes' records. */
+/** Returns the prefixes that `missingData` reads. */
+export function dataPrefixes(clusterId: string): string[] {
+  return [prefixOf(clusterId, 'volume'), prefixOf(clusterId, 'backup'), keyOf(clusterId, 'cluster')];
+}
+
+/** Returns the failure of a wait if an awaited one of a service's instances lacks its data. */
 export function missingData(
   clusterId: string,
   mirror: Mirror,
   instances: readonly ServiceInstance[],
+  isAwaited: (instance: ServiceInstance) => boolean,
 ): Progress | undefined {
   // The report may be older than `volume start-empty`.
   const isExpected = (source: string, node: string): boolean =>
     mirroredEntries(clusterId, mirror, 'volume').some(
       ({ record }) => record.node_id === node && copiesOf(record).has(source),
     );
-  const lacking = instances.find(
-    (one) => desiredOf(one) === 'running' && missingCopies(one).some((source) => isExpected(source, one.node_id)),
+  const staying = instances.filter((one) => desiredOf(one) === 'running');
+  const lacking = staying.find(
+    (one) => isAwaited(one) && missingCopies(one).some((source) => isExpected(source, one.node_id)),
   );
   if (!lacking) return undefined;
 
-  // The controller lets a member clone its primary, without a decision.
-  const { run } = mirroredEntry(clusterId, mirror, 'service', lacking.service)?.record ?? {};
-  const hasSource = replicatedVolumeOf(run) && instances.some(({ state }) => state === 'ready');
-  return hasSource ? undefined : failedProgressOf(lacking, 'not started');
+  // The controller lets a member clone its primary without a decision. In a rollout, that has the previous revision.
+  const { service, slot } = lacking;
+  const { run } = mirroredEntry(clusterId, mirror, 'service', service)?.record ?? {};
+  if (replicatedVolumeOf(run) && staying.some((one) => one.state === 'ready' && one.slot !== slot)) return undefined;
+
+  const meta = mirroredEntry(clusterId, mirror, 'cluster')?.record;
+  const backups = mirroredEntries(clusterId, mirror, 'backup').map(({ record }) => record);
+  return failedProgressOf(lacking, 'not started', { hasNoBackup: hasNoBackup(meta, backups, service) });
 }
 
 /**

@@ -8,7 +8,15 @@ import type { OpContext } from '#ops/core/context.ts';
 import { type CrashMemory, findCrashLoop, mayNeed, type ServiceRecords } from '#plan/apps/rollouts/crash-loops.ts';
 import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { buildChecker, loginPrefix, missingData, missingGrant, missingLogin, startChecker } from './early-ends.ts';
+import {
+  buildChecker,
+  dataPrefixes,
+  loginPrefix,
+  missingData,
+  missingGrant,
+  missingLogin,
+  startChecker,
+} from './early-ends.ts';
 import { mirroredEntries, mirroredEntry } from '#ops/store/mirrored-records.ts';
 import {
   aboutRollback,
@@ -52,8 +60,7 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
       const { instances, status } = observed;
       const isSeen = status !== undefined && status.observed_mod_revision >= target.modRevision;
       const isAwaited = ({ revision }: ServiceInstance): boolean => isSeen && revision === status.revision;
-      const unstarted =
-        checkStarts(instances, isAwaited) ?? missingData(clusterId, mirror, instances.filter(isAwaited));
+      const unstarted = checkStarts(instances, isAwaited) ?? missingData(clusterId, mirror, instances, isAwaited);
       const progress =
         missingGrant(clusterId, mirror, service) ??
         withSchedule(clusterId, mirror, service, progressOf(target, observed));
@@ -69,7 +76,7 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
   const watched = [
     prefixOf(clusterId, 'instance'),
     prefixOf(clusterId, 'grant'),
-    prefixOf(clusterId, 'volume'),
+    ...dataPrefixes(clusterId),
     loginPrefix(clusterId),
     ...routePrefixes(clusterId),
   ];

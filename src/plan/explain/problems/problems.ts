@@ -10,6 +10,8 @@ import { byId, keyIdsOf, entryKindOf, validRecordsOf } from '#plan/core/entries.
 import type { InvalidRecord } from '#model/store/entry.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { frozenReason } from '#plan/core/frozen.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import { hasNoBackup } from '#plan/backups/findings.ts';
 import { adviceAfterLoss } from '#plan/explain/why/after-loss.ts';
 import type { DataFacts } from '#plan/volumes/adoption.ts';
 import {
@@ -98,12 +100,18 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
     const isCritical = isDown || criticalDespiteReplicas.has(reason);
     const severity = !status || problem.severity === 'notice' ? problem.severity : isCritical ? 'critical' : 'warning';
     const service = services.get(name);
+    const usual = service && reason === 'copy_missing' ? adviceOnMissingData(facts, name, problem) : problem.advice;
     const advice = service
-      ? adviceAfterLoss({ meta, service, stack: stackRecords.get(stack ?? ''), data }, reason, problem.advice)
-      : problem.advice;
+      ? adviceAfterLoss({ meta, service, stack: stackRecords.get(stack ?? ''), data }, reason, usual)
+      : usual;
     found.set(key, { ...problem, ...(stack !== undefined && { stack }), severity, advice });
   }
   return [...found.values()].sort(bySeverity);
+}
+
+function adviceOnMissingData({ all }: ProblemFacts, service: string, { details, reason }: ClusterProblem): string {
+  const [[meta], backups] = [validRecordsOf(all, 'cluster'), validRecordsOf(all, 'backup')];
+  return adviceOn(reason, { service, hasNoBackup: hasNoBackup(meta, backups, service) }, details);
 }
 
 function dataFactsIn({ all }: ProblemFacts): DataFacts {

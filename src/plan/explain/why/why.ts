@@ -3,8 +3,10 @@
 // events.
 // Guarantees: pure; decides nothing; every obstacle has advice for the operator.
 // The caller must: pass the plan of the same snapshot.
+import { hasNoBackup } from '#plan/backups/findings.ts';
 import { adviceAfterLoss } from './after-loss.ts';
 import { dataFactsOf } from '#plan/volumes/adoption.ts';
+import type { About } from '#model/core/reason-row.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Event } from '#model/core/generated.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
@@ -90,6 +92,11 @@ function begin(input: WhyInput): Why {
   };
   const { tables } = input.snapshot;
   const signers = signingApis(recordsOf(tables.controllers));
+  const aboutCluster = (service: string | undefined): Partial<About> => {
+    if (service === undefined) return { signers };
+    const backups = [...(tables.backups.get(service)?.values() ?? [])].map(({ record }) => record);
+    return { signers, hasNoBackup: hasNoBackup(tables.meta?.record, backups, service) };
+  };
   const corrected = (name: string | undefined, reason: string, advice: string): string => {
     const service = tables.services.get(name ?? '')?.record;
     const [meta, stack] = [tables.meta?.record, tables.stacks.get(service?.stack ?? '')?.record];
@@ -117,7 +124,11 @@ function begin(input: WhyInput): Why {
         message,
         ...(since !== undefined && { since }),
         ...(retryAt !== undefined && { retry_at: retryAt }),
-        advice: corrected(about?.service, reason, advice ?? adviceOn(reason, { signers, ...about }, details)),
+        advice: corrected(
+          about?.service,
+          reason,
+          advice ?? adviceOn(reason, { ...aboutCluster(about?.service), ...about }, details),
+        ),
         ...reportedMark(details),
       });
     },

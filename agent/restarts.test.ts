@@ -12,6 +12,8 @@ import { type Bed, cluster, configOf, joined, perService, withBed } from './test
 
 interface Step {
   config?: Partial<AgentConfig>;
+  /** Runs before the first agent starts. */
+  prepare?: (bed: Bed) => void;
   /** Prepares the initial state. */
   before?: (bed: Bed) => Promise<void>;
   /** Causes the action. */
@@ -202,6 +204,16 @@ const steps: Record<NodeActionKind, Step> = {
     },
   },
   write_resolv_conf: comesUp,
+  try_unit: {
+    prepare: (bed) => {
+      const inUse = [{ id: 'postgres.1', path: '/data', isStandby: false, isInMemory: false }];
+      bed.findDatabases = async () => ({ inUse, older: [], listens: true, isServing: true });
+    },
+    provoke: async (bed) => {
+      await bed.assign('web-0', { run: { image: 'example/app:1', ipv6: true }, databases: [{ id: 'postgres.1' }] });
+    },
+    after: up,
+  },
   trust_roots: {
     config: joined,
     before: (bed) => bed.join(),
@@ -397,6 +409,7 @@ for (const [kind, step] of Object.entries(steps) as [NodeActionKind, Step][]) {
         child: () => mortal(life),
       });
       armed = step.before === undefined;
+      step.prepare?.(bed);
       begin();
       await step.before?.(bed);
       armed = true;

@@ -159,7 +159,7 @@ export interface AgentInterfaces extends LeasePorts, Partial<Pick<PlanGuardPorts
   findCopy?: FindCopy;
   /** Without it, an app may use any database. */
   findDatabases?: FindDatabases;
-  /** Without it, only the node's firewall keeps calls from a new database. */
+  /** Without it, only the node's firewall and trials keep calls from a new database. */
   closeApp?: CloseApp;
   /** Port of this agent's API; absent if it serves none. */
   apiPort?: number;
@@ -213,13 +213,5 @@ export type FindDatabases = (app: {
   searched: readonly string[];
 }) => Promise<DatabaseView | undefined>;
 
-/** Keeps calls from the container with this main process, at most until it exits. */
-export interface CloseApp {
-  /** Refuses or accepts new connections on all its interfaces. */
-  network(pid: number, isClosed: boolean): Promise<void>;
-  /**
-   * Covers one of its directories with an empty one, so that no other container sees the sockets that it creates. Returns
-   * false if the app needs that directory's content.
-   */
-  directory(pid: number, path: string): Promise<boolean>;
-}
+/** Refuses or accepts new connections on all interfaces of the container with this main process, until it exits. */
+export type CloseApp = (pid: number, isClosed: boolean) => Promise<void>;

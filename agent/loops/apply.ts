@@ -26,6 +26,7 @@ import type { ImageCleaner } from '#agent/images/image-cleaner.ts';
 import type { Hooks } from '#agent/apps/health/pre-stop-hooks.ts';
 import type { PostStarts } from '#agent/apps/post-starts.ts';
 import type { NodeIdentity } from '#agent/certificates/node-certificate.ts';
+import type { DatabaseWatch } from '#agent/volumes/database-watch.ts';
 import type { DiskWatch } from '#agent/volumes/disk-watch.ts';
 import type { TaskOutputs } from '#agent/jobs/job-output.ts';
 import type { LoopInterfaces } from './interfaces.ts';
@@ -53,6 +54,7 @@ export interface ApplyContext {
   /** `service/instance` → restarts by this run of the agent. */
   restarts: Map<string, number>;
   cleaner: ImageCleaner;
+  databases: DatabaseWatch;
   disks: DiskWatch;
   hooks: Hooks;
   keepalived: Keepalived;
@@ -180,6 +182,10 @@ function unitHandlers(context: ApplyContext) {
           forgetImages(context, [spec.image]);
         throw thrown;
       }
+    },
+    try_unit: async (action, signal) => {
+      await requireCopies(interfaces.findCopy, context.config.node.node_id, action.copies);
+      await context.databases.runTrial(engine(action.driver), action, signal);
     },
     start_unit: async ({ copies, driver, unit, service, instance, restart }) => {
       const name = `${service}/${instance}`;

@@ -44,7 +44,6 @@ import type { Revocations } from '#agent/certificates/revocations.ts';
 import { adminSocket, namesFlagsOf, sidecarLabels, sidecarProcess } from '#agent/network/sidecars/sidecar.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
 import { usedRouteSecrets } from '#plan/ingress/node/route-secrets.ts';
-import type { DatabaseWatch } from '#agent/volumes/database-watch.ts';
 import type { Drains } from '#agent/apps/drains.ts';
 
 const takenAfterMs = 10_000;
@@ -61,7 +60,6 @@ export interface SnapshotRequest extends Pick<GuardedPass, 'instancesOf' | 'read
 
 export class SnapshotMaker {
   readonly #context: ApplyContext;
-  readonly #databases: DatabaseWatch;
   readonly #drains: Drains;
   readonly #listening: ListeningPorts;
   readonly #observer: Observer;
@@ -82,14 +80,12 @@ export class SnapshotMaker {
 
   constructor(options: {
     context: ApplyContext;
-    databases: DatabaseWatch;
     drains: Drains;
     listening: ListeningPorts;
     observer: Observer;
     revocations: Revocations;
   }) {
     this.#context = options.context;
-    this.#databases = options.databases;
     this.#drains = options.drains;
     this.#listening = options.listening;
     this.#observer = options.observer;
@@ -168,7 +164,7 @@ export class SnapshotMaker {
       waits,
     };
     const counted = (await request.instancesOf(base)).map((instance) => this.#drains.withCount(instance));
-    const work = await this.#databases.observe(this.#listening.observe(counted, probes));
+    const work = await this.#context.databases.observe(this.#listening.observe(counted, probes));
     this.#memory = remember(base, work, probes, () => interfaces.random.next());
     return {
       ...base,

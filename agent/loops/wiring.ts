@@ -127,14 +127,13 @@ export function createNamedParts(wiring: Wiring) {
   const actions = new Actions({ context, events, metrics, onFree: mark });
   const listening = new ListeningPorts({ ...common, onChange: mark });
   const drains = createDrains(wiring, context, observer);
-  const databases = new DatabaseWatch({ ...common, onChange: mark });
-  const snapshots = new SnapshotMaker({ context, databases, drains, listening, observer, revocations });
+  const snapshots = new SnapshotMaker({ context, drains, listening, observer, revocations });
   const dependencies = new Dependencies({ ...common, onRead: () => mark('dependencies') });
   const orders = createOrders(wiring, context, records);
   return {
     actions,
     context,
-    databases,
+    databases: context.databases,
     dependencies,
     drains,
     events,
@@ -208,6 +207,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
       clock,
       clusterId,
     }),
+    databases: new DatabaseWatch({ ...common, onChange: mark }),
     hooks: new Hooks({ prober, files, log, path: paths.hooks, onChange: mark }),
     keepalived: new Keepalived({ ...common, config, onChange: () => mark('keepalived') }),
     postStarts: new PostStarts({ ...common, path: paths.postStarts, onChange: mark }),

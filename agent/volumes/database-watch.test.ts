@@ -1,6 +1,7 @@
 // What an agent does with an app that uses another database than its slot has.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { trialPid } from '#agent/testing/simulated/docker.ts';
 import { type Bed, cluster, withBed } from '#agent/testing/testbed.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -125,10 +126,7 @@ test('without the store, a database restarts after a crash, and gets calls again
 /** Returns the calls of `closeApp`. */
 function closings(bed: Bed): string[] {
   const calls: string[] = [];
-  bed.closeApp = {
-    network: async (_pid, closes) => void calls.push(closes ? 'close' : 'open'),
-    directory: async (_pid, path) => calls.push(path) > 0,
-  };
+  bed.closeApp = async (_pid, closes) => void calls.push(closes ? 'close' : 'open');
   return calls;
 }
 
@@ -136,47 +134,65 @@ test('an app with further addresses is closed in its own network, until it is se
   withBed(async (bed) => {
     const calls = closings(bed);
     const disk = await started(bed, starting, { databases: [recorded], run: { ...run, ipv6: true } });
+    await bed.clock.advance(5000);
     assert.deepEqual(calls, ['close']);
     disk.view = serving(old);
     await bed.untilState('web-0', 'ready');
     assert.deepEqual(calls, ['close', 'open']);
   }));
 
-for (const [database, covered] of [
-  [fresh, ['/run/postgresql']],
-  [old, []],
-  [mysql, []],
-] as const)
-  test(`with ${database.id}, ${covered.length} of the mounts for sockets are covered`, () =>
-    withBed(async (bed) => {
-      const calls = closings(bed);
-      const volumes = [
-        ...run.volumes,
-        { source: 'socket', target: '/run/postgresql' },
-        { source: 'wal', target: '/wal' },
-      ];
-      await started(bed, { ...starting, inUse: [database] }, { databases: [recorded], run: { ...run, volumes } });
-      assert.deepEqual(calls, covered);
-    }));
+/** As `started`, for an app whose trials find another view than the app itself. */
+async function tried(bed: Bed, ofTrial: DatabaseView, change: Partial<Assignment> = {}) {
+  const disk = { ofTrial, view: serving(old) };
+  bed.findDatabases = async ({ pid }) => (pid === trialPid ? disk.ofTrial : disk.view);
+  await bed.cluster('node-1');
+  bed.run();
+  await bed.assign('web-0', { run: { ...run, ipv6: true }, databases: [recorded], ...change });
+  await bed.clock.advance(60_000);
+  return disk;
+}
 
-test('if a user accepts a new database during its creation, it restarts once, so that others see its socket', () =>
+const creating: DatabaseView = { ...starting, inUse: [fresh] };
+
+test('an app whose trial opens a new database does not start until a decision, and reports only its own', () =>
   withBed(async (bed) => {
-    const calls = closings(bed);
-    const volumes = [...run.volumes, { source: 'socket', target: '/run/postgresql' }];
-    const disk = await started(
-      bed,
-      { ...starting, inUse: [fresh] },
-      { databases: [recorded], run: { ...run, volumes } },
-    );
+    const disk = await tried(bed, serving(fresh));
+    assert.deepEqual(await stateOf(bed), ['unhealthy', 'database_new', 'web-0 created', true]);
+    assert.equal((await bed.instance('web-0'))?.databases, undefined);
+
+    disk.view = serving(found('postgres.3', fresh.path));
     const key = keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0');
     await bed.put(key, { ...(await bed.read<Assignment>(key)), databases: [recorded, { id: 'any' }] });
-    await bed.clock.advance(10_000);
-    assert.equal((await bed.instance('web-0'))?.restarts, undefined);
+    const { databases = [] } = await bed.untilState('web-0', 'ready');
+    assert.deepEqual([databases.map(({ id }) => id), bed.host.docker.trials.length], [['postgres.3'], 1]);
+  }));
 
-    disk.view = serving(fresh);
-    await bed.clock.advance(120_000);
-    assert.deepEqual([await stateOf(bed), calls], [ready, ['/run/postgresql']]);
-    assert.equal((await bed.instance('web-0'))?.restarts, 1);
+test('each restart has one trial, and a new database in it keeps the app stopped', () =>
+  withBed(async (bed) => {
+    const disk = await tried(bed, serving(old));
+    bed.host.crashUnit('web-0', 1);
+    await bed.clock.advance(60_000);
+    assert.deepEqual([await stateOf(bed), bed.host.docker.trials.length], [ready, 2]);
+
+    disk.ofTrial = creating;
+    bed.host.crashUnit('web-0', 1);
+    await bed.clock.advance(600_000);
+    assert.deepEqual([await stateOf(bed), bed.host.docker.trials.length], [held, 3]);
+  }));
+
+for (const [what, view] of Object.entries({ 'no database': starting, 'only another kind of database': serving(mysql) }))
+  test(`an app whose trial opens ${what} starts, and restarts without a trial`, () =>
+    withBed(async (bed) => {
+      await tried(bed, view);
+      bed.host.crashUnit('web-0', 1);
+      await bed.clock.advance(60_000);
+      assert.deepEqual([await stateOf(bed), bed.host.docker.trials.length], [ready, 1]);
+    }));
+
+test('an app that the firewall closes on all paths starts without a trial', () =>
+  withBed(async (bed) => {
+    await tried(bed, creating, { run });
+    assert.deepEqual([await stateOf(bed), bed.host.docker.trials], [ready, []]);
   }));
 
 const known = { databases: [recorded] };

@@ -1,4 +1,4 @@
-// Observes which databases the apps of this node use (ADR 51).
+// Observes which databases the apps of this node use, and which ones their trials open (ADR 51).
 // Guarantees: each run of an app is read for its first minutes, and until it serves. A pass waits only
 // for the first read of an app that already runs, and only briefly: the disk may hang.
 import type { CloseApp, FindDatabases } from '#agent/core/interfaces.ts';
@@ -8,16 +8,17 @@ import { normalizePath } from '#model/core/path.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
-import type { DatabaseView } from '#plan/core/node/snapshot.ts';
+import type { DatabaseView, NodeAction } from '#plan/core/node/snapshot.ts';
 import { anyDatabase } from '#plan/volumes/database-ids.ts';
 import {
   hasFurtherAddresses,
   isClosed,
   mayUseDatabase,
-  socketMountsOf,
+  replacesDatabase,
+  whyHeld,
   whyStoppedForDatabase,
 } from '#plan/volumes/new-database.ts';
-import type { Clock, Log, Timer, Unit } from '#platform/ports.ts';
+import type { Clock, Engine, Log, Timer, Unit } from '#platform/ports.ts';
 
 /** The pause between two reads is a share of the app's age. */
 const pause = { share: 0.1, minMs: 50, maxMs: 60_000, maxClosedMs: 500 };
@@ -26,6 +27,7 @@ const lateAfterMs = 30_000;
 /** An app may start several databases. Later ones are its work, such as the tests that a CI server runs. */
 const watchMs = 600_000;
 const firstReadMs = 1000;
+const trialPauseMs = 25;
 
 const notStarted: DatabaseView = { inUse: [], older: [], listens: false, isServing: false };
 
@@ -38,9 +40,9 @@ interface Watched {
   timer?: Timer;
   /** Absent until this agent has set it: a previous agent may have closed the network. */
   isNetworkClosed?: boolean;
-  hasCheckedSockets?: boolean;
-  covered?: DatabaseView['covered'];
 }
+
+type Trial = Extract<NodeAction, { kind: 'try_unit' }>;
 
 interface DatabaseWatchOptions {
   clock: Clock;
@@ -56,9 +58,20 @@ function withView(work: LocalInstance, view: DatabaseView | undefined): LocalIns
   return { ...work, memory: view ? { ...memory, databases: view } : memory };
 }
 
+/** Returns the view of an app that does not run. It keeps a new database for as long as that holds the app. */
+function stoppedViewOf(work: LocalInstance, unit: Unit | undefined, before: DatabaseView | undefined): DatabaseView {
+  if (!unit || !before) return notStarted;
+  const isTried = before.tried === runKey(unit);
+  const isHeld = (isTried ? whyHeld : whyStoppedForDatabase)(withView(work, before));
+  if (isHeld) return before;
+  return isTried ? { ...notStarted, tried: before.tried } : notStarted;
+}
+
 export class DatabaseWatch implements Part {
   readonly #options: DatabaseWatchOptions;
   readonly #watched = new Map<string, Watched>();
+  /** By instance: the unit whose trial has timed out. Another trial would only delay its restarts. */
+  readonly #timedOut = new Map<string, string>();
 
   constructor(options: DatabaseWatchOptions) {
     this.#options = options;
@@ -69,6 +82,7 @@ export class DatabaseWatch implements Part {
     if (!this.#options.findDatabases) return work;
     const watched = new Map(work.filter(({ assignment }) => mayUseDatabase(assignment)).map((app) => [app.name, app]));
     for (const name of this.#watched.keys()) if (!watched.has(name)) this.#drop(name);
+    for (const name of this.#timedOut.keys()) if (!watched.has(name)) this.#timedOut.delete(name);
 
     const firstReads = [...watched.values()].flatMap((app) => this.#follow(app) ?? []);
     if (firstReads.length > 0) {
@@ -78,6 +92,44 @@ export class DatabaseWatch implements Part {
       timer.cancel();
     }
     return work.map((app) => withView(app, this.#watched.get(app.name)?.view));
+  }
+
+  /** Runs a trial if it is needed, and notes the result. If it can't run, the app starts, and is watched as any other. */
+  async runTrial(engine: Engine, trial: Trial, signal: AbortSignal): Promise<void> {
+    const { instance, isExposed, service, spec, unit } = trial;
+    const name = `${service}/${instance}`;
+    const isNeeded = this.#timedOut.get(name) !== unit.id && (isExposed || (await engine.sharesVolumes?.(unit.id)));
+
+    let view = notStarted;
+    try {
+      if (isNeeded)
+        await engine.runTrial?.(spec, async (pid, exited) => {
+          view = await this.#readTrial(name, trial, pid, AbortSignal.any([signal, exited]));
+        });
+    } catch (err) {
+      this.#options.log.warn({ err, instance: name }, 'could not try which database an app opens before its start');
+    }
+
+    const watched = this.#watched.get(name);
+    if (watched && watched.run === undefined) watched.view = { ...view, tried: runKey(unit) };
+  }
+
+  /** Returns a view that holds the app if its trial opens a new database, and otherwise `notStarted`. */
+  async #readTrial(name: string, { limitMs, unit }: Trial, pid: number, ended: AbortSignal): Promise<DatabaseView> {
+    const { clock, findDatabases, log } = this.#options;
+    for (const endMs = clock.monotonic() + limitMs; clock.monotonic() < endMs; await clock.sleep(trialPauseMs)) {
+      const found = await findDatabases?.({ address: undefined, pid, searched: [] }).catch(() => undefined);
+      const watched = this.#watched.get(name);
+      if (!watched) return notStarted;
+
+      const work = withView(watched.work, found ?? notStarted);
+      // Not `isServing`: no report may name a database that ends with the trial.
+      if (found && replacesDatabase(work)) return { ...notStarted, inUse: found.inUse, isLate: true };
+      if (ended.aborted || !isClosed(work)) return notStarted;
+    }
+    log.warn({ instance: name, limitMs }, 'the trial of an app has opened no database in time; the app starts');
+    this.#timedOut.set(name, unit.id);
+    return notStarted;
   }
 
   close(): void {
@@ -91,9 +143,8 @@ export class DatabaseWatch implements Part {
     if (before) before.work = work;
     if (!unit.known) return undefined;
     if (unit.value?.state !== 'running') {
-      const isHeld = unit.value && whyStoppedForDatabase(withView(work, before?.view));
       this.#drop(name);
-      this.#watched.set(name, { work, view: isHeld ? before?.view : notStarted });
+      this.#watched.set(name, { work, view: stoppedViewOf(work, unit.value, before?.view) });
       return undefined;
     }
 
@@ -133,7 +184,7 @@ export class DatabaseWatch implements Part {
     const isApplied = pid === undefined || (await this.#applyClosing(watched, pid, view));
     if (this.#watched.get(name) !== watched) return;
 
-    watched.view = view && watched.covered ? { ...view, covered: watched.covered } : view;
+    watched.view = view;
     if (!sameJson(before, watched.view)) onChange(name);
     const work = withView(watched.work, watched.view);
     const hasStarted = found?.isServing || found?.listens;
@@ -144,18 +195,13 @@ export class DatabaseWatch implements Part {
     watched.timer = clock.after(pauseMs, () => void this.#read(watched, unit));
   }
 
-  /** Closes or opens the paths to an app that the node's firewall does not see. Returns whether that has succeeded. */
+  /** Closes or opens the addresses of an app that the node's firewall does not see. Returns whether that has succeeded. */
   async #applyClosing(watched: Watched, pid: number, view: DatabaseView | undefined): Promise<boolean> {
     const { closeApp, log } = this.#options;
     const work = withView(watched.work, view);
-    const [closes, mounts] = [isClosed(work), watched.hasCheckedSockets ? [] : socketMountsOf(work)];
+    const closes = isClosed(work);
     try {
-      watched.hasCheckedSockets ||= mounts.length > 0;
-      for (const path of mounts)
-        if (await closeApp?.directory(pid, path)) watched.covered = view?.inUse.map(({ id }) => id);
-
-      if (hasFurtherAddresses(work.assignment) && closes !== watched.isNetworkClosed)
-        await closeApp?.network(pid, closes);
+      if (hasFurtherAddresses(work.assignment) && closes !== watched.isNetworkClosed) await closeApp?.(pid, closes);
       watched.isNetworkClosed = closes;
       return true;
     } catch (err) {

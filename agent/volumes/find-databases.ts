@@ -121,29 +121,6 @@ async function idleDatabases(pid: number, directories: readonly string[]): Promi
   return found;
 }
 
-/**
- * Checks whether an app can do without the content of one of its directories: that has only the sockets of earlier runs,
- * and the files that go with them.
- */
-export async function hasOnlyOldSockets(pid: number, path: string): Promise<boolean> {
-  const main = kernelProcess(pid);
-  if (!main) return false;
-  // Images have /var/run as a symlink.
-  const isUnused = await below(`/proc/${pid}/root`, path.replace(/^\/var(?=\/run\b)/, ''), async (held) => {
-    let left = limits.directories;
-    for await (const entry of entriesOf(`${held}/`)) {
-      if (--left === 0) return false;
-      if (entry.isFile() && /\.(?:lock|pid)$/.test(entry.name)) continue;
-      if (!entry.isSocket()) return false;
-
-      const stats = await lstat(`${held}/${entry.name}`).catch(() => undefined);
-      if (stats && stats.ctimeMs >= startedAtMs(main.startTime)) return false;
-    }
-    return true;
-  });
-  return isUnused === true;
-}
-
 export const findDatabases: FindDatabases = async ({ address, pid, searched }) => {
   const main = kernelProcess(pid);
   if (!main || workingDirectoryOf(pid) === undefined) return undefined;

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { createScratch } from '#e2e/harness/scratch.ts';
-import { findDatabases, hasOnlyOldSockets } from './find-databases.ts';
+import { findDatabases } from './find-databases.ts';
 
 async function volumeFor(t: TestContext): Promise<string> {
   const scratch = await createScratch('hostile-database');
@@ -33,12 +33,4 @@ test('a lease on the file with the identity does not make the agent wait', async
 test('the agent does not open each directory of a very deep path', async (t) => {
   const pid = await startServer(t, join(await volumeFor(t), 'a/'.repeat(100)));
   assert.deepEqual((await findDatabases({ pid, address: undefined, searched: [] }))?.inUse, []);
-});
-
-test('a mount with a dump for the entrypoint is not taken for a directory of sockets', async (t) => {
-  const mount = await volumeFor(t);
-  for (const name of ['.s.PGSQL.5432.lock', 'mysqld.pid']) writeFileSync(join(mount, name), '7');
-  assert.equal(await hasOnlyOldSockets(process.pid, mount), true);
-  writeFileSync(join(mount, 'shop.sql'), 'CREATE TABLE orders ()');
-  assert.equal(await hasOnlyOldSockets(process.pid, mount), false);
 });

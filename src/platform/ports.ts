@@ -178,6 +178,13 @@ export interface Engine {
    * Runs a container with `UnitSpec.order` to its end, or until the signal, and removes it. Only with `isContainer`.
    */
   runBeside?(spec: UnitSpec, signal: AbortSignal): Promise<BesideResult>;
+  /**
+   * Runs a container with `UnitSpec.isTrial` until `observe` has ended, and removes it. Throws if a mount can have no
+   * private layer. Only with `isContainer`.
+   */
+  runTrial?(spec: UnitSpec, observe: (pid: number, exited: AbortSignal) => Promise<void>): Promise<void>;
+  /** Checks whether a running container, even of another program, has a volume that this stopped one can write to. */
+  sharesVolumes?(id: string): Promise<boolean>;
   /** Only with `hasImage`. */
   readonly images?: ImageStore;
   /** Only with `hasOwnNetwork`. */

@@ -618,6 +618,21 @@ export class DockerEngine implements ContainerEngine {
     return this.oneShots.runBeside(spec, signal);
   }
 
+  runTrial(spec: UnitSpec, observe: (pid: number, exited: AbortSignal) => Promise<void>): Promise<void> {
+    return this.oneShots.runTrial(spec, observe);
+  }
+
+  async sharesVolumes(id: string): Promise<boolean> {
+    const { Mounts: mounts = [] } = (await this.#inspect(id)) ?? {};
+    const volume = mounts.flatMap(({ Name: name, RW: isWritable }) => (isWritable && name ? name : []));
+    if (volume.length === 0) return false;
+    try {
+      return (await this.#ask.listContainers({ filters: { volume } })).length > 0;
+    } catch (error) {
+      throw engineError(error, 'list the containers of a volume');
+    }
+  }
+
   async signal(id: string, signal: string): Promise<void> {
     if (await this.#present(id)) await this.#kill(id, signal);
   }

@@ -17,7 +17,7 @@ import { isRuncFixed, runcVersionOf } from '#plan/grants/runc.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import { orderOf } from './container-spec.ts';
 import { failedTo } from '#agent/drivers/docker/api/errors.ts';
-import { type ContainerMounts, isFileOfVolume, mayStartUnchecked } from './mounts.ts';
+import { type ContainerMounts, isFileOfVolume, mayStartUnchecked, volumeOfPin } from './mounts.ts';
 import { joinedId } from './observed-unit.ts';
 import { isLayerInUse } from './pins.ts';
 import type { EngineStorage } from './storage.ts';
@@ -110,7 +110,8 @@ export class MountTargets {
 
   #mountsOf({ HostConfig: host, Mounts: mounts }: Docker.ContainerInspectInfo): Mount[] {
     const own = [
-      ...mounts.map(({ Destination: target, Name: volume, Source: source }) => {
+      ...mounts.map(({ Destination: target, Name: name, Source: source }) => {
+        const volume = name || volumeOfPin(source);
         const isOfApp =
           [`${this.#options.filesDirectory}/`, ...memoryPrefixes].some((one) => source.startsWith(one)) ||
           isFileOfVolume(source);
@@ -118,7 +119,7 @@ export class MountTargets {
           target,
           isGranted: !volume && !isOfApp && !harmlessFiles.includes(source),
           source,
-          volume: volume || undefined,
+          volume,
         };
       }),
       ...[...Object.keys(host.Tmpfs ?? {}), ...(host.Init ? [initFile] : [])].map((target) => ({

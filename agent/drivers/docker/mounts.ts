@@ -2,7 +2,7 @@
 // Guarantees: checks each of them when the container is created, and again at each start, and Docker mounts what was
 // checked. The list is a label of the container, so it survives restarts of the agent, of Docker and of the machine.
 import { readdir, realpath, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import type Docker from 'dockerode';
 import {
   type Ceiling,
@@ -28,9 +28,21 @@ import type { DockerVolumes } from './volumes.ts';
 
 const mountsLabel = 'photoncloud.mounts';
 
-type Source =
+type Source = (
   | (PathUse & Pick<UnitSpec['volumes'][number], 'relabel'>)
-  | { kind: 'volume'; name: string; isExternal: boolean; isFile?: boolean };
+  | { kind: 'volume'; name: string; isExternal: boolean; isFile?: boolean }
+) & {
+  /** The container writes to a layer of its own. */
+  isPrivate?: true;
+};
+
+/** Precedes the name of a volume in that of its pin. */
+const volumePinMark = '@';
+
+/** Returns the volume whose private layer Docker has as this source; undefined for any other source. */
+export function volumeOfPin(source: string): string | undefined {
+  return source.startsWith(`${pinsDirectory}/`) ? basename(source).split(volumePinMark)[1] : undefined;
+}
 
 const filePinSuffix = '.file';
 
@@ -104,8 +116,11 @@ export class ContainerMounts {
     const { devices = [] } = container;
     const sources = [
       ...volumes.map(({ isExternal = false, isFile, mustExist, readOnly, relabel, source }): Source => {
-        if (!source.startsWith('/')) return { kind: 'volume', name: source, isExternal, ...(isFile && { isFile }) };
+        const layer = spec.isTrial && !readOnly ? { isPrivate: true as const } : {};
+        if (!source.startsWith('/'))
+          return { ...layer, kind: 'volume', name: source, isExternal, ...(isFile && { isFile }) };
         return {
+          ...layer,
           kind: readOnly ? 'read' : 'write',
           path: source,
           field: 'volumes',
@@ -207,9 +222,14 @@ export class ContainerMounts {
     const { ceiling, volumes } = this.#options;
     if (source.kind === 'volume') {
       const directory = await volumes.checkUse(source.name, source.isExternal);
-      return source.isFile ? pinFile(pins, name + filePinSuffix, source.name, directory) : source.name;
+      if (source.isFile) return pinFile(pins, name + filePinSuffix, source, directory);
+      if (!source.isPrivate) return source.name;
+      // The directory of a volume with a driver or options is empty while Docker has not mounted it.
+      return pinPrivate(pins, name + volumePinMark + source.name, source.name, await volumes.directoryOf(source.name));
     }
     return withHostPath(source, ceiling, async (found) => {
+      if (source.isPrivate && (found.stats.isDirectory() || found.stats.isFile()))
+        return pinPrivate(pins, name, source.path, found.held);
       const isDevices = source.kind === 'device' && found.stats.isDirectory();
       if (source.kind === 'device' && !isDevices && !(await isRealDevice(found))) throw noDevice(source);
       if (found.isFixed && !isDevices) return normalizePath(source.path);
@@ -251,14 +271,32 @@ function withWholeVolume(volume: UnitSpec['volumes'][number], at: number): UnitS
 /**
  * Pins the file of a volume if it is a regular one: another container with the volume may have replaced it with a link.
  */
-async function pinFile(pins: Pins, name: string, volume: string, directory: string | undefined): Promise<string> {
+async function pinFile(
+  pins: Pins,
+  name: string,
+  { isPrivate, name: volume }: Extract<Source, { kind: 'volume' }>,
+  directory: string | undefined,
+): Promise<string> {
   const use = (found: OpenPath): Promise<string> =>
-    pin(pins, name, found, { field: 'volumes', path: volume }).then(() => pins.pathOf(name));
+    isPrivate
+      ? pinPrivate(pins, name, volume, found.held)
+      : pin(pins, name, found, { field: 'volumes', path: volume }).then(() => pins.pathOf(name));
   const given = directory === undefined ? undefined : await withRegularFile(join(directory, singleFile), use);
   if (given !== undefined) return given;
   throw new PhotonError('process_failed', `volumes: the agent finds no regular file in the volume ${volume}`, {
     next: 'Run the agent as root on the machine of Docker, or mount the directory of the file',
   });
+}
+
+/** Returns the source for Docker. Throws if the container would not see the files that its app sees. */
+async function pinPrivate(pins: Pins, name: string, source: string, path: string | undefined): Promise<string> {
+  const failed = (why: string): PhotonError =>
+    new PhotonError('process_failed', `could not put a private layer over ${source}: ${why}`);
+  if (process.getuid?.() !== 0) throw failed('the agent is not root');
+  if (path === undefined) throw failed('the agent does not see its files');
+  if ((await mountsBelow(path)).length > 0) throw failed('it has other file systems below it');
+  await pins.addPrivate(name, path).catch((error: Error) => Promise.reject(failed(error.message)));
+  return pins.pathOf(name);
 }
 
 async function mountsBelow(path: string): Promise<string[]> {

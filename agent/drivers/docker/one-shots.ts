@@ -1,7 +1,7 @@
-// Containers that run once: dumps, loads and hooks of an order, builds, and commands beside an app.
+// Containers that run once: dumps, loads and hooks of an order, builds, trials, and commands beside an app.
 // Guarantees: except with `runAs`, each passes the checks of an app's container. Docker keeps none of its output. It is
 // removed with its unnamed volumes.
-import type { Duplex } from 'node:stream';
+import { type Duplex, finished } from 'node:stream';
 import type Docker from 'dockerode';
 import type { OneShots, OneShotStreams } from '#agent/core/driver.ts';
 import { outputStreams } from '#api/debug-protocol.ts';
@@ -43,7 +43,7 @@ async function changedIn(container: Docker.Container): Promise<string[]> {
 export class DockerOneShots implements OneShots {
   readonly #options: OneShotOptions;
   #starting = 0;
-  /** The `order` of each container of `runBeside`, `build` and `runAs`. */
+  /** The `order` of each container of `runBeside`, `runTrial`, `build` and `runAs`. */
   readonly #beside = new Set<string | undefined>();
 
   constructor(options: OneShotOptions) {
@@ -80,6 +80,26 @@ export class DockerOneShots implements OneShots {
       return { exitCode: code, output: errors.trim() || printed.toString(), changed };
     } finally {
       this.#beside.delete(spec.order);
+    }
+  }
+
+  async runTrial(spec: UnitSpec, observe: (pid: number, exited: AbortSignal) => Promise<void>): Promise<void> {
+    const remove = (): Promise<void> => this.#remove((order) => order === spec.order);
+    const exited = new AbortController();
+    let socket: Duplex | undefined;
+    await remove();
+    this.#beside.add(spec.order);
+    try {
+      const started = await this.#start(spec, this.#options);
+      ({ socket } = started);
+      finished(socket.resume(), { writable: false }, () => exited.abort());
+      await observe((await started.container.inspect()).State.Pid, exited.signal);
+    } catch (thrown) {
+      throw engineError(thrown, `run a trial of ${spec.labels.service}`);
+    } finally {
+      socket?.destroy();
+      this.#beside.delete(spec.order);
+      await remove();
     }
   }
 

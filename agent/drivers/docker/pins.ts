@@ -3,9 +3,11 @@
 // Guarantees: Docker finds a pin complete or not at all, also from another mount namespace, and so never mounts an
 // empty directory instead of data. Pins exist only while Docker creates or starts a container. Nothing below a pin is
 // ever deleted.
-import { type FileHandle, mkdir, open, readdir, rename, rmdir, stat, writeFile } from 'node:fs/promises';
+import { constants, type Stats } from 'node:fs';
+import { chmod, chown, type FileHandle, mkdir, open, readdir, rename, rmdir, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { OpenPath } from '#agent/grants/host-paths.ts';
+import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { runProgram, runTool } from '#platform/system/exec.ts';
 
@@ -15,6 +17,10 @@ export const pinsDirectory = '/run/photoncloud-mounts';
 /** Without `--no-canonicalize`, `mount` would open a held file again by its name. */
 const asGiven = ['--no-mtab', '--no-canonicalize'];
 const mountMs = 30_000;
+/** What a container may write to its private layers. It counts as its memory. */
+const layerBytes = 256 * 1024 * 1024;
+/** The copy of a file counts as the agent's memory. */
+const maxCopiedBytes = 1024 * 1024;
 
 /** The pins of one container. */
 export class Pins {
@@ -39,18 +45,49 @@ export class Pins {
 
   /** Mounts an open file or directory, with the mounts below it. `name` may have slashes. Needs root. */
   async add(name: string, { held, stats }: OpenPath): Promise<void> {
-    if (!this.#isUsed) {
-      this.#isUsed = true;
-      await unmount(this.#directory);
-      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-      await run('mount', '--types', 'tmpfs', '--options', 'mode=700,size=64k', 'photoncloud', this.#directory);
-    }
-    const place = join(this.#directory, 'new', name);
-    await mkdir(dirname(place), { recursive: true });
+    const place = await this.#placeFor(name);
     await (stats.isDirectory() ? mkdir(place) : writeFile(place, ''));
     await run('mount', '--rbind', held, place);
     const { dev, ino } = await stat(place);
     if (dev !== stats.dev || ino !== stats.ino) throw new Error('mount has mounted another file');
+  }
+
+  /**
+   * Mounts a directory below a layer in memory that takes all writes, or copies a regular file. It lacks the mounts
+   * below the directory. The layer ends with the container. Needs root.
+   */
+  async addPrivate(name: string, path: string): Promise<void> {
+    const place = await this.#placeFor(name);
+    // Otherwise a lease of an app would block one of the agent's few threads.
+    await using source = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
+    const [held, stats] = [`/proc/${process.pid}/fd/${source.fd}`, await source.stat()];
+    if (!stats.isDirectory()) {
+      if (stats.size > maxCopiedBytes) throw new Error(`the file has more than ${bytesText(maxCopiedBytes)}`);
+      const { buffer, bytesRead } = await source.read(Buffer.alloc(stats.size));
+      await writeFile(place, buffer.subarray(0, bytesRead));
+      return takeOwnerAndMode(place, stats);
+    }
+
+    const [upper, work] = [join(this.#directory, `upper-${name}`), join(this.#directory, `work-${name}`)];
+    for (const directory of [place, upper, work]) await mkdir(directory);
+    // The top directory has the owner and the mode of the upper one.
+    await takeOwnerAndMode(upper, stats);
+    // Without `metacopy`, an entrypoint that runs `chown -R` would copy all data.
+    await mountOverlay(`nodev,nosuid,metacopy=on,lowerdir=${held},upperdir=${upper},workdir=${work}`, place);
+  }
+
+  /** Returns the path for a new pin. */
+  async #placeFor(name: string): Promise<string> {
+    if (!this.#isUsed) {
+      this.#isUsed = true;
+      await unmount(this.#directory);
+      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+      const options = `mode=700,size=${layerBytes}`;
+      await run('mount', '--types', 'tmpfs', '--options', options, 'photoncloud', this.#directory);
+    }
+    const place = join(this.#directory, 'new', name);
+    await mkdir(dirname(place), { recursive: true });
+    return place;
   }
 
   async publish(): Promise<void> {
@@ -79,10 +116,7 @@ export async function withLayers<T>(
     await mkdir(root, { recursive: true, mode: 0o700 });
     // The real paths of many layers are too long for the options of a mount.
     const lower = handles.map(({ fd }) => `/proc/${process.pid}/fd/${fd}`).join(':');
-    const options = ['--types', 'overlay', '--options', `ro,nodev,noexec,nosuid,lowerdir=${lower}`];
-    // Since util-linux 2.39, `mount` prefers system calls that take only 256 bytes for an option.
-    const settings = { env: { LIBMOUNT_FORCE_MOUNT2: 'always' }, signal: AbortSignal.timeout(mountMs) };
-    await runProgram('mount', [...asGiven, ...options, 'photoncloud', root], settings);
+    await mountOverlay(`ro,nodev,noexec,nosuid,lowerdir=${lower}`, root);
     return await use(root);
   } finally {
     await Promise.all(handles.map((handle) => handle.close()));
@@ -108,6 +142,17 @@ export async function isLayerInUse(upper: string, lower: string): Promise<boolea
   ]);
   // Only the refusal of the `workdir` shows that the layer is free.
   return !/wrong fs type|same mount|invalid argument/i.test(error);
+}
+
+async function takeOwnerAndMode(path: string, { gid, mode, uid }: Stats): Promise<void> {
+  await chown(path, uid, gid);
+  await chmod(path, mode);
+}
+
+async function mountOverlay(options: string, place: string): Promise<void> {
+  // Since util-linux 2.39, `mount` prefers system calls that take only 256 bytes for an option.
+  const settings = { env: { LIBMOUNT_FORCE_MOUNT2: 'always' }, signal: AbortSignal.timeout(mountMs) };
+  await runProgram('mount', [...asGiven, '--types', 'overlay', '--options', options, 'photoncloud', place], settings);
 }
 
 async function unmount(directory: string, mayHavePins = true): Promise<void> {

@@ -46,6 +46,7 @@ interface Subscriber extends Identity {
 }
 
 const killedExitCode = 137;
+export const trialPid = 1;
 
 function isSame(one: Identity | undefined, other: Identity): boolean {
   return one?.clusterId === other.clusterId && one.nodeId === other.nodeId;
@@ -66,6 +67,8 @@ export class SimulatedDocker {
   muted = false;
   /** Addresses of containers that no agent manages. */
   readonly foreignAddresses = new Set<string>();
+  /** The specs of all trials so far. None exits by itself. */
+  readonly trials: UnitSpec[] = [];
   /** Images that no registry has. */
   readonly missingImages = new Set<string>();
   /** Images whose pull needs a login. */
@@ -129,6 +132,10 @@ export class SimulatedDocker {
         }),
       output: (id) => pass('output', () => ({ text: this.#mine(id, identity)?.output ?? '', cut: false })),
       remove: (id) => pass('remove', () => this.#remove(this.#mine(id, identity))),
+      runTrial: (spec, observe) => {
+        this.trials.push(spec);
+        return observe(trialPid, new AbortController().signal);
+      },
       networks: {
         ensure: (service, hasIpv6, range) =>
           pass('ensureNetwork', () => this.#ensureNetwork(service, identity, hasIpv6, range)),

@@ -69,6 +69,8 @@ const killedHere: Record<NodeActionKind, 'up' | 'down' | 'test' | 'simulated'> =
   create_unit: 'up',
   write_mesh_config: 'up',
   start_unit: 'up',
+  // Needs a database: e2e/machines/volumes/new-database-trial.real.test.ts.
+  try_unit: 'simulated',
   // Needs an app with a hook: e2e/scenarios/apps/lifecycle.smoke.real.test.ts has one.
   pre_stop: 'simulated',
   stop_unit: 'down',

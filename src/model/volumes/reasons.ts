@@ -158,11 +158,6 @@ export const volumeReasons = {
       `return to the previous database: photoncloud-ctl rollout undo ${service}, or deploy the previous image, mounts and settings. To continue without the previous data instead: photoncloud-ctl volume start-empty ${slot}`,
     'critical',
   ),
-  socket_covered: row(
-    {},
-    () => 'its new database was accepted, but other containers do not see its socket',
-    'nothing: the agent restarts it',
-  ),
   /** `volume`: its name or path. */
   copy_diverged: row(
     { volume: 'text', node: 'text' },

@@ -214,6 +214,8 @@ export interface UnitSpec {
    * app.
    */
   order?: string;
+  /** The container writes to a private layer over its mounts: no other process sees its files or its sockets there. */
+  isTrial?: boolean;
   /** The unit starts only once. Its exit code must stay available to the next agent too. */
   once?: boolean;
   sandbox: {

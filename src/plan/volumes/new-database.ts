@@ -128,28 +128,20 @@ export function hasFurtherAddresses({ run }: Assignment): boolean {
   return (run?.external_networks ?? []).length > 0 || run?.ipv6 === true;
 }
 
-/** Directories for sockets and other files that need not outlast a run. */
-const transient = /^\/(?:run|var\/run|tmp)(?:\/|$)/;
-
-/** Returns the mounts in which others could reach the socket of a database that the agent is going to stop. */
-export function socketMountsOf(work: Work): string[] {
-  const { run } = work.assignment;
+/** Checks whether an app has opened a new database in place of one of the same kind. */
+export function replacesDatabase(work: Work): boolean {
   const found = newDatabaseOf(work);
-  if (!found || !run || !abilitiesOf(run).isContainer) return [];
-  // An app that adds another kind of database may still open the expected one.
-  if (!expectedBy(work).some((database) => kindOf(database) === kindOf(found))) return [];
-
-  const { inUse = [] } = work.memory.databases ?? {};
-  return (run.volumes ?? [])
-    .flatMap(({ read_only: isReadOnly, target }) => (isReadOnly ? [] : normalizePath(target)))
-    .filter((target) => transient.test(target) && !inUse.some(({ path }) => `${path}/`.startsWith(`${target}/`)));
+  return found !== undefined && expectedBy(work).some((database) => kindOf(database) === kindOf(found));
 }
 
-/** Returns why an app must restart: its database was accepted after the agent had covered its sockets for this run. */
-export function whyUncover(work: Work): Reason | undefined {
-  const { covered = [], inUse = [], isServing } = work.memory.databases ?? {};
-  const isHidden = isServing && inUse.some(({ id }) => covered.includes(id));
-  return isHidden && !newDatabaseOf(work) ? reasonOf('socket_covered', {}) : undefined;
+/**
+ * Checks whether the agent tries a container before each start. The slot needs a record: in the layer of a trial, the
+ * files of a database no longer show that they are older.
+ */
+export function hasTrials(work: Work): boolean {
+  const { databases, run } = work.assignment;
+  if (!work.memory.databases || !databases || !run) return false;
+  return abilitiesOf(run).isContainer && !acceptsAny(work);
 }
 
 /** Returns the databases to record for the slot; undefined if the agent knows none yet. */

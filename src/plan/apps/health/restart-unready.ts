@@ -7,7 +7,7 @@ import type { ProbeState, Restart } from '#plan/core/node/snapshot.ts';
 import { healthOf } from '#model/apps/defaults.ts';
 import { driverOf } from '#model/core/drivers.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
-import { whyStoppedForDatabase, whyUncover } from '#plan/volumes/new-database.ts';
+import { whyStoppedForDatabase } from '#plan/volumes/new-database.ts';
 import { runKey } from './readiness-and-crashes.ts';
 
 /** Returns when to restart the instance if it is still not ready, in monotonic ms; undefined if no restart is due. */
@@ -45,8 +45,7 @@ export function restartAfter(
   const { restarting } = memory;
   if (!unit) return observed.known ? undefined : restarting;
   const begun = restarting?.unit === runKey(unit) ? restarting : undefined;
-  const lost =
-    unit.state === 'running' ? (whyRejoin(work) ?? whyStoppedForDatabase(work) ?? whyUncover(work)) : undefined;
+  const lost = unit.state === 'running' ? (whyRejoin(work) ?? whyStoppedForDatabase(work)) : undefined;
   if (lost) return begun ?? { unit: runKey(unit), reason: lost };
   const dueMs = livenessDueMs(work);
   if (dueMs !== undefined && dueMs <= nowMs) {

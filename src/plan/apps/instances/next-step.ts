@@ -46,12 +46,16 @@ import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node
 import { needsUser, processUserOf } from '#plan/grants/process-users.ts';
 import { whyHeld } from '#plan/volumes/new-database.ts';
 import { driverOff } from './local-instances.ts';
+import { isExposed, isTrialDue, trialLimitMs, trialSpecOf } from './trial.ts';
 
 /**
  * Failed starts before a broken unit is replaced. A new unit could fail for the same reason, so this must not happen
  * too often.
  */
 const brokenAfter = 4;
+
+/** A trial runs during the pause after a crash, but not so early that its result could be outdated. */
+const trialAheadMs = 3000;
 
 /**
  * Returns the pause before the agent counts the connections of an instance: short at first; undefined if its drain does
@@ -181,6 +185,7 @@ function stepsTowardsRunning(at: Position): Steps {
       const crash = work.memory.crash;
       const remainingMs = crash ? crash.retryAt - snapshot.monotonicMs : 0;
       const why = crash && sentenceOf(crash.reason);
+      if (remainingMs <= trialAheadMs && isTrialDue(work, unit)) return trialSteps(at, unit);
       if (why !== undefined && remainingMs > 0)
         return blocked(reasonOf('crashed', { problem: why, failures: crash?.failures }), remainingMs);
       const unconfined = filterGate(snapshot, work.assignment) ?? closingGate(snapshot, work);
@@ -198,10 +203,26 @@ function stepsTowardsRunning(at: Position): Steps {
 }
 
 function firstStart(at: Position, unit: Unit, reason: string): Steps {
+  if (isTrialDue(at.work, unit)) return trialSteps(at, unit);
   const gate = startGate(at);
   return gate
     ? at.blocked(gate)
     : { actions: [{ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: false, reason }], blocked: [] };
+}
+
+/** Tries a start. Without a network, that waits for no gate. */
+function trialSteps(at: Position, unit: Unit): Steps {
+  const { snapshot, work } = at;
+  const trial: NodeAction = {
+    ...aboutStart(at),
+    kind: 'try_unit',
+    unit,
+    spec: trialSpecOf(unitSpecOf(snapshot, work, undefined)),
+    isExposed: isExposed(snapshot, work.assignment),
+    limitMs: trialLimitMs(work.assignment),
+    reason: 'it could open a new database',
+  };
+  return { actions: [trial], blocked: [] };
 }
 
 /** A previous sidecar may keep its ports for a moment. */
@@ -298,7 +319,7 @@ function stepsTowardsUnit(at: Position): Steps {
   const gate = startGate(at);
   // The next plan starts a task: the store may have been lost during the image pull, and the task may run elsewhere by
   // then.
-  if (!gate && !assignment.job)
+  if (!gate && !assignment.job && !isTrialDue(work, undefined))
     actions.push({ ...aboutStart(at), kind: 'start_unit', restart: false, reason: 'assigned to this node' });
   return { actions, blocked: gate ? blocked(gate).blocked : [] };
 }

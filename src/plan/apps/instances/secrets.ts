@@ -24,7 +24,7 @@ const signalAfterMs = 30_000;
 const isSame = (a: SecretId, b: SecretId): boolean => a.scope === b.scope && a.name === b.name;
 const isCached = ({ secrets }: NodeSnapshot, used: UsedSecret): boolean =>
   secrets.cached.some((one) => isSame(one, used) && one.version === used.version);
-const startsApp = ({ kind }: NodeAction): boolean => kind === 'create_unit' || kind === 'start_unit';
+const startsApp = ({ kind }: NodeAction): boolean => ['create_unit', 'try_unit', 'start_unit'].includes(kind);
 
 /** An instance with secrets. */
 interface Position {

@@ -203,8 +203,8 @@ export interface DatabaseView {
   isLate?: boolean;
   /** The entries `any` of its assignment. The first report uses them up, but they hold for all that this run opens. */
   decisions?: readonly KnownDatabase[];
-  /** The ids of the databases that were in use when the agent covered a mount for sockets. */
-  covered?: readonly string[] | undefined;
+  /** The `runKey` of the stopped unit whose next start has had its trial. */
+  tried?: string | undefined;
 }
 
 /** A certificate on this node's disk. */
@@ -484,6 +484,8 @@ export type NodeAction =
   /** `name`: `service/instance`. */
   | (Action<'remove_secrets'> & { name: string })
   | (InstanceAct<'create_unit'> & { spec: UnitSpec; copies?: CopyIds })
+  /** `unit`: the stopped one of which `spec` is a copy. Without `isExposed`, only if another container has its volumes. */
+  | (InstanceAct<'try_unit'> & { unit: Unit; spec: UnitSpec; isExposed: boolean; limitMs: number; copies?: CopyIds })
   /** Without `unit`: the unit of the preceding `create_unit`. */
   | (InstanceAct<'start_unit'> & { unit?: string; restart: boolean; copies?: CopyIds })
   /** Only starts the call. `hooks` of later snapshots has the result. */

@@ -50,6 +50,7 @@ const rows: { [K in NodeActionKind]: Row<OfKind<K>> } = {
   signal_unit: { done: ({ signals }) => explain('signalled', { signals }), failed: 'instance' },
   remove_secrets: { done: inPlace, failed: 'node' },
   create_unit: { done: passing, failed: 'instance' },
+  try_unit: { done: passing, failed: 'instance' },
   start_unit: { done: ({ restart }) => explain(restart ? 'restarted' : 'started'), failed: 'instance' },
   pre_stop: { done: ({ target }) => explain('pre_stop', { path: target.path }), failed: 'instance' },
   stop_unit: { done: ({ signal }) => explain('stopped', { signal }), failed: 'instance' },

@@ -1,0 +1,208 @@
+// Real databases start on a new database, while callers write without a pause on paths that no firewall closes in time.
+import assert from 'node:assert/strict';
+import { after, afterEach, before, test } from 'node:test';
+import { quote } from '#install/ssh/shell.ts';
+import { databaseImages } from '#e2e/harness/database-images.ts';
+import { readRecord } from '#e2e/harness/records.ts';
+import { waitFor } from '#e2e/harness/scratch.ts';
+import type { Volume } from '#model/core/generated.ts';
+import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
+import { containerOf, postgres, psql, wait } from '#e2e/machines/databases.ts';
+import { addDatabaseImages } from '#e2e/machines/images.ts';
+import type { Manifest } from '#e2e/scenarios/support.ts';
+
+let cluster: InstalledCluster;
+
+before(async () => {
+  cluster = await installCluster({ name: 'new-database-trial' });
+  await addDatabaseImages([cluster.first], ['postgres', 'mariadb']);
+  await cluster.first.must('docker network create proxy; mkdir -m 777 /srv/sockets');
+});
+afterEach(async (t) => {
+  await cluster?.explainFailure(t);
+  await cluster?.first.run('docker rm --force caller');
+});
+after(() => cluster?.stop());
+
+const must = async (script: string): Promise<string> => (await cluster.first.must(script)).trim();
+const data = '/var/lib/postgresql/data';
+/** The servers ignore this signal, and so listen until they are killed. */
+const slowStop = { stop_signal: 'SIGHUP', stop_timeout_s: 2 };
+
+const serverOf = (name: string, directory: string, run: object, mounts: object[] = []) => ({
+  name,
+  run: {
+    image: postgres(15),
+    env: { POSTGRES_PASSWORD: 'secret', PGDATA: `${data}/${directory}` },
+    volumes: [{ source: `${name}-data`, target: data, per_slot: true }, ...mounts],
+    ...slowStop,
+    ...run,
+  },
+});
+const withSocketIn = (directory: string) => ({
+  args: ['postgres', `--unix_socket_directories=/var/run/postgresql,${directory}`, '--listen_addresses=*'],
+});
+
+/** Writes a row, and prints the identity of the database that has taken it. */
+const writeTo = (host: string): string =>
+  psql(
+    'CREATE TABLE IF NOT EXISTS calls (); INSERT INTO calls DEFAULT VALUES; SELECT system_identifier FROM pg_control_system()',
+    `host=${host} user=postgres password=secret connect_timeout=2`,
+  );
+
+const recorded = (slot: string): Promise<unknown> =>
+  waitFor('its database', async () => (await readRecord<Volume>(cluster, `volumes/${slot}`))?.databases);
+
+const writtenDatabases = async (): Promise<number> => Number(await must('docker logs caller | sort -u | wc -l'));
+
+/** Starts a container that repeats these writes, and waits until each has reached a database of its own. */
+async function startCaller(flags: string, writes: string[], image = postgres(15)): Promise<void> {
+  const loops = writes.map((write) => `while :; do ${write} 2>/dev/null; done &`).join(' ');
+  // Otherwise the agent starts no app on a volume that the caller has.
+  const label = '--label photoncloud.shares-data=true';
+  await must(`docker run -d --name caller ${label} ${flags} --entrypoint sh ${image} -c ${quote(`${loops} wait`)}`);
+  await waitFor('the first writes', async () => (await writtenDatabases()) === writes.length);
+}
+
+/** Waits until a service is held and stopped, and checks that the caller has written only to its previous databases. */
+async function assertHeldWithoutCalls(service: string, replicas = 1): Promise<void> {
+  await waitFor('the hold', async () => {
+    const { stdout } = await cluster.first.run(`sleep 1; photoncloud-ctl why ${service}`);
+    const running = await must(`docker ps --quiet --filter label=photoncloud.service=${service} | wc -l`);
+    return stdout.includes('new database in') && Number(running) < replicas;
+  });
+  assert.equal(await writtenDatabases(), replicas);
+}
+
+async function awaitFurtherWrites(): Promise<void> {
+  const writes = async (): Promise<number> => Number(await must('docker logs caller | wc -l'));
+  const before = await writes();
+  await waitFor('further writes', async () => (await writes()) > before + 5);
+}
+
+const apply = (service: Manifest, ...flags: string[]) =>
+  cluster.admin.apply([service], '--allow-host-access', ...flags);
+
+test('a new database gets no write through a socket in the volume with the data', async () => {
+  const server = (directory: string) => serverOf('inside', directory, withSocketIn(data));
+  await apply(server('old'), wait);
+  await recorded('inside/0');
+  await startCaller('--network none --volume inside-data:/data', [writeTo('/data')]);
+  await apply(server('new'));
+  await assertHeldWithoutCalls('inside');
+  assert.equal(await must('docker exec caller ls /data'), 'old');
+
+  await must(`photoncloud-ctl rollout undo inside ${wait}`);
+  await awaitFurtherWrites();
+  assert.equal(await writtenDatabases(), 1);
+  assert.equal(await must('docker ps --all --quiet --filter name=trial; ls /run/photoncloud-mounts'), '');
+});
+
+test('a new database gets no write through a socket in another mount, even if a restart has caused it', async () => {
+  const sockets = { source: '/srv/sockets', target: '/sockets' };
+  await must('install -m 666 /dev/null /srv/starts');
+  const starts = { source: '/srv/starts', target: '/starts' };
+  const command = ['sh', '-ec', 'echo started >>/starts; exec docker-entrypoint.sh "$@"', 'sh'];
+  await apply(serverOf('beside', 'old', { ...withSocketIn('/sockets'), command }, [sockets, starts]), wait);
+  await recorded('beside/0');
+  await startCaller('--network none --volume /srv/sockets:/sockets', [writeTo('/sockets')]);
+  await must(`docker kill ${containerOf('beside')}`);
+  await awaitFurtherWrites();
+
+  await must(`docker exec ${containerOf('beside')} mv ${data}/old ${data}/moved; docker kill ${containerOf('beside')}`);
+  await assertHeldWithoutCalls('beside');
+  assert.equal(await must('wc -l </srv/starts'), '2', 'a trial writes to a copy of a file');
+
+  await must('photoncloud-ctl volume start-empty beside');
+  await waitFor('a write to the accepted database', async () => (await writtenDatabases()) === 2);
+});
+
+test('a new database gets no write in the network of another container', async () => {
+  const deploy = async (directory: string, flags = ''): Promise<void> => {
+    const db = {
+      image: postgres(15),
+      network_mode: 'service:net',
+      environment: { POSTGRES_PASSWORD: 'secret', PGDATA: `${data}/${directory}` },
+      volumes: [`data:${data}`],
+      stop_signal: slowStop.stop_signal,
+      stop_grace_period: '2s',
+    };
+    const net = { image: postgres(15), init: true, entrypoint: ['sleep', '3600'] };
+    await cluster.first.write(
+      '/srv/pod/compose.yaml',
+      JSON.stringify({ services: { db, net }, volumes: { data: {} } }),
+    );
+    await must(`photoncloud-ctl stack deploy pod -f /srv/pod/compose.yaml ${flags}`);
+  };
+  await deploy('old', wait);
+  await recorded('pod-db/0');
+  await startCaller(`--network container:${containerOf('pod-net')}`, [writeTo('127.0.0.1')]);
+  await deploy('new');
+  await assertHeldWithoutCalls('pod-db');
+});
+
+test('a new database gets no write on the host network beside another replica, which keeps its calls', async () => {
+  const start = `[ -f ${data}/port ] || shuf -i 10000-19999 -n 1 >${data}/port
+    PGPORT=$(cat ${data}/port) exec docker-entrypoint.sh postgres`;
+  const server = (directory: string) => ({
+    ...serverOf('twin', directory, { network: 'host', command: ['sh', '-c', start] }),
+    replicas: 2,
+  });
+  await apply(server('old'), wait);
+  for (const slot of [0, 1]) await recorded(`twin/${slot}`);
+  const ports = await must('cat /var/lib/docker/volumes/twin-data*/_data/port');
+  await startCaller(
+    '--network host',
+    ports.split('\n').map((port) => writeTo(`127.0.0.1 port=${port}`)),
+  );
+  await apply(server('new'));
+  await assertHeldWithoutCalls('twin', 2);
+  await awaitFurtherWrites();
+});
+
+test('a database from an earlier attempt gets no write on a network of Docker or through a socket', async () => {
+  const run = { args: ['postgres', '--listen_addresses=*'], external_networks: [{ name: 'proxy', aliases: ['db'] }] };
+  const sockets = { source: 'earlier-socket', target: '/var/run/postgresql' };
+  const server = (directory: string) => serverOf('earlier', directory, run, [sockets]);
+  await apply(server('old'), wait);
+  await recorded('earlier/0');
+  const create = `initdb --auth=trust ${data}/new; echo host all all all trust >>${data}/new/pg_hba.conf`;
+  await must(`docker exec --user postgres ${containerOf('earlier')} sh -ec ${quote(create)}`);
+  const files = (): Promise<string> =>
+    must('cd /var/lib/docker/volumes/earlier-data/_data/new; find -type f -exec md5sum {} + | sort | md5sum');
+  const before = await files();
+
+  const writes = `${writeTo('db')} 2>/dev/null; ${writeTo('/socket')}`;
+  await startCaller('--network proxy --volume earlier-socket:/socket', [writes]);
+  await apply(server('new'));
+  await assertHeldWithoutCalls('earlier');
+  assert.equal(await files(), before);
+});
+
+test('a new MariaDB gets no write through a socket in a bind mount, and the previous one starts again', async () => {
+  const server = (directory: string) => ({
+    name: 'maria',
+    run: {
+      image: databaseImages.mariadb,
+      env: { MARIADB_ROOT_PASSWORD: 'secret', MARIADB_DATABASE: 'shop' },
+      volumes: [
+        { source: `/srv/maria/${directory}`, target: '/var/lib/mysql' },
+        { source: '/srv/maria/run', target: '/run/mysqld' },
+      ],
+      ...slowStop,
+    },
+  });
+  await must('mkdir -m 777 /srv/maria /srv/maria/run');
+  await apply(server('old'), wait);
+  await recorded('maria/0');
+  const sql = `CREATE TABLE IF NOT EXISTS calls AS SELECT uuid() AS id;
+    INSERT INTO calls SELECT id FROM calls LIMIT 1; SELECT id FROM calls LIMIT 1`;
+  const write = `mariadb --socket=/sockets/mysqld.sock -uroot -psecret -N shop -e ${quote(sql)}`;
+  await startCaller('--network none --volume /srv/maria/run:/sockets', [write], databaseImages.mariadb);
+  await apply(server('new'));
+  await assertHeldWithoutCalls('maria');
+
+  await apply(server('old'), wait);
+  await awaitFurtherWrites();
+  assert.equal(await writtenDatabases(), 1);
+});

@@ -1,0 +1,75 @@
+// Plans the trial before the start of a database: a copy of its container shows which database it opens (ADR 51). Pure.
+// Guarantees: no caller can reach a trial. It has no network, no namespace of another container, and no right that the
+// app lacks, and it changes no file of its mounts.
+import { sha256Hex } from '#model/core/digest.ts';
+import type { Assignment } from '#model/core/generated.ts';
+import { runOfSlot } from '#model/volumes/mounts.ts';
+import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
+import type { LocalInstance } from '#plan/core/node/local-instance.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import type { Unit, UnitSpec } from '#plan/core/unit.ts';
+import { holdsDatabase } from '#plan/volumes/database-detection.ts';
+import { hasFurtherAddresses, hasTrials } from '#plan/volumes/new-database.ts';
+
+/** The options that a trial has too. The others need a network, or connect it with other programs or the machine. */
+const keptOptions: ReadonlySet<string> = new Set(
+  'cpu_shares cpuset domainname files group_add hostname init privileged shm_bytes tmpfs ulimits unset_env working_dir'.split(
+    ' ',
+  ),
+);
+
+/** How long a trial may take to open a database. Its entrypoint may wait for the network, and the app is down meanwhile. */
+const limitsMs = { server: 30_000, other: 10_000 };
+
+/** Checks whether the next start of a stopped unit must wait for a trial. */
+export function isTrialDue(work: LocalInstance, unit: Unit | undefined): boolean {
+  return hasTrials(work) && (!unit || work.memory.databases?.tried !== runKey(unit));
+}
+
+const mountsOf = ({ run, slot }: Assignment) => runOfSlot(run, slot)?.volumes ?? [];
+
+/** Checks whether calls could reach an app on a path that the node's firewall does not close before its start. */
+export function isExposed({ assignments }: NodeSnapshot, own: Assignment): boolean {
+  const { ipc, join, network } = own.run ?? {};
+  if (network === 'host' || ipc === 'host' || join || hasFurtherAddresses(own)) return true;
+
+  const written = mountsOf(own).flatMap(({ read_only: isReadOnly, source }) => (isReadOnly ? [] : source));
+  // Any process of the machine may use a socket there.
+  if (written.some((source) => source.startsWith('/'))) return true;
+
+  const others = assignments.filter(({ service, slot }) => service !== own.service || slot !== own.slot);
+  return others.some(
+    (other) =>
+      other.run?.join?.service === own.service || mountsOf(other).some(({ source }) => written.includes(source)),
+  );
+}
+
+export function trialLimitMs({ run }: Assignment): number {
+  return run && holdsDatabase({ run }) ? limitsMs.server : limitsMs.other;
+}
+
+/** Returns the spec of the trial for an app whose own spec has no network. */
+export function trialSpecOf(app: UnitSpec): UnitSpec {
+  const {
+    cgroup: _cgroup,
+    check: _check,
+    dns: _dns,
+    joined: _joined,
+    publications: _all,
+    publish: _port,
+    publishExtra: _ports,
+    resolvConf: _file,
+    ...own
+  } = app;
+  const options = Object.entries(app.container ?? {}).filter(([name]) => keptOptions.has(name));
+  const name = `trial-${sha256Hex(`${app.labels.service}/${app.labels.instance}`).slice(0, 16)}`;
+  return {
+    ...own,
+    labels: { ...app.labels, instance: name },
+    order: name,
+    isTrial: true,
+    // A directory that has vanished may have had data, and the app must not find an empty one.
+    volumes: app.volumes.map((volume) => ({ ...volume, mustExist: true })),
+    container: { ...Object.fromEntries(options), network: 'none', attached: true },
+  };
+}

@@ -1,5 +1,6 @@
 // stack-builds.real.test.ts has the builds themselves.
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -110,6 +111,23 @@ test('a secret of 40,000 lines is hidden in a log of 100,000 lines, in linear ti
     runWithin(20_000, printAll, () => undefined);
   });
   assert.equal(log.at(-2), 'the key has ***');
+});
+
+test('many requests at once, each with a secret of a megabyte, do not block the agent', async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'builds-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const builds = new StackBuilds({ log: silentLog, kills, directory, limits: {} } as unknown as StackBuildOptions);
+  const variables = { KEY: randomBytes(490_000).toString('hex') };
+  const request = { remote: { url: 'https://git.example/a' }, builds: [], variables };
+  const results: Promise<unknown>[] = [];
+  const sendAll = (): string => {
+    for (let commit = 0; commit < 20; commit++)
+      results.push(builds.build('shop', { ...request, commit: String(commit) }).catch(() => undefined));
+    return 'sent';
+  };
+  const outcome = runWithin(3000, sendAll, () => 'timed out');
+  await Promise.all(results);
+  assert.equal(outcome, 'sent');
 });
 
 test('a commit whose build was in progress at two kills is not built again', async (t) => {

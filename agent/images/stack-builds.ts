@@ -102,14 +102,13 @@ class Job {
   abandoned: Timer | undefined;
   readonly stack: string;
   readonly request: BuildRequest;
-  readonly #redactor: Redactor;
+  /** Created at the first line: the jobs of a stack run in turn, but a deployer can send many requests at once. */
+  #redactor: Redactor | undefined;
   #size = 0;
 
   constructor(stack: string, request: BuildRequest, run: (job: Job) => Promise<BuiltImages>) {
     this.stack = stack;
     this.request = request;
-    const parts = Object.values(request.variables).flatMap((value) => value.split(/\r?\n/));
-    this.#redactor = new Redactor(parts.filter((part) => part.length >= shortestHidden));
     this.ended = run(this).finally(() => {
       this.isOver = true;
       this.abandoned?.cancel();
@@ -117,6 +116,11 @@ class Job {
   }
 
   shown(text: string): string {
+    this.#redactor ??= new Redactor(
+      Object.values(this.request.variables)
+        .flatMap((value) => value.split(/\r?\n/))
+        .filter((part) => part.length >= shortestHidden),
+    );
     return plainText(this.#redactor.redact(text)).slice(0, longestLine);
   }
 

@@ -22,22 +22,29 @@ export class Redactor {
     this.#fallback = new Uint32Array(maxNodes);
     this.#matchLength = new Uint32Array(maxNodes);
 
+    // The values with the prefix of a node are neighbours too: from `from` to `to`. A list for each node would cost
+    // seconds for a megabyte.
+    const sorted = values.toSorted();
+    const [from, to] = [new Uint32Array(maxNodes), new Uint32Array(maxNodes)];
+    to[root] = sorted.length;
+
     let nodeCount = 1;
-    /** For each node of a level, the values that have its prefix. */
-    let level = [values.toSorted()];
-    for (let depth = 0, node = root; level.length > 0; depth++) {
-      const nextLevel: string[][] = [];
-      for (const ofNode of level) {
-        this.#firstChild[node] = nodeCount;
-        const longer = ofNode.filter((value) => value.length > depth);
-        for (const [char, ofChild] of Map.groupBy(longer, (value) => value.charCodeAt(depth))) {
-          const isValue = ofChild[0]?.length === depth + 1;
-          this.#addChild(node, nodeCount++, char, isValue ? depth + 1 : undefined);
-          nextLevel.push(ofChild);
+    for (let node = root, depth = 0, levelEnd = 1; node < nodeCount; node++) {
+      if (node === levelEnd) [depth, levelEnd] = [depth + 1, nodeCount];
+      this.#firstChild[node] = nodeCount;
+      let previous: number | undefined;
+      for (let at = from[node] ?? 0; at < (to[node] ?? 0); at++) {
+        const value = sorted[at] ?? '';
+        if (value.length === depth) continue;
+        const char = value.charCodeAt(depth);
+        if (char !== previous) {
+          from[nodeCount] = at;
+          this.#addChild(node, nodeCount++, char, value.length === depth + 1 ? value.length : undefined);
         }
-        this.#firstChild[++node] = nodeCount;
+        to[nodeCount - 1] = at + 1;
+        previous = char;
       }
-      level = nextLevel;
+      this.#firstChild[node + 1] = nodeCount;
     }
   }
 

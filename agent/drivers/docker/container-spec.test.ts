@@ -148,6 +148,11 @@ test("an image's own times count", () => {
   assert.equal(healthcheckOf(times, undefined, true), undefined);
 });
 
+test("an image's check is off if the service has another kind of check, or none", () => {
+  assert.deepEqual(healthcheckOf(undefined, { Test: ['CMD', '/own'] }, true), { Test: ['NONE'] });
+  assert.equal(healthcheckOf(undefined, undefined, true), undefined);
+});
+
 test('a container beside an app has no labels of an app, whatever its image has', () => {
   const { Labels: labels = {} } = debugContainerBody({
     clusterId: 'c',

@@ -318,10 +318,13 @@ const nanosPerMs = 1_000_000;
  * the engine can check more often until the first pass.
  */
 export function healthcheckOf(
-  check: UnitCheck,
+  check: UnitCheck | undefined,
   ofImage: HealthConfig | undefined,
   hasStartInterval: boolean,
 ): HealthConfig | undefined {
+  // Docker would run the check of the image, although nothing reads its result.
+  if (!check) return ofImage?.Test?.length ? { Test: ['NONE'] } : undefined;
+
   const { command, retries } = check;
   const nanos = (ms: number): number => Math.round(ms * nanosPerMs);
   const start = {
@@ -345,6 +348,8 @@ interface Circumstances {
   cpus: number;
   /** The content of `run.files`, on this machine. */
   files?: readonly FileMount[];
+  /** See etc-copy.ts. */
+  etcCopy?: readonly MountSettings[];
   /** Log driver of the engine. */
   logs: string | undefined;
   /** Whether containers can read private files of this machine. */
@@ -392,6 +397,7 @@ function requestedBody(
   const {
     cgroupDriver,
     cpus,
+    etcCopy = [],
     files = [],
     healthcheck,
     logs,
@@ -468,6 +474,7 @@ function requestedBody(
         ? {}
         : { CgroupParent: cgroupDriver === 'systemd' ? spec.cgroup : `/${spec.cgroup}` }),
       Mounts: [
+        ...etcCopy,
         ...spec.volumes.map((volume) => volumeMount(volume, spec.labels, protectsSubmounts)),
         ...[...files, ...(spec.secrets?.mounts ?? [])].map((file) => mount(file.source, file.target, true)),
         ...(resolvConf === undefined ? [] : [mount(resolvConf, resolvConfTarget, true)]),

@@ -63,6 +63,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import type { Ceiling } from '#agent/grants/host-paths.ts';
 import type { PullGuard } from '#agent/network/firewall/pull-guard.ts';
 import { dockerConfigDirectory } from '#registry/logins.ts';
+import { etcCopyMounts, lacksEtcCopy, removeUnusedEtcCopies } from './etc-copy.ts';
 import { ForeignDataFinder } from './foreign-data.ts';
 import { type SavedWriters, SecondWriters } from './second-writers.ts';
 import { holdOpen } from './shared-files.ts';
@@ -446,12 +447,13 @@ export class DockerEngine implements ContainerEngine {
     const machine = await this.#asked();
     const { NCPU: cpus, LoggingDriver: logs, CgroupDriver: cgroupDriver } = machine;
     const { check, image = '' } = spec;
-    const ofImage = check && !check.command ? await this.images.configOf(image) : {};
-    const healthcheck = check && healthcheckOf(check, ofImage.Healthcheck, hasApi(machine, '1.44'));
+    const ofImage = await this.images.configOf(image);
+    const healthcheck = healthcheckOf(check, ofImage.Healthcheck, hasApi(machine, '1.44'));
     const protectsSubmounts = hasRecursiveReadOnly(machine);
     const body = containerBody({ ...spec, image: await this.images.localName(image) }, secretEnv, {
       cgroupDriver,
       cpus,
+      etcCopy: this.#options.isPodman ? [] : etcCopyMounts(spec, healthcheck, ofImage),
       files,
       hasEndpointSysctls: hasApi(machine, '1.46'),
       healthcheck,
@@ -563,6 +565,8 @@ export class DockerEngine implements ContainerEngine {
         'unit_broken',
         `could not start container ${id.slice(0, 12)}: it lacks limits that the machine now enforces`,
       );
+    if (!this.#options.isPodman && found.State.Status === 'created' && lacksEtcCopy(found))
+      throw new PhotonError('unit_broken', `could not start container ${id.slice(0, 12)}: it lacks a copy of /etc`);
     // Not for the containers beside an app, which would take its private files from it.
     const start = (): Promise<void> => this.#startInTurn(id, found, usedCopies, () => this.#mounts.relabel(found));
     await (isAttached(found) ? this.held.hold(id, start) : start());
@@ -719,6 +723,16 @@ export class DockerEngine implements ContainerEngine {
     }
     this.#ours.delete(id);
     await this.#names.release(id);
+    await this.#removeEtcCopies();
+  }
+
+  /** Never rejects: the next removal of a container repeats it. */
+  async #removeEtcCopies(): Promise<void> {
+    const { clusterId: cluster, isPodman, nodeId: node } = this.#options;
+    if (isPodman) return;
+    await removeUnusedEtcCopies(this.#work, { cluster, node }).catch((error: unknown) =>
+      this.#log.warn({ err: error }, 'could not delete the copies of /etc that removed containers had'),
+    );
   }
 
   async output(id: string): Promise<Output> {

@@ -12,10 +12,18 @@ import { runtimeName } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { networkFiles } from '#model/apps/joins.ts';
 import { adviceOn } from '#model/explain/advice.ts';
-import { type ContainerFiles, type TargetMount, targetProblem, userFileProblem } from '#plan/grants/mount-targets.ts';
+import { isWithin } from '#model/core/path.ts';
+import {
+  type ContainerFiles,
+  etcCopyProblem,
+  type TargetMount,
+  targetProblem,
+  userFileProblem,
+} from '#plan/grants/mount-targets.ts';
 import { isRuncFixed, runcVersionOf } from '#plan/grants/runc.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import { orderOf } from './container-spec.ts';
+import { etcCopyOf, replaceLinkedUserFiles } from './etc-copy.ts';
 import { failedTo } from '#agent/drivers/docker/api/errors.ts';
 import { type ContainerMounts, isFileOfVolume, mayStartUnchecked, volumeOfPin } from './mounts.ts';
 import { joinedId } from './observed-unit.ts';
@@ -67,7 +75,8 @@ export class MountTargets {
   async forStart(found: Docker.ContainerInspectInfo, start: () => Promise<void>): Promise<void> {
     const mounts = this.#mountsOf(found);
     const volumes = mounts.flatMap(({ volume }) => volume ?? []);
-    const hasOwn = volumes.length > 0 || mounts.some(({ target }) => !networkFiles.includes(target));
+    const copy = etcCopyOf(found)?.Name;
+    const hasOwn = mounts.some(({ target, volume }) => (volume ? volume !== copy : !networkFiles.includes(target)));
     // Only root can read Docker's directories.
     if (process.getuid?.() !== 0) return start();
     // A hook has only the volumes of its app, and what the app has passed to it ends with it: it must not make them
@@ -78,6 +87,10 @@ export class MountTargets {
         await this.#check(found, shared, true);
         await start();
       });
+    // Before this start marks it: only a run in this boot can have passed its /etc to another container.
+    const isCopyShared = found.State.Status !== 'created' && copy && existsSync(join(sharedDirectory, copy));
+    if (isCopyShared && (await this.#oldRunc()) !== undefined)
+      throw new PhotonError('unit_broken', 'could not start the container safely: another one may keep its /etc open');
     await this.#noteJoined(found, volumes);
     // Without mounts, only a container with a common namespace can have changed its /dev. Podman also keeps the image's
     // links there.
@@ -171,17 +184,23 @@ export class MountTargets {
   }
 
   async #unsafeImageError(
-    { Config: config, Id: id }: Docker.ContainerInspectInfo,
+    found: Docker.ContainerInspectInfo,
     layers: readonly string[],
     mounts: Mount[],
     oldRunc: string | undefined,
   ): Promise<PhotonError | undefined> {
-    return this.#options.mounts.withLayers(id, layers, async (root) => {
-      const ofUsers = await userFileProblem(
-        (path) => linkAt(`${root}/${path}`),
-        (path) => isHarmless(root + path),
-      );
+    const copy = etcCopyOf(found);
+    return this.#options.mounts.withLayers(found.Id, layers, async (root) => {
+      const linkInRoot = (path: string): Promise<string | undefined> => linkAt(`${root}/${path}`);
+      const ofCopy = copy && (await etcCopyProblem(mounts, linkInRoot));
+      if (ofCopy !== undefined)
+        return new PhotonError('process_failed', `could not mount a copy of /etc in the container: ${ofCopy}`, {
+          next: 'Name the real path as the target of the mount, or correct the image',
+        });
+      const ofUsers = await userFilesProblem(root, copy?.Source);
       if (ofUsers !== undefined) return unsafe(`its ${ofUsers}`, undefined);
+      const [upper] = layers;
+      if (upper && !this.#options.isPodman) await replaceLinkedUserFiles(found, { root, upper }, linkInRoot);
       if (oldRunc === undefined) return undefined;
       // Docker mounts the directory in a pool at its own one only during the start.
       for (const mount of mounts) {
@@ -195,9 +214,10 @@ export class MountTargets {
           return directory ? linkAt(`${directory}/${path}`) : undefined;
         },
         isShared: ({ isShared, volume }) =>
-          isShared === true || (volume !== undefined && existsSync(join(sharedDirectory, volume))),
+          isShared === true ||
+          (volume !== undefined && volume !== copy?.Name && existsSync(join(sharedDirectory, volume))),
       };
-      const paths = [config.WorkingDir, ...(this.#options.isPodman ? podmanFiles : [])];
+      const paths = [found.Config.WorkingDir, ...(this.#options.isPodman ? podmanFiles : [])];
       const ofTargets = await targetProblem(mounts, files, paths);
       return ofTargets === undefined ? undefined : unsafe(ofTargets, oldRunc);
     });
@@ -246,6 +266,18 @@ function unsafe(problem: string, oldRunc: string | undefined, remedy = 'Change t
       next: `${remedy}, or ${adviceOn('runc_old', {}, { version: oldRunc })}`,
     },
   );
+}
+
+/** Checks the files that Docker opens, and then those in the copy of /etc, which an old runc opens. */
+async function userFilesProblem(root: string, copy: string | undefined): Promise<string | undefined> {
+  const problemWith = (etc: string): Promise<string | undefined> => {
+    const locate = (path: string): string => (isWithin(path, '/etc') ? etc + path.slice('/etc'.length) : root + path);
+    return userFileProblem(
+      (path) => linkAt(locate(`/${path}`)),
+      (path) => isHarmless(locate(path)),
+    );
+  };
+  return (await problemWith(`${root}/etc`)) ?? (copy === undefined ? undefined : problemWith(copy));
 }
 
 async function isHarmless(path: string): Promise<boolean> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isRuncFixed, runcVersionOf } from './runc.ts';
-import { targetProblem, userFileProblem } from './mount-targets.ts';
+import { etcCopyProblem, targetProblem, userFileProblem } from './mount-targets.ts';
 
 /**
  * A target with `!` is granted. `links`: by `TARGET:PATH`, or `:PATH` in the container's own files. `shared`: targets.
@@ -79,6 +79,19 @@ test('only versions of runc with the fixes count as current', () => {
   const fixed = ['1.2.8', '1.2.10', '1.3.3-0ubuntu1~24.04.2', '1.4.0-rc.3', '1.4.0', '1.4.1', '1.5.0-rc.1', '2.0.0'];
   const old = ['1.0.0~rc93+ds1', '1.1.5+ds1', '1.1.15', '1.2.7', '1.3.2', '1.4.0-rc.2', runcVersionOf({})];
   assert.deepEqual([...fixed, ...old].filter(isRuncFixed), fixed);
+});
+
+test('a copy of /etc is refused if it could hide another mount, or would not cover /etc', async () => {
+  const problem = (links: Record<string, string>, target: string): Promise<string | undefined> =>
+    etcCopyProblem(
+      ['/etc', target].map((path) => ({ target: path, isGranted: false })),
+      (path) => Promise.resolve(links[path]),
+    );
+  assert.equal(await problem({ config: 'etc/app' }, '/config/'), '/config is a symlink to /etc/app');
+  assert.equal(await problem({ etc: '/other' }, '/data'), '/etc is a symlink');
+  // Docker mounts deeper targets later.
+  assert.equal(await problem({ config: 'etc/app' }, '/config/sites'), undefined);
+  assert.equal(await problem({ 'etc/app': '/config' }, '/config'), undefined);
 });
 
 test('the files of users are refused if they, or the ends of their links, are not regular files', async () => {

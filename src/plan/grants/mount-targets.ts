@@ -41,6 +41,8 @@ interface Placed<Mount> extends Route {
 
 const mostLinks = 40;
 
+export const userFiles = ['/etc/passwd', '/etc/group'];
+
 /**
  * Returns why the container must not start with an old runc; undefined if it may. `paths`: others that runc resolves as
  * root, such as the working directory.
@@ -91,17 +93,47 @@ export async function userFileProblem(
   linkAt: (path: string) => Promise<string | undefined>,
   isHarmless: (path: string) => Promise<boolean>,
 ): Promise<string | undefined> {
-  for (const target of ['/etc/passwd', '/etc/group']) {
-    const found = await follow({ target, isGranted: false }, [], {
-      linkAt: (_mount, path) => linkAt(path),
-      isShared: () => false,
-    });
+  for (const target of userFiles) {
+    const found = await followUnmounted(target, linkAt);
     if (typeof found === 'string') return `${target} ${found}`;
     // There `follow` reads no links, as runc does not see them. Docker does.
     if (found.way.some((path) => isWithin(path, '/dev'))) return `${target} leads into /dev`;
     if (!(await isHarmless(found.place))) return `${target} is not a regular file of a usual size`;
   }
   return undefined;
+}
+
+/**
+ * Returns why a container's copy of /etc would not be the first mount there; undefined if it is. Docker may mount any
+ * top-level target before it, and the app would then write its data to the copy.
+ */
+export async function etcCopyProblem(
+  mounts: readonly TargetMount[],
+  linkAt: (path: string) => Promise<string | undefined>,
+): Promise<string | undefined> {
+  if ((await linkAt('etc')) !== undefined) return '/etc is a symlink';
+  for (const target of mounts.map((mount) => normalizePath(mount.target))) {
+    if (target === '/etc' || target.lastIndexOf('/') > 0) continue;
+    const place = await placeOf(target, linkAt);
+    if (place !== undefined && isWithin(place, '/etc')) return `${target} is a symlink to ${place}`;
+  }
+  return undefined;
+}
+
+/** Returns where a path leads in a container's own files; undefined if it leaves them. */
+export async function placeOf(
+  target: string,
+  linkAt: (path: string) => Promise<string | undefined>,
+): Promise<string | undefined> {
+  const found = await followUnmounted(target, linkAt);
+  return typeof found === 'string' ? undefined : found.place;
+}
+
+function followUnmounted(
+  target: string,
+  linkAt: (path: string) => Promise<string | undefined>,
+): Promise<Route | string> {
+  return follow({ target, isGranted: false }, [], { linkAt: (_mount, path) => linkAt(path), isShared: () => false });
 }
 
 function passes({ way }: Route, { place }: Route): boolean {

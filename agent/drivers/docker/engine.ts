@@ -15,7 +15,7 @@ import {
 import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import type { BesideResult, FileMount } from '#plan/core/unit.ts';
+import type { BesideResult, FileMount, UnitNetwork } from '#plan/core/unit.ts';
 import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
 import { apiVersionOf, dockerClient, type EngineSocket, forgetApiVersion } from './client.ts';
 import { DataRoot } from './data-root.ts';
@@ -65,6 +65,7 @@ import type { PullGuard } from '#agent/network/firewall/pull-guard.ts';
 import { dockerConfigDirectory } from '#registry/logins.ts';
 import { etcCopyMounts, lacksEtcCopy, removeUnusedEtcCopies } from './etc-copy.ts';
 import { ForeignDataFinder } from './foreign-data.ts';
+import { RecentList } from './recent-list.ts';
 import { type SavedWriters, SecondWriters } from './second-writers.ts';
 import { holdOpen } from './shared-files.ts';
 import { StartQueue } from './start-queue.ts';
@@ -174,6 +175,8 @@ export class DockerEngine implements ContainerEngine {
   readonly #ours = new Set<string>();
   /** Cached answers of inspect, kept only while the event stream reports changes. */
   readonly #remembered = new Map<string, Observed>();
+  readonly #recentContainers: RecentList<Docker.ContainerInfo>;
+  readonly #recentNetworks: RecentList<UnitNetwork>;
   /** The last known state of each container. */
   readonly #last = new Map<string, Unit>();
   /**
@@ -211,7 +214,9 @@ export class DockerEngine implements ContainerEngine {
       configDirectory: options.configDirectory ?? dockerConfigDirectory(),
       guard: options.pullGuard,
     });
-    this.networks = new DockerNetworks(this.#work, options);
+    this.#recentContainers = new RecentList(this.#clock, () => this.#live);
+    this.#recentNetworks = new RecentList(this.#clock, () => this.#live);
+    this.networks = new DockerNetworks(this.#work, options, this.#recentNetworks);
     this.externalNetworks = new ExternalNetworks(this.#work, options);
     const forFiles = dockerClient({ ...socket, timeout: filesTimeoutMs });
     this.volumes = new DockerVolumes(this.#work, {
@@ -275,7 +280,7 @@ export class DockerEngine implements ContainerEngine {
   async list(): Promise<Unit[]> {
     await this.#mounts.clean();
     const written = await this.#configFiles.written();
-    const listed = await this.#listed();
+    const listed = await this.#recentContainers.get(() => this.#listed());
     await this.#dataRoot.check();
     // It may be `nftables+firewalld`.
     this.#isNftables = (await this.#asked()).FirewallBackend?.Driver?.startsWith('nftables') === true;
@@ -339,7 +344,7 @@ export class DockerEngine implements ContainerEngine {
     );
   }
 
-  async #pruneFiles(written: string[], listed: Docker.ContainerInfo[]): Promise<void> {
+  async #pruneFiles(written: string[], listed: readonly Docker.ContainerInfo[]): Promise<void> {
     const mounted = listed.flatMap(({ Mounts: mounts }) => mounts.map(({ Source: source }) => source));
     await this.#configFiles
       .prune(written, mounted)
@@ -467,10 +472,8 @@ export class DockerEngine implements ContainerEngine {
     for (;;) {
       try {
         // _query and _body keep the environment out of the URL, and so out of logs.
-        const made = await this.#work.createContainer({
-          _query: { name },
-          _body: body,
-        } as Docker.ContainerCreateOptions);
+        const request = { _query: { name }, _body: body } as Docker.ContainerCreateOptions;
+        const made = await this.#work.createContainer(request).finally(() => this.#recentContainers.forget());
         this.#ours.add(made.id);
         const { address, joined, labels } = spec;
         this.#last.set(made.id, {
@@ -788,6 +791,8 @@ export class DockerEngine implements ContainerEngine {
       onChange: (instance, id) => {
         if (id) this.#forget(id);
         else this.#forgetAll();
+        // The process that has changed the container may have changed networks too, as a trial of the node does.
+        if (!id || !this.#changing.has(id)) this.#recentNetworks.forget();
         this.#notify(instance);
       },
       onForeignStart: () => void this.secondWriters.killAll(),
@@ -813,10 +818,12 @@ export class DockerEngine implements ContainerEngine {
   #forget(id: string): void {
     this.#changes++;
     this.#remembered.delete(id);
+    this.#recentContainers.forget();
   }
 
   #forgetAll(): void {
     this.#changes++;
     this.#remembered.clear();
+    this.#recentContainers.forget();
   }
 }

@@ -10,6 +10,7 @@ import { restoreDockerChains } from '#platform/system/local-calls.ts';
 import { chainMissing, engineError, failedTo, messageOf, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { labelNames, networkName } from './container-spec.ts';
 import { gatewayOf, parseSubnet, type Subnet, subnetText } from '#plan/core/subnet.ts';
+import type { RecentList } from './recent-list.ts';
 import { ipv6SubnetOf, parsePool, subnetsForBridge } from './subnets.ts';
 
 export interface NetworkOptions {
@@ -61,6 +62,7 @@ export class DockerNetworks implements NetworkStore {
   readonly #docker: Docker;
   readonly #options: NetworkOptions;
   readonly #pool: Subnet;
+  readonly #recent: RecentList<UnitNetwork> | undefined;
   readonly #making = new Map<string, Promise<UnitNetwork>>();
   /** Ids. The engine still lists them for a moment without a bridge, like networks of a remote engine. */
   readonly #leaving = new Set<string>();
@@ -70,7 +72,8 @@ export class DockerNetworks implements NetworkStore {
    */
   readonly #freed = new Map<string, string>();
 
-  constructor(docker: Docker, options: NetworkOptions) {
+  constructor(docker: Docker, options: NetworkOptions, recent?: RecentList<UnitNetwork>) {
+    this.#recent = recent;
     this.#docker = docker;
     this.#options = options;
     this.#pool = parsePool(options.networkPool, options.networkPrefix);
@@ -82,12 +85,19 @@ export class DockerNetworks implements NetworkStore {
     const name = networkName(clusterId, nodeId, hasIpv6 ? `${service}_ipv6` : service);
     const running = this.#making.get(name);
     if (running) return running;
-    const made = this.#ensure(name, service, hasIpv6, range).finally(() => this.#making.delete(name));
+    const made = this.#ensure(name, service, hasIpv6, range).finally(() => {
+      this.#making.delete(name);
+      this.#recent?.forget();
+    });
     this.#making.set(name, made);
     return made;
   }
 
   async list(): Promise<UnitNetwork[]> {
+    return this.#recent ? [...(await this.#recent.get(() => this.#list()))] : this.#list();
+  }
+
+  async #list(): Promise<UnitNetwork[]> {
     const networks = await this.#ours();
     // Only after the engine's answer: a new network would seem to have no bridge here, and its containers would get no
     // DNS server.
@@ -99,6 +109,7 @@ export class DockerNetworks implements NetworkStore {
 
   async remove(name: string): Promise<void> {
     const found = (await this.#ours()).find((network) => network.Name === name);
+    this.#recent?.forget();
     if (!found) return;
     this.#leaving.add(found.Id);
     try {
@@ -109,6 +120,8 @@ export class DockerNetworks implements NetworkStore {
     } catch (error) {
       this.#leaving.delete(found.Id);
       if (statusOf(error) !== 404) throw engineError(error, `remove network ${name}`);
+    } finally {
+      this.#recent?.forget();
     }
   }
 

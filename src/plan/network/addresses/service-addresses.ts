@@ -2,6 +2,7 @@
 import type { Assignment } from '#model/core/generated.ts';
 import { claimedPortsOf } from '#model/network/ports.ts';
 import { appAbilitiesOf } from '#model/core/drivers.ts';
+import { oncePer } from '#model/core/once-per.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 
@@ -10,10 +11,13 @@ export const buildsService = '_builds';
 
 type Networks = Pick<NodeSnapshot, 'networks'>;
 
+/** A plan looks up each service many times. */
+const networksByService = oncePer((all: readonly UnitNetwork[]) => Map.groupBy(all, ({ service }) => service));
+const assignmentsByService = oncePer((all: readonly Assignment[]) => Map.groupBy(all, ({ service }) => service));
+
 function findNetwork({ networks }: Networks, service: string, hasIpv6: boolean): UnitNetwork | undefined {
-  const isIt = (network: UnitNetwork): boolean =>
-    network.service === service && (network.ipv6 !== undefined) === hasIpv6;
-  return networks.known ? networks.value.find(isIt) : undefined;
+  const own = networks.known ? networksByService(networks.value).get(service) : undefined;
+  return own?.find(({ ipv6 }) => (ipv6 !== undefined) === hasIpv6);
 }
 
 /** Returns the bridge of the service, where its sidecar listens; undefined if there is none, or if it is unknown. */
@@ -53,8 +57,9 @@ export function portOf(address: string): number {
   return Number(address.slice(address.lastIndexOf(':') + 1));
 }
 
-function assignmentsOf(snapshot: NodeSnapshot, service: string): readonly Assignment[] {
-  return [...snapshot.assignments, ...snapshot.leaving].filter((assignment) => assignment.service === service);
+/** Returns the assignments of a service, including the leaving ones. */
+export function assignmentsOf({ assignments, leaving }: NodeSnapshot, service: string): readonly Assignment[] {
+  return [assignments, leaving].flatMap((all) => assignmentsByService(all).get(service) ?? []);
 }
 
 /**

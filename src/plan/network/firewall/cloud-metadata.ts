@@ -4,6 +4,7 @@
 import { metadataAddresses } from '#model/core/address.ts';
 import { knownUnits, networkDriverOf } from '#plan/core/node/engines.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { assignmentsOf } from '#plan/network/addresses/service-addresses.ts';
 
 /** Clouds use many link-local addresses, also for the machine's disks; with IPv6, neighbours need them. */
 export const closedAddresses = {
@@ -18,7 +19,7 @@ export const openPorts = [53, 123];
  * every caller.
  */
 export function reachesMetadata(snapshot: NodeSnapshot, service: string): boolean {
-  const own = [...snapshot.assignments, ...snapshot.leaving].filter((one) => one.service === service);
+  const own = assignmentsOf(snapshot, service);
   if (own.length === 0 || !own.every(({ run }) => run?.cloud_metadata)) return false;
   // The record of a running container may be invalid or lost.
   return knownUnits(snapshot, networkDriverOf(snapshot)).every(

@@ -136,6 +136,8 @@ test("the agent's own writes are not reported as removals, but a replacement by 
     await waitFor('the next report', () => views.length > 1);
     await views[1];
     await filter.write(rules);
+    // It begins before the report of that write.
+    await filter.view('${range}');
     // Longer than the pause between two reports.
     await new Promise((resolve) => setTimeout(resolve, 1500));
     watch.cancel();

@@ -46,6 +46,8 @@ import { uplinkBridges } from './uplinks.ts';
 import { tableScript } from '#plan/network/nftables/table.ts';
 
 const hostsFile = '/etc/hosts';
+/** After this time, the report of a write counts as lost. */
+const reportedWithinMs = 5000;
 
 export function createPacketFilter(table: string, isPodman = false): PacketFilter {
   return new NftTable(table, isPodman);
@@ -71,8 +73,10 @@ class NftTable implements PacketFilter {
   #listing: (() => Promise<ListedTable | undefined>) | undefined;
   /** Whether the agent could create a namespace at its last attempt. */
   #canUnshare = false;
-  /** Writes since the last view whose removal of the previous table the kernel has not reported yet. */
+  /** Writes whose removal of the previous table the kernel has not reported yet. */
   #unreportedWrites = 0;
+  /** When the last write began. */
+  #writtenAtMs = -Infinity;
 
   constructor(table: string, isPodman: boolean) {
     this.#isPodman = isPodman;
@@ -82,7 +86,7 @@ class NftTable implements PacketFilter {
 
   async view(range: string): Promise<FilterView> {
     // A lost report must not hide a later removal by another program for longer.
-    this.#unreportedWrites = 0;
+    if (systemClock.monotonic() - this.#writtenAtMs > reportedWithinMs) this.#unreportedWrites = 0;
     const own = await this.#listing?.();
     const [listing, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
     const chain = await readDockerChain(this.#dockerChain);
@@ -109,6 +113,7 @@ class NftTable implements PacketFilter {
     const [previous, script] = [this.#written?.range, tableScript(this.#table, rules)];
     // At the first write, the watch may not have begun.
     if (this.#written) this.#unreportedWrites++;
+    this.#writtenAtMs = systemClock.monotonic();
     try {
       await (this.#applying = this.#apply(script));
     } catch (thrown) {

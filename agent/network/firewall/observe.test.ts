@@ -19,3 +19,43 @@ test('a firewall that answers slowly delays no start, and lost rules are still r
     await bed.clock.advance(60_000);
     assert.deepEqual([...bed.host.packetFilter.tables], rules);
   }));
+
+test('if the agent writes its rules during a look, it neither repeats the look nor takes the previous rules from it', () =>
+  withBed(async (bed) => {
+    await bed.cluster('node-1');
+    const { packetFilter } = bed.host;
+    const port = packetFilter.port.bind(packetFilter);
+    const calls: string[] = [];
+    const answer = Promise.withResolvers<void>();
+    let isSlow = false;
+    packetFilter.port = (life, table) => {
+      const filter = port(life, table);
+      return {
+        ...filter,
+        view: async (range) => {
+          calls.push('view');
+          const found = await filter.view(range);
+          if (isSlow) await answer.promise;
+          return found;
+        },
+        write: (rules, range) => {
+          calls.push('write');
+          return filter.write(rules, range);
+        },
+      };
+    };
+    bed.run();
+    await bed.clock.advance(10_000);
+    isSlow = true;
+    calls.length = 0;
+    await bed.clock.until(async () => calls.includes('view'), 120_000, 'a look');
+    await bed.assign('web-0');
+    await bed.untilState('web-0', 'ready');
+    assert.ok(calls.includes('write'));
+    await bed.clock.advance(11_000);
+
+    calls.length = 0;
+    answer.resolve();
+    await bed.clock.advance(1000);
+    assert.deepEqual(calls, []);
+  }));

@@ -17,10 +17,11 @@ import { NamesPorts, type SidecarState } from './names-ports.ts';
 import type { Part } from '#agent/core/part.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 
-/** Each look starts processes, and many changes in a row start many passes. */
-const freshMs = 10_000;
-/** While the agent itself changes the firewall, which voids a look that has begun. */
-const freshWhileWritingMs = 60_000;
+/**
+ * Each look starts processes, and many changes in a row start many passes. Less than the time between two passes of an
+ * idle agent.
+ */
+const freshMs = 20_000;
 
 export interface FilterQuestion {
   /** Users of processes, as in `run.user`. */
@@ -59,8 +60,8 @@ export class FilterObserver implements Part {
   readonly #onChange: () => void;
   /** Counts changes with an unknown result, so that a look from before one does not count as fresh. */
   #changes = 0;
-  /** The agent's last successful change. */
-  #ownChange: { atMs: number } | undefined;
+  /** What the agent has changed since the last look began. */
+  #ownChanges: Partial<FilterView> = {};
   #wasEngineSilent = false;
   #subscription: { cancel(): void } | undefined;
   #view: PacketFilterSnapshot['view'] = { known: false, reason: '' };
@@ -170,7 +171,7 @@ export class FilterObserver implements Part {
       throw thrown;
     }
     if (this.#view.known) this.#view = { known: true, value: { ...this.#view.value, ...after } };
-    this.#ownChange = { atMs: this.#interfaces.clock.monotonic() };
+    this.#ownChanges = { ...this.#ownChanges, ...after };
   }
 
   writeHosts(text: string): Promise<void> {
@@ -183,9 +184,7 @@ export class FilterObserver implements Part {
 
   async #look(packetFilter: PacketFilter, range: string): Promise<void> {
     const { atMs = 0, changes, range: previous } = this.#seen ?? {};
-    const nowMs = this.#interfaces.clock.monotonic();
-    const isWriting = this.#ownChange !== undefined && nowMs - this.#ownChange.atMs < freshMs;
-    const isFresh = nowMs - atMs < (isWriting ? freshWhileWritingMs : freshMs);
+    const isFresh = this.#interfaces.clock.monotonic() - atMs < freshMs;
     if (previous === range && changes === this.#changes && isFresh) return;
 
     const isFirst = !this.#view.known || previous !== range;
@@ -198,11 +197,11 @@ export class FilterObserver implements Part {
   async #ask(packetFilter: PacketFilter, range: string): Promise<void> {
     const seen = { atMs: this.#interfaces.clock.monotonic(), range, changes: this.#changes };
     const before = this.#view;
-    const ownChange = this.#ownChange;
+    this.#ownChanges = {};
     // After a change, the answer may be older than the change.
-    const isCurrent = (): boolean => seen.changes === this.#changes && ownChange === this.#ownChange;
+    const isCurrent = (): boolean => seen.changes === this.#changes;
     try {
-      const value = await packetFilter.view(range);
+      const value = { ...(await packetFilter.view(range)), ...this.#ownChanges };
       if (isCurrent()) [this.#view, this.#seen] = [{ known: true, value }, seen];
     } catch (thrown) {
       if (!this.#view.known) this.#view = { known: false, reason: asPhotonError(thrown).describe() };

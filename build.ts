@@ -44,8 +44,9 @@ const smallWhileLoading = `{${smallYoungGeneration}setTimeout(()=>v8.setFlagsFro
 /**
  * By default, V8 lets garbage grow to three times the memory in use. The young generation never grows: the collection
  * of a large one would also block the controller for 40 ms while hundreds of nodes request certificates.
+ * Sparkplug's machine code for functions that are not hot would take 6 MB in a controller or an agent.
  */
-const smallHeap = `{${smallYoungGeneration}v8.setFlagsFromString('--heap-growing-percent=30')}`;
+const smallHeap = `{${smallYoungGeneration}v8.setFlagsFromString('--heap-growing-percent=30 --no-sparkplug')}`;
 const heapFlags: Partial<Record<ProgramName, string>> = {
   'photoncloud-agent': smallHeap,
   'photoncloud-chainfire': smallHeap,

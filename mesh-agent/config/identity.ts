@@ -78,6 +78,7 @@ export function loadIdentity(
     maxVersion: 'TLSv1.3',
     secureOptions: constants.SSL_OP_NO_TICKET,
   };
+  let anonymous: SecureContext | undefined;
   return {
     spiffeId: verdict.spiffeId,
     fingerprintSha256: verdict.fingerprintSha256,
@@ -85,7 +86,10 @@ export function loadIdentity(
     anchors,
     pem: { ca: bundle, cert, key },
     ownContext: within(files.cert, () => createSecureContext({ ...base, cert, key })),
-    anonymousContext: within(files.bundle, () => createSecureContext(base)),
+    // Few services need it, and each takes native memory.
+    get anonymousContext() {
+      return (anonymous ??= createSecureContext(base));
+    },
     version: `${verdict.fingerprintSha256}/${anchors.map((anchor) => anchor.fingerprint256).join()}`,
   };
 }

@@ -15,11 +15,20 @@ import { manPage } from './man-pages.ts';
 const root = join(import.meta.dirname, '../..');
 const npmArchitectures = { amd64: 'x64', arm64: 'arm64' } as const;
 
+/** With an arena for each thread, glibc would keep 7 to 20 MiB that V8's compilers have freed. */
+const oneArena = 'MALLOC_ARENA_MAX=1';
 /**
- * Valid for both the shell and JavaScript: the shell starts the Node.js beside the program's real path. With an arena
- * for each thread, glibc would keep 7 to 20 MiB that V8's compilers have freed.
+ * After a large block was freed, glibc would keep later ones of that size for good, such as the 16 MiB of a password's
+ * hash. Not for the sidecar, which reuses that memory for its buffers.
  */
-const launcher = `#!/bin/sh\n':' //; own=$(readlink -f "$0"); export MALLOC_ARENA_MAX=1; exec "\${own%/*}/node" "$own" "$@"\n`;
+const returnLargeBlocks = 'MALLOC_MMAP_THRESHOLD_=262144 MALLOC_TRIM_THRESHOLD_=1048576';
+const returningLargeBlocks = ['photoncloud-agent', 'photoncloud-chainfire', 'photoncloud-controller'];
+
+/** Returns lines that are valid for both the shell and JavaScript: the shell starts the Node.js beside the program. */
+function launcherOf(program: string): string {
+  const variables = returningLargeBlocks.includes(program) ? `${oneArena} ${returnLargeBlocks}` : oneArena;
+  return `#!/bin/sh\n':' //; own=$(readlink -f "$0"); export ${variables}; exec "\${own%/*}/node" "$own" "$@"\n`;
+}
 
 /** Bash and fish load the file with the name of the command. Zsh reads the names in it. */
 const completionFiles: Readonly<Record<string, readonly string[]>> = {
@@ -40,7 +49,7 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
     const program = await readFile(join(programDir, name === 'photoncloud-ctl' ? ctlStarterName : name), 'utf8');
     await write(
       name,
-      program.replace(/^#!.*\n/, () => launcher),
+      program.replace(/^#!.*\n/, () => launcherOf(name)),
       0o755,
     );
   }

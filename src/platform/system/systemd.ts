@@ -29,7 +29,7 @@ const longTimeoutMs = 180_000;
 const slowForMs = 600_000;
 
 const notifySystemd = (socket: string, fields: readonly string[]): Promise<unknown> =>
-  runProgram('env', [`NOTIFY_SOCKET=${socket}`, 'systemd-notify', '--ready', ...fields]);
+  runProgram('systemd-notify', ['--ready', ...fields], { env: { NOTIFY_SOCKET: socket } });
 
 /**
  * Returns the function that a program's loop calls after each successful pass. From the first call on, a timer reports

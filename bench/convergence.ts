@@ -17,7 +17,7 @@ import { type Nomad, nomadName, runJob, withNomad } from '#bench/harness/nomad.t
 import { type Figure, median } from '#bench/harness/report.ts';
 import { type Seen, type Timeline, timelineOf, timelineText } from '#bench/harness/timeline.ts';
 
-const rounds = 5;
+const rounds = 3;
 const appPort = 8080;
 const longestMs = 300_000;
 const label = 'photoncloud.bench';

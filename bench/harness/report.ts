@@ -38,8 +38,9 @@ function rowOf(figure: Figure): Row {
   const { name, peer, peerValue, target, unit, value } = figure;
   const ratio = value / peerValue;
   const row = { name, value: round(value), unit, peer, peer_value: round(peerValue), ratio: round(ratio) };
-  if (!target) return row;
   const compared = figure.compared === 'ratio' ? ratio : value;
+  // Without its peer, a target is neither met nor missed.
+  if (!target || Number.isNaN(compared)) return row;
   const atMost = 'at_most' in target;
   const limit = atMost ? target.at_most : target.at_least;
   const what = figure.compared === 'ratio' ? `${limit} × ${peer}` : `${limit} ${unit}`;

@@ -14,10 +14,11 @@ const names = Array.from({ length: 25 }, (_, at) => `app${at + 1}`);
 /** The first and the last deployment are each the median of this many. */
 const samples = 3;
 const daemons = ['agent', 'chainfire', 'controller', 'mesh-agent'].map((name) => `photoncloud-${name}`);
+const pauseMs = 2000;
 // By then the garbage of the deployments has been collected.
 const settleMs = 45_000;
-// Some work is done once a minute.
-const idleS = 60;
+// Docker's shim of each container collects its garbage once in this time. A shorter one could miss all, or none.
+const idleS = 120;
 const commandRounds = 11;
 
 /**
@@ -42,6 +43,8 @@ export function stacks(): Promise<Figure[]> {
       await Promise.all([server.must(deployCommand(stack)), peer.must(composeCommand(stack))]);
     const lastDeployment = await timeDeployments('deploying the 25th stack', names.slice(-samples), server, peer);
 
+    // A route that has had no request takes less memory.
+    await checkApps(server, peer);
     await sleep(settleMs);
     const idle = await measureIdle(server, peer);
     await checkApps(server, peer);
@@ -61,27 +64,39 @@ function checkRoute(server: Machine, stack: string): Promise<true> {
   return checkResponse({ url: `http://${stack}.example${path}`, address: `${server.ip}:80`, bytes });
 }
 
+/**
+ * Times a deployment, and calls `check` at its end. The processor time includes the work that follows, which must not
+ * delay the other machine.
+ */
+async function timeDeployment(machine: Machine, line: string, check?: () => Promise<unknown>) {
+  const beforeMs = machine.spentMs();
+  const seconds = await secondsOf(machine, line);
+  await check?.();
+  await sleep(pauseMs);
+  return { seconds, processorS: (machine.spentMs() - beforeMs) / 1000 };
+}
+
 async function timeDeployments(name: string, some: string[], server: Machine, peer: Machine): Promise<Figure> {
-  const ours: number[] = [];
-  const compose: number[] = [];
+  const turns = [];
+  await sleep(pauseMs);
   for (const stack of some) {
-    // The machines share their processors, so the work that follows a deployment must not delay the next one.
-    await sleep(2000);
-    compose.push(await secondsOf(peer, composeCommand(stack)));
-    await sleep(2000);
-    ours.push(await secondsOf(server, deployCommand(stack)));
-    await checkRoute(server, stack);
+    const compose = await timeDeployment(peer, composeCommand(stack));
+    const ours = await timeDeployment(server, deployCommand(stack), () => checkRoute(server, stack));
+    turns.push({ stack, ours, compose });
   }
 
-  const rows = some.map((stack, at) => [stack, ...[ours, compose].map((times) => times[at]?.toFixed(2) ?? '')]);
-  printTable(name, [['stack', 'seconds', 'with Compose'], ...rows]);
+  const rows = turns.map(({ compose, ours, stack }) => [
+    stack,
+    ...[ours.seconds, compose.seconds, ours.processorS, compose.processorS].map((time) => time.toFixed(2)),
+  ]);
+  printTable(name, [['stack', 'seconds', 'with Compose', 'processor seconds', 'with Compose'], ...rows]);
   const target = { at_most: 1.5 };
   return {
     name,
-    value: median(ours),
+    value: median(turns.map(({ ours }) => ours.seconds)),
     unit: 's',
     peer: 'Compose',
-    peerValue: median(compose),
+    peerValue: median(turns.map(({ compose }) => compose.seconds)),
     compared: 'ratio',
     target,
   };

@@ -225,7 +225,8 @@ class Exchange implements RequestUser, AnswerUser {
     this.#isGathering = true;
     const flush = (): void => {
       this.#isGathering = false;
-      this.answerFlush();
+      // After a switch the streams are spliced. A second splice would write each read again, from freed memory.
+      if (this.#answer?.status !== switching) this.answerFlush();
     };
     setImmediate(contain('http1_request', this, flush));
   }

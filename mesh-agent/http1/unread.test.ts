@@ -128,6 +128,21 @@ test('a response that breaks off in the turn of its first record has begun for t
   assert.deepEqual([near.writtenBytes, near.destroyed], [16_384, true]);
 });
 
+test('after a switch of protocols whose head fills a TLS record, each byte is forwarded once', async () => {
+  const upgrade = 'Connection: upgrade\r\nUpgrade: websocket\r\n';
+  const { near, far } = await ask(new Backlog(1_000_000, clock), `GET / HTTP/1.1\r\nHost: a\r\n${upgrade}\r\n`);
+  for (const side of [near, far]) side.readAll();
+  far.push(`HTTP/1.1 101 Switching Protocols\r\n${upgrade}Padding: `.padEnd(16_384, 'x'));
+  far.push('\r\n\r\n');
+  await turn();
+
+  for (const side of [near, far]) side.writtenBytes = 0;
+  for (const side of [near, far]) side.push(body);
+  await turn();
+  assert.deepEqual([near.writtenBytes, far.writtenBytes], [body.length, body.length]);
+  near.destroy();
+});
+
 test('above the limit of a client, a forwarded connection ends, and those of other clients stay', async () => {
   const whole = new Backlog(1_000_000, clock);
   const ended: string[] = [];

@@ -19,7 +19,7 @@ import { faultSettings } from './testing/faults.ts';
 import { Mesh } from './testing/fixture.ts';
 import { ask, Program } from './testing/program.ts';
 
-const forMs = 1000 * Number(process.env['FAULTS_S'] ?? 6);
+const forMs = 1000 * Number(process.env['FAULTS_S'] ?? 10);
 const timeoutMs = 2000;
 /** A longer call counts as hanging; generous, as the machine may be busy. */
 const hungMs = timeoutMs * 5;
@@ -35,6 +35,8 @@ interface Protocol {
   call: (port: number, service: string) => Promise<void>;
   /** Requests that share one connection. */
   shared: number;
+  /** Whether calls pass the sidecar once, without mTLS. */
+  isLocal?: boolean;
 }
 
 const body = 'x'.repeat(5000);
@@ -44,6 +46,9 @@ const protocols: Record<string, Protocol> = {
   websocket: { app: echoWebsocket, protocol: 'http', call: callWebsocket, shared: 1 },
   tcp: { app: echoTcp, protocol: 'tcp', call: callTcp, shared: 1 },
   http2: { app: echoHttp2, protocol: 'http', call: callHttp2, shared: atOnce },
+  'local-http1': { app: echoHttp1, protocol: 'http', call: callHttp1, shared: 1, isLocal: true },
+  'local-websocket': { app: echoWebsocket, protocol: 'http', call: callWebsocket, shared: 1, isLocal: true },
+  'local-http2': { app: echoHttp2, protocol: 'http', call: callHttp2, shared: atOnce, isLocal: true },
 };
 
 function echoHttp1(): Server {
@@ -152,12 +157,13 @@ async function toggle(): Promise<number> {
   return Number(line.split(' ')[1]) / 1_000_000;
 }
 
-async function serve(name: string, { app, protocol }: Protocol): Promise<void> {
+async function serve(name: string, { app, isLocal, protocol }: Protocol): Promise<void> {
   const server = app();
   const [appPort, port] = [await freePort(), await freePort()];
   await new Promise<void>((resolve) => server.listen(appPort, '127.0.0.1', resolve));
   mesh.onClose(() => void server.close());
   await mesh.service(name, { protocol, ports: { [protocol]: 1 }, traffic: { timeout_ms: timeoutMs } });
+  if (!isLocal) await mesh.policy(name, '*', name, 'strict', true);
   await mesh.instance(name, `${name}-0`, port);
   await mesh.placeIdentity(name);
   await mesh.place({ name, protocol, instances: [{ id: `${name}-0`, app: appPort, mesh: port }] });
@@ -166,7 +172,6 @@ async function serve(name: string, { app, protocol }: Protocol): Promise<void> {
 before(async () => {
   [mesh, etcd] = await Promise.all([Mesh.create(), startEtcd()]);
   [mesh.endpoint = ''] = etcd.endpoints;
-  await mesh.policy('all', '*', '*', 'strict', true);
   const [control, own] = [await freePort(), await freePort()];
   for (const [name, one] of Object.entries(protocols)) {
     ports.set(name, one.protocol === 'tcp' ? own : control);

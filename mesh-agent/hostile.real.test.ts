@@ -53,7 +53,7 @@ before(async () => {
   await mesh.instance('web', 'web-0', webMesh);
   await mesh.instance('echo', 'echo-0', tcpMesh);
   // So that plaintext is parsed too.
-  await mesh.policy('all', '*', '*', 'permissive', true);
+  await mesh.policy('all', '*', '*', 'permissive', false);
   for (const name of ['front', 'web', 'echo']) await mesh.placeIdentity(name);
   await mesh.place({ name: 'web', instances: [{ id: 'web-0', app: webPort, mesh: webMesh }] });
   await mesh.place({ name: 'echo', protocol: 'tcp', instances: [{ id: 'echo-0', app: tcpPort, mesh: tcpMesh }] });

@@ -38,6 +38,8 @@ function* parts(): Generator<Buffer> {
 async function serve(name: string, protocol: 'http' | 'grpc', app: number): Promise<void> {
   const port = await freePort();
   await mesh.service(name, { protocol, ports: { [protocol]: 1 }, traffic: { peer_id: true } });
+  // Without a policy, the program passes a request once, without mTLS.
+  if (!name.startsWith('local-')) await mesh.policy(name, '*', name, 'strict', true);
   await mesh.instance(name, `${name}-0`, port);
   await mesh.placeIdentity(name);
   await mesh.place({ name, protocol, instances: [{ id: `${name}-0`, app, mesh: port }] });
@@ -46,7 +48,6 @@ async function serve(name: string, protocol: 'http' | 'grpc', app: number): Prom
 before(async () => {
   [mesh, etcd] = await Promise.all([Mesh.create(), startEtcd()]);
   [mesh.endpoint = ''] = etcd.endpoints;
-  await mesh.policy('all', '*', '*', 'strict', true);
   const http1: Server = createServer(
     (_req, res) => void pipeline(parts, res.writeHead(200, { 'content-length': size })),
   );
@@ -54,7 +55,8 @@ before(async () => {
   for (const [name, server] of Object.entries({ http1, http2 })) {
     await once(server.listen(0, '127.0.0.1'), 'listening');
     mesh.onClose(() => void server.close());
-    await serve(name, 'http', (server.address() as { port: number }).port);
+    const { port } = server.address() as { port: number };
+    for (const service of [name, `local-${name}`]) await serve(service, 'http', port);
   }
   const grpc = await apps.grpc();
   mesh.onClose(grpc.close);
@@ -98,20 +100,24 @@ async function count(body: Readable): Promise<number> {
 }
 
 test('a large body for a slow reader arrives complete, with limited memory', async () => {
-  const more = await growthDuring(async () => {
-    const req = get({ host: '127.0.0.1', port: control, headers: { host: 'http1' }, agent: false });
-    assert.equal(await count(((await once(req, 'response')) as [IncomingMessage])[0]), size);
-  });
-  assert.ok(more < mostMore, `${more} bytes more`);
+  for (const host of ['http1', 'local-http1']) {
+    const more = await growthDuring(async () => {
+      const req = get({ host: '127.0.0.1', port: control, headers: { host }, agent: false });
+      assert.equal(await count(((await once(req, 'response')) as [IncomingMessage])[0]), size);
+    });
+    assert.ok(more < mostMore, `${host}: ${more} bytes more`);
+  }
 });
 
 test('a large body for a slow reader over HTTP/2: the same', async () => {
-  const session = connect(`http://127.0.0.1:${control}`);
-  const more = await growthDuring(async () =>
-    assert.equal(await count(session.request({ ':authority': 'http2' })), size),
-  );
-  session.destroy();
-  assert.ok(more < mostMore, `${more} bytes more`);
+  for (const host of ['http2', 'local-http2']) {
+    const session = connect(`http://127.0.0.1:${control}`);
+    const more = await growthDuring(async () =>
+      assert.equal(await count(session.request({ ':authority': host })), size),
+    );
+    session.destroy();
+    assert.ok(more < mostMore, `${host}: ${more} bytes more`);
+  }
 });
 
 test('twenty gRPC messages of a megabyte for slow readers, twice: complete, with limited memory', async () => {

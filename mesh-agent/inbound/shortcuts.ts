@@ -103,14 +103,23 @@ export class Shortcuts {
   }
 
   async #connect(caller: LocalCaller, own: Identity | undefined): Promise<Socket> {
-    const { clock, instance, limits, metrics, service } = this.#context;
+    const { clock, instance, limits } = this.#context;
     const { app, id } = instance();
     this.#connecting++;
     const socket = await openTcp(clock, app, limits.appConnectMs, id).finally(() => this.#connecting--);
-    if (!this.#allows(caller, own)) {
+    try {
+      this.#admit(socket, caller, own);
+    } catch (thrown) {
       socket.destroy();
-      throw new Error('the policies changed while connecting');
+      throw thrown;
     }
+    return socket;
+  }
+
+  /** Counts a connection to the app as one to the port. Throws if the caller may no longer take the shortcut. */
+  #admit(socket: Socket, caller: LocalCaller, own: Identity | undefined): void {
+    const { metrics, service } = this.#context;
+    if (!this.#allows(caller, own)) throw new Error('the policies changed while connecting');
 
     const connection = this.#connections.add(socket, { isShortcut: true });
     this.#connections.admit(connection, peerOf(caller, own));
@@ -118,7 +127,6 @@ export class Shortcuts {
     this.#callers.set(connection, caller.service);
     this.#open.add(socket);
     metrics.inboundConnections.inc({ service, transport: 'local' });
-    return socket;
   }
 }
 

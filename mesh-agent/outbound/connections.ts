@@ -5,6 +5,7 @@
 // routes.
 import type { Socket } from 'node:net';
 import { parseCalledName } from '#model/core/address.ts';
+import { contain } from '#platform/exceptions.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
 import type { Transport } from '#plan/network/policies/mtls-policy.ts';
 import type { Refusals } from '#plan/network/policies/refusal-counts.ts';
@@ -161,10 +162,11 @@ export class Connections {
     this.#unanswered.watch();
     // Otherwise the instances of a service are forgotten while its only connections are old ones.
     const unpin = discovery.pin(called);
-    stream.once('close', () => {
+    const forget = (): void => {
       this.#live.delete(stream);
       unpin();
-    });
+    };
+    stream.once('close', contain('connection', { destroy: forget }, forget));
     return stream;
   }
 

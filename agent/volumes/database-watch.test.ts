@@ -62,6 +62,13 @@ for (const policy of ['always', 'never'] as const)
       assert.equal((await bed.instance('web-0'))?.restarts, undefined);
     }));
 
+test('if only the volume has changed, the reason names both volumes', () =>
+  withBed(async (bed) => {
+    await started(bed, serving(found(fresh.id, old.path)), { databases: [{ ...recorded, volume: 'previous' }] });
+    const { reason = '' } = await bed.untilState('web-0', 'unhealthy');
+    assert.match(reason, /new database in \/pg\/18 \(volume data\).* in \/pg\/18 \(volume previous\)/);
+  }));
+
 test('a database that an app creates after a crash is held too', () =>
   withBed(async (bed) => {
     const disk = await started(bed, serving(old));

@@ -147,12 +147,13 @@ export const volumeReasons = {
     const restore = hasNoBackup ? '' : `; or restore a backup: ${restoreCommand(service)}`;
     return `mount the disk that has the data, or put a single file back${restore}; or start with the files that are there now, if any, which stay unchanged: photoncloud-ctl volume start-empty ${service}`;
   }),
-  /** The paths are those of the app. `volume`: the name or path of the one with the previous database. */
+  /** The paths are those of the app. `new_volume`, `volume`: the names or paths with the new and the previous one. */
   database_new: row(
-    { slot: 'text', path: 'text', previous_path: 'text?', volume: 'text?' },
-    ({ path, previous_path: previous, slot, volume }) => {
-      const kept = volume === undefined ? '' : `; ${slot} had its database in ${previous}, in the volume ${volume}`;
-      return `it has started on a new database in ${path}, so it gets no calls${kept}; nothing was deleted`;
+    { slot: 'text', path: 'text', new_volume: 'text?', previous_path: 'text?', volume: 'text?' },
+    ({ new_volume: newVolume, path, previous_path: previous, slot, volume }) => {
+      const place = newVolume === undefined ? path : `${path} (volume ${newVolume})`;
+      const kept = volume === undefined ? '' : `; ${slot} had its database in ${previous} (volume ${volume})`;
+      return `it opens a new database in ${place}, so it gets no calls${kept}; nothing was deleted`;
     },
     ({ service }, { slot }) =>
       `return to the previous database: photoncloud-ctl rollout undo ${service}, or deploy the previous image, mounts and settings. To continue without the previous data instead: photoncloud-ctl volume start-empty ${slot}`,

@@ -95,6 +95,7 @@ export function whyHeld(work: Work): Reason | undefined {
   return reasonOf('database_new', {
     slot: `${service}/${slot}`,
     path: shownPath(found.path),
+    new_volume: volumeWith(work, found.path),
     previous_path: previous?.path,
     volume: previous?.volume,
   });

@@ -280,9 +280,14 @@ export function timeText(ms: number | undefined): string | undefined {
   return ms === undefined ? undefined : timestamp(ms);
 }
 
-/** Adds what is wrong with the certificates of some hosts or nodes. */
+/** Adds what is wrong with the certificates of some hosts or nodes, and what the nodes do about it. */
 export function blockCertificates(why: Why, isMeant: (row: HostCertificate) => boolean): void {
-  for (const { host, node_id: node, problems } of (why.certificates ?? []).filter(isMeant))
-    for (const problem of problems)
+  for (const { host, node_id: node, problems } of (why.certificates ?? []).filter(isMeant)) {
+    for (const problem of problems) {
       why.block(problem.reason === 'host_elsewhere' ? host : `${host} on ${node}`, problem, { about: { node } });
+      if (problem.reason === 'https_pending') why.follow(`node ${node} gets a certificate for ${host}`, 'now');
+      if (problem.reason === 'https_failed')
+        why.follow(`node ${node} orders the certificate for ${host} again`, 'after a pause');
+    }
+  }
 }

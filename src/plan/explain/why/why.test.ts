@@ -8,6 +8,8 @@ import { agentConditions } from '#plan/apps/instances/report.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { explain, memoryOfRecords } from './why.ts';
 import { adviceOn } from '#model/explain/advice.ts';
+import { explain as explainCode } from '#model/explain/reasons.ts';
+import type { HostCertificate } from './https.ts';
 import type { Explanation, Obstacle, WhySubject } from './parts.ts';
 
 interface Asked {
@@ -15,6 +17,7 @@ interface Asked {
   noLeader?: boolean;
   /** When the leader was elected, as a revision of the store. */
   term?: number;
+  certificates?: HostCertificate[];
 }
 
 /** Asks as the CLI does: with records and events, without the controller's memory. */
@@ -22,7 +25,7 @@ function ask(
   cluster: ModelCluster,
   kind: WhySubject['kind'],
   ids: string[],
-  { events = [], noLeader = false, term = 0 }: Asked = {},
+  { events = [], noLeader = false, term = 0, certificates = [] }: Asked = {},
 ): Explanation {
   const entries = events.map((record, at) => ({
     key: `e${at}`,
@@ -38,7 +41,13 @@ function ask(
   });
   const snapshot = { ...cluster.snapshot(), monotonicMs: 77_000, memory };
   const answer = explain(
-    { snapshot, plan: planCluster(snapshot), events: entries, leader: noLeader ? undefined : 'controller-1' },
+    {
+      snapshot,
+      plan: planCluster(snapshot),
+      events: entries,
+      leader: noLeader ? undefined : 'controller-1',
+      certificates,
+    },
     { kind, ids },
   );
   assert.ok(answer, `${kind} ${ids.join('/')} is not known`);
@@ -99,6 +108,18 @@ test('a service in its desired state: nothing blocks it, nothing follows', () =>
   assert.deepEqual(answer.next, [{ action: 'nothing to do, as it matches the desired state', when: 'now' }]);
   assert.match(answer.desired.join(), /2 instances of app:1, driver docker/);
   assert.match(answer.actual.join(), /2 of 2 ready/);
+});
+
+test('while a node orders a certificate or retries, that is the next step', () => {
+  const host = 'shop.example.org';
+  const cluster = serving(1, { routes: [{ host }] });
+  const nextWith = (state: HostCertificate['state'], problems: HostCertificate['problems']): string => {
+    const certificates: HostCertificate[] = [{ host, tls: 'acme', node_id: 'n1', state, problems }];
+    const { next } = ask(cluster, 'service', ['web'], { certificates });
+    return next.map(({ action }) => action).join();
+  };
+  assert.match(nextWith('pending', [explainCode('https_pending', { host })]), /node n1 gets a certificate/);
+  assert.match(nextWith('failed', [explainCode('https_failed', { host, problem: 'refused' })]), /n1 orders .* again/);
 });
 
 test('an unknown record has no explanation', () => {

@@ -82,7 +82,7 @@ export function yesFlag(description = 'do not ask for confirmation') {
 export function trustFlag() {
   return new Option(
     '--trust <database>',
-    "load this database with more than its owner's rights; its app can then become the administrator",
+    "if this database has failed to load, give it more than its owner's rights; its app can then become the server's administrator",
   ).argParser(collect);
 }
 

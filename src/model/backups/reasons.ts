@@ -175,7 +175,7 @@ export const backupReasons = {
     ({ databases, number, slot }) =>
       `${slot} was restored without ${count(number, 'database')} (${databases.join(', ')}${number > databases.length ? ', …' : ''}), so its earlier backups do not expire`,
     (_, { slot }) =>
-      `restore an earlier backup: ${restoreCommand(slot)} ID. To keep the other databases as they are, copy the data from it: photoncloud-ctl explain restore-rows. After that, or to do without the data: photoncloud-ctl volume start-empty ${slot}`,
+      `restore a backup from before that restore: ${restoreCommand(slot)} ID, with --trust DATABASE if the restore has suggested it. To keep the other databases as they are, copy the data from it: photoncloud-ctl explain restore-rows. After that, or to do without the data: photoncloud-ctl volume start-empty ${slot}`,
   ),
   path_not_restored: row(
     { path: 'text', node: 'text' },
@@ -213,7 +213,7 @@ export const backupReasons = {
     (_, { problem, volume }) =>
       problem === undefined
         ? 'nothing'
-        : `get the missing data from another backup. To list the backups: photoncloud-ctl backup list ${volume}`,
+        : `fix the cause and restore the same backup again, or get the missing data from another one. To list the backups: photoncloud-ctl backup list ${volume}`,
   ),
   // Events.
   data_backed_up: fact(

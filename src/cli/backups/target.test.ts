@@ -12,7 +12,7 @@ test('backup target add says that a directory is not tested, and names the comma
   assert.equal(await ctl(context, 'backup', 'target', 'add', 'near', '/srv/backups'), 0);
   assert.match(
     context.printed.out,
-    /^backup-target\/near saved, but not tested\..*daily at 00:00 UTC.*schedules none for bind mounts/s,
+    /^backup-target\/near saved, but not tested\..*daily at 00:00 UTC.*schedules none for other bind mounts/s,
   );
   const advice = [...context.printed.out.matchAll(/^To see .*: photoncloud-ctl (.*)/gm)].map(
     ([, command = '']) => command,

@@ -7,8 +7,8 @@ import { printTable, printText, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
 const coverage = [
-  'By default, the controller schedules a backup of the named volumes of services daily at 00:00 UTC; backup.schedule changes that.',
-  'It schedules none for bind mounts, network file systems and volumes of jobs.',
+  'By default, the controller schedules a backup of named volumes, and of directories such as ./data, daily at 00:00 UTC; backup.schedule changes that.',
+  'It schedules none for other bind mounts, network file systems and volumes of jobs.',
   'To see the last backup of each volume: photoncloud-ctl volume list',
   'To see the schedule of a volume, or why it has none: photoncloud-ctl volume show NAME',
   'To see backups that fail: photoncloud-ctl status',

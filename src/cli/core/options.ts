@@ -87,7 +87,7 @@ export function timeoutOf(flags: GlobalFlags, env: Environment): number {
 export function clusterOf(settings: Settings): string {
   if (settings.cluster_id !== undefined) return settings.cluster_id;
   throw new PhotonError('invalid_argument', 'you are not logged in, and no cluster id is set', {
-    next: 'Log in: photoncloud-ctl login URL. For direct access to the store, set --cluster, PHOTONCLOUD_CLUSTER, or cluster_id under [cluster] in the configuration file',
+    next: 'Log in: photoncloud-ctl login URL. To make this machine a cluster: sudo photoncloud-ctl install. For direct access to the store, set --cluster, PHOTONCLOUD_CLUSTER, or cluster_id under [cluster] in the configuration file',
   });
 }
 

@@ -10,7 +10,7 @@ import { startTestApi, type TestApi } from '#controller/api/people/testing/api.t
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { createScratch, freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { type TargetKeys, unfinishedTag } from '#model/backups/backups.ts';
-import type { BackupStorage } from '#model/core/generated.ts';
+import type { BackupRepository, BackupStorage } from '#model/core/generated.ts';
 import { contentOf } from '#platform/net/rest-relay.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { Restic, ResticDamaged, ResticUnfinished } from '#platform/system/restic.ts';
@@ -293,6 +293,12 @@ test('a repair fails if it leaves damage that the next backup would reuse, and s
   await assert.rejects(controller.open('backup'), { message: /config or its key is damaged/, next: /another backup/ });
 });
 
+async function saveCluster(repository: BackupRepository): Promise<void> {
+  const ofClusters = new Restic({ ...repository, path: '_cluster' }, { ...keys, password: 'photoncloud' });
+  await ofClusters.open('write');
+  await ofClusters.backup({ name: 'cluster.age', content: Buffer.from('x') }, { tags: ['cluster=demo'] });
+}
+
 test('inherited backups are deleted only if their cluster has saved nothing since the restore', async () => {
   const { controller, dir, repository } = await withBackup();
   const deleteAfter = (time: Date) =>
@@ -300,9 +306,7 @@ test('inherited backups are deleted only if their cluster has saved nothing sinc
   await assert.rejects(deleteAfter(new Date(0)), /another cluster still uses/);
 
   const restoredAt = new Date();
-  const ofClusters = new Restic({ ...repository, path: '_cluster' }, { ...keys, password: 'photoncloud' });
-  await ofClusters.open('write');
-  await ofClusters.backup({ name: 'cluster.age', content: Buffer.from('x') }, { tags: ['cluster=demo'] });
+  await saveCluster(repository);
   await assert.rejects(deleteAfter(restoredAt), /still uses the repository: it has saved a backup of the cluster/);
 
   await deleteAfter(new Date());
@@ -323,7 +327,13 @@ async function archive() {
   mkdirSync(spool);
   return {
     controller,
+    repository,
     save: async (parent?: string) => (await restic.backup([spool], { parent })).id,
+    saveAhead: async () => {
+      const args = ['-r', dir, '--no-cache', 'backup', '--json', '--quiet', '--time=2099-01-01 00:00:00', spool];
+      const summary = await runProgram('restic', args, { env: { RESTIC_PASSWORD: password } });
+      return /"snapshot_id":"(\w{8})/.exec(summary)?.[1] ?? assert.fail(summary);
+    },
     prune: async (saved: string, since: string) => {
       const { hasSecondWriter } = await controller.prune({ forget: [], keep: [saved], saved, since });
       return [hasSecondWriter, (await restic.snapshots()).map(({ id }) => id)];
@@ -352,12 +362,16 @@ test('if two clusters continue one archive, each notices the other, and deletes 
     ]);
 });
 
-test('the prune of a slot deletes a snapshot whose time is far ahead, unless a controller has recorded it', async () => {
-  const { controller, save } = await archive();
-  const [, recorded, saved] = [await save(), await save(), await save()];
-  const since = new Date(Date.now() - 91 * 86_400_000).toISOString();
-  const { staying } = await controller.prune({ forget: [], recorded: [saved, recorded], saved, since });
-  assert.deepEqual(staying, [saved, recorded]);
+test("a prune deletes an unrecorded snapshot whose time is far ahead, but not if the controller's clock is behind", async () => {
+  const { controller, repository, save, saveAhead } = await archive();
+  await saveCluster(repository);
+  const [ofOriginal, saved, recorded] = [await save(), await save(), await saveAhead()];
+  const since = new Date(Date.now() - 120 * 86_400_000).toISOString();
+  for (const known of [{ recorded: [saved, recorded] }, { keep: [saved, recorded] }]) {
+    await saveAhead();
+    const { staying } = await controller.prune({ forget: [], ...known, saved, since });
+    assert.deepEqual(staying, [recorded, saved, ofOriginal]);
+  }
 });
 
 test('a target is saved only if a file can be written there, so a typo leaves a working one as it is', async () => {

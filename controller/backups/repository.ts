@@ -15,7 +15,7 @@ import { folderIn } from '#plan/backups/repository.ts';
 import { postdatedSnapshots, surplusOfArchive } from '#plan/backups/second-writer.ts';
 import { contentOf, type RestRequest, type RestResponse, type RestServer } from '#platform/net/rest-relay.ts';
 import { maintain, stillInUse } from '#platform/system/maintenance.ts';
-import { Restic, type ResticKeys, type ResticOptions } from '#platform/system/restic.ts';
+import { Restic, type ResticKeys, type ResticOptions, type Snapshot } from '#platform/system/restic.ts';
 import { lastClusterBackupMs } from '#store/secrets/cluster-backups.ts';
 import type { Rclones } from './rclone.ts';
 
@@ -149,11 +149,11 @@ export class Repository {
     if (!finished.includes(saved) || all.some(({ id, isUnreadable }) => id === saved && isUnreadable))
       return { staying: finished };
 
-    const postdated = recorded ? postdatedSnapshots(all, recorded, since) : [];
     const { hasSecondWriter, surplus } = keep
       ? surplusOfArchive(all, { ...work, keep, since })
-      : { surplus: [...forget, ...postdated], hasSecondWriter: work.second_writer_at === since };
-    const staying = finished.filter((id) => !surplus.includes(id));
+      : { surplus: forget, hasSecondWriter: work.second_writer_at === since };
+    const postdated = await this.#postdated(all, keep ?? recorded, since);
+    const staying = finished.filter((id) => !surplus.includes(id) && !postdated.includes(id));
     if (staying.length === all.length) return { staying, hasSecondWriter };
 
     await restic.unlock();
@@ -163,6 +163,12 @@ export class Repository {
     // Nodes take no locks, so restic would delete the data of the other cluster's running backup.
     await restic.forget(deleted, { keepsData: hasSecondWriter });
     return { staying, hasSecondWriter };
+  }
+
+  /** As `postdatedSnapshots`. Reads the backups of the cluster only if a snapshot is ahead of our own clock. */
+  async #postdated(all: Snapshot[], recorded: readonly string[] | undefined, since: string): Promise<string[]> {
+    if (!recorded || postdatedSnapshots(all, recorded, { since, clusterBackupMs: 0 }).length === 0) return [];
+    return postdatedSnapshots(all, recorded, { since, clusterBackupMs: await this.#lastClusterBackupMs() });
   }
 
   /** Does the work as `maintain`. A repository that does not exist has no damaged backups. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Backup } from '#model/core/generated.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
-import { hasForeignBackup, surplusOfArchive } from './second-writer.ts';
+import { hasForeignBackup, postdatedSnapshots, surplusOfArchive } from './second-writer.ts';
 
 /** Returns snapshots of one day, of which each continues the one before. */
 const chainOf = (day: number, ...ids: string[]) =>
@@ -30,12 +30,16 @@ test('the uploads of an idle standby, which are not recorded, are deleted after 
   });
 });
 
-test('snapshots with a time far ahead are deleted before they can pass for a second writer of an archive', () => {
+test('snapshots with a time far ahead do not stop the retention of an archive', () => {
   const all = [...chainOf(3, 'a', 'b'), ...chainOf(9000, 'x', 'y')];
-  assert.deepEqual(surplusOfArchive(all, onDay(3)), { surplus: ['a', 'x', 'y'], hasSecondWriter: false });
+  assert.deepEqual(surplusOfArchive(all, onDay(3)), { surplus: ['a'], hasSecondWriter: false });
+});
 
-  const daily = [...chainOf(3, 'a', 'b'), ...chainOf(3, 'c', 'd'), ...chainOf(90, 'v', 'w'), ...chainOf(94, 'x', 'y')];
-  assert.deepEqual(surplusOfArchive(daily, onDay(3)), { surplus: ['x', 'y'], hasSecondWriter: true });
+test('a snapshot far ahead counts as forged only if a backup of the cluster confirms the clock', () => {
+  const all = [...chainOf(3, 'a'), ...chainOf(90, 'near'), ...chainOf(120, 'far', 'b')];
+  const postdated = (clusterBackupMs: number | undefined): string[] =>
+    postdatedSnapshots(all, ['b'], { since: onDay(3).since, clusterBackupMs });
+  assert.deepEqual([2 * dayMs, 119 * dayMs, undefined].map(postdated), [['far'], [], []]);
 });
 
 const savedAt = (id: string, day: number) => ({ id, at: timestamp(day * dayMs), content: 'files' }) as const;

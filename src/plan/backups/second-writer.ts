@@ -48,12 +48,19 @@ interface Linked {
 }
 
 /**
- * Returns the snapshots whose time is more than 90 days after `since`, except the recorded ones. Each would pass for a
- * second writer once its time has come, long after the node that forged it has lost its access. A nearer time may be
- * true, if this cluster is a copy whose clock is behind.
+ * Returns the snapshots whose time is more than 90 days ahead, except the recorded ones. Each would pass for a second
+ * writer once its time has come, long after the node that forged it has lost its access.
+ *
+ * If this cluster is an old copy whose clock is behind, the original's newest backups look the same. Only the time of
+ * the last backup of the cluster at this target shows that, so without one the result is empty.
  */
-export function postdatedSnapshots(all: readonly Linked[], recorded: readonly string[], since: string): string[] {
-  const limitMs = msOf(since) + secondWriterDays * dayMs;
+export function postdatedSnapshots(
+  all: readonly Linked[],
+  recorded: readonly string[],
+  { clusterBackupMs, since }: { since: string; clusterBackupMs: number | undefined },
+): string[] {
+  if (clusterBackupMs === undefined) return [];
+  const limitMs = Math.max(msOf(since), clusterBackupMs) + secondWriterDays * dayMs;
   return all.flatMap(({ atMs, id }) => (atMs > limitMs && !recorded.includes(id) ? id : []));
 }
 
@@ -80,11 +87,10 @@ export function surplusOfArchive(
   const unknown = new Set(all.flatMap(({ id }) => (own.has(id) ? [] : id)));
   // Retention takes no WAL of the last day out of the record.
   const unseenMs = Math.max(sinceMs - dayMs, msOf(work.second_writer_at));
-  const postdated = postdatedSnapshots(all, work.keep, work.since);
   // A snapshot with a time far ahead would stop all retention until then.
   const recent = all.filter(({ atMs }) => atMs > unseenMs && atMs < sinceMs + dayMs);
   if (recent.some(({ id, parent = '' }) => unknown.has(id) && unknown.has(parent)))
-    return { surplus: postdated, hasSecondWriter: true };
+    return { surplus: [], hasSecondWriter: true };
 
   // A recent unknown snapshot may be the first one of a second writer. It has the time of its start.
   const graceMs = ({ id, parent }: Linked): number => {
@@ -93,7 +99,7 @@ export function surplusOfArchive(
   };
   const isSurplus = (snapshot: Linked): boolean =>
     !kept.has(snapshot.id) && snapshot.atMs < sinceMs - graceMs(snapshot) && !isSpared(work, snapshot.atMs, sinceMs);
-  return { surplus: [...all.filter(isSurplus).map(({ id }) => id), ...postdated], hasSecondWriter: false };
+  return { surplus: all.filter(isSurplus).map(({ id }) => id), hasSecondWriter: false };
 }
 
 /** Returns the reason for a second writer that was seen recently. */

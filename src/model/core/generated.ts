@@ -2531,6 +2531,10 @@ export interface Backup {
      * When the slot was restored.
      */
     since: string;
+    /**
+     * After several such restores: the time of the first one. Later backups lack some of the databases.
+     */
+    first_at?: string;
   };
   /**
    * When the repository last had a new snapshot of another cluster. Earlier snapshots stay for 90 days from then.

@@ -11,26 +11,32 @@ import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 export const maxMissing = 100;
 const maxNamed = 5;
 
-/** Checks whether the data of this time is from before the slot has lost databases, and so may have them. */
+/** Checks whether the data of this time is from before the slot's last loss, and so may have a missing database. */
 export function precedesLoss({ missing }: Backup, { at }: Pick<SavedSnapshot, 'at'>): boolean {
   return missing !== undefined && (parseTimestamp(at) ?? 0) <= (parseTimestamp(missing.since) ?? 0);
+}
+
+/** Checks whether the data of this time is from before the slot has lost any of its missing databases. */
+function precedesEachLoss({ first_at: firstAt, since }: NonNullable<Backup['missing']>, at: string): boolean {
+  return (parseTimestamp(at) ?? 0) <= (parseTimestamp(firstAt ?? since) ?? 0);
 }
 
 /** Returns the record after the slot's data is replaced by the result of a restore. */
 export function afterRestore(record: Backup, status: OrderStatus | undefined, nowMs: number): Backup {
   const { missing, ...complete } = record;
   const { missing_databases: lost = [], snapshot } = status ?? {};
-  const remaining = missing && !(snapshot && precedesLoss(record, snapshot)) ? missing.databases : [];
+  const remaining = missing && !(snapshot && precedesEachLoss(missing, snapshot.at)) ? missing.databases : [];
   if (lost.length === 0) return remaining.length > 0 ? record : complete;
 
   const databases = [...new Set([...remaining, ...lost])].slice(0, maxMissing);
-  return { ...complete, missing: { databases, since: timestamp(nowMs) } };
+  const earlier = missing && { first_at: missing.first_at ?? missing.since };
+  return { ...complete, missing: { databases, since: timestamp(nowMs), ...earlier } };
 }
 
 /** Returns the record after one database is restored to a time. */
 export function afterRestoreOf(record: Backup, database: string, at: string): Backup {
   const { missing, ...complete } = record;
-  if (!missing || !precedesLoss(record, { at })) return record;
+  if (!missing || !precedesEachLoss(missing, at)) return record;
 
   const databases = missing.databases.filter((name) => name !== database);
   return databases.length > 0 ? { ...complete, missing: { ...missing, databases } } : complete;

@@ -92,6 +92,10 @@ test('a database that a restore leaves out is missing for its app, until an earl
   assert.deepEqual(restore(earlier, ['app_shop']), ofShop);
   assert.deepEqual(restore(timestamp(cluster.nowMs), []), ofShop, 'a later backup lacks it too');
   assert.deepEqual(restore(earlier, [], { as: 'other' }), ofShop);
+
+  const between = timestamp(cluster.nowMs);
+  assert.deepEqual(restore(earlier, ['app_shop']), ofShop);
+  assert.deepEqual(restore(between, []), ofShop, 'so does one from between two such restores');
   assert.deepEqual(restore(earlier, []), none);
 });
 

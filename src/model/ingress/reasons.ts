@@ -142,7 +142,7 @@ export const ingressReasons = {
     { node: 'text' },
     ({ node }) =>
       `node ${node} runs Caddy 2.6, which compresses nothing, and closes the WebSockets of all apps when any route changes`,
-    'install Caddy 2.11 there, on Debian 13 from its backports: sudo apt install caddy/trixie-backports. Then end the running Caddy, and the agent starts the new one. See docs/getting-started/install.md#install-a-current-caddy',
+    'install Caddy 2.11 there. On Debian 13, add the suite trixie-backports to the sources of apt, and run: sudo apt update && sudo apt install caddy/trixie-backports. Then kill the running caddy process, and the agent starts the new one. The exact commands are in docs/getting-started/install.md#install-a-current-caddy',
   ),
   connections_reset: row(
     {},

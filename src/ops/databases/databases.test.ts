@@ -613,6 +613,8 @@ test('a restore that cannot succeed is refused, and writes nothing', async () =>
     [{ database: 'app_web' }, /it has no database app_web/],
     [{ database: 'app_web', as: 'old' }, /exclude each other/],
     [{ as: 'old' }, /no node can take it/],
+    [{ database: 'app_web', trust: ['app_wbe'] }, /--trust must name the database of --database/],
+    [{ trust: ['app_web'] }, /--trust must name the database of --database/],
     [{}, /node n1, which has the data, does not report/],
   ] as const)
     await assertRefused(context, restore(more), message);

@@ -34,7 +34,7 @@ export interface DatabaseRestoreInput {
   as?: string | undefined;
   /** Only this database is restored, as `listDatabases` names it. */
   database?: string | undefined;
-  /** If it names `database`, the superuser loads that, and so runs the code of its app. */
+  /** May name only `database`. The superuser then loads that, and so runs the code of its app. */
   trust?: string[] | undefined;
   /** The caller confirms that the machine of a lost node is off. */
   isMachineOff?: boolean | undefined;
@@ -65,11 +65,15 @@ export async function startDatabaseRestore(
   const { as, database, isMachineOff } = input;
   if ([as, database, isMachineOff || undefined].filter((one) => one !== undefined).length > 1)
     throw new PhotonError('invalid_argument', '--as, --database and --machine-is-off exclude each other');
+  if (input.trust?.some((trusted) => trusted !== database))
+    throw new PhotonError('invalid_argument', '--trust must name the database of --database', {
+      next: 'A restore of the whole server loads no dump, and needs no --trust',
+    });
   const at = parseRestoreTime(input.at, context.clock.now());
   const source = await readServer(context, input.server);
   const { name: from, resources = {}, stack } = source.service;
   const name = as === undefined ? from : stack === undefined ? as : `${stack}-${as}`;
-  const isTrusted = database !== undefined && input.trust?.includes(database);
+  const isTrusted = Boolean(input.trust?.length);
   const restore = {
     at,
     ...(as !== undefined && { from }),

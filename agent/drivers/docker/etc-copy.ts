@@ -1,16 +1,20 @@
 // Keeps a running container from changing the /etc/passwd and /etc/group that Docker opens as root for each health
 // check (ADR 14). Docker opens them without the container's mounts, so a copy of /etc on top hides them from the app.
 // Guarantees: deletes only such copies, and only after their containers.
-import { mkdir } from 'node:fs/promises';
+import { constants, renameSync } from 'node:fs';
+import { chmod, chown, link, mkdir, open, opendir } from 'node:fs/promises';
 import type Docker from 'dockerode';
 import { placeOf, userFiles } from '#plan/grants/mount-targets.ts';
 import type { UnitLabels, UnitSpec } from '#platform/ports.ts';
+import { runProgram } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { statusOf } from '#agent/drivers/docker/api/errors.ts';
 
 const etc = '/etc';
 /** Has `CLUSTER/NODE`. With the labels of the cluster's volumes, another service could mount the copy. */
 const copyLabel = 'photoncloud.copy-of-etc';
+/** The start of a container waits for `replaceDirectories`. */
+const maxEntries = 50_000;
 
 type Owner = Pick<UnitLabels, 'cluster' | 'node'>;
 type Config = Partial<Pick<Docker.ImageInspectInfo['Config'], 'User' | 'Volumes'>> & {
@@ -90,6 +94,41 @@ export async function replaceLinkedUserFiles(
     const content = (await diskFiles.read(root + place)) ?? '';
     await mkdir(upper + etc, { recursive: true, mode: 0o755 });
     await diskFiles.write(upper + file, content, 0o644);
+  }
+}
+
+/**
+ * Replaces each directory of a copy with a new one that has the same files. A container that keeps a previous directory
+ * open can then no longer put a symlink where runc mounts. It may change the previous ones meanwhile.
+ */
+export async function replaceDirectories(copy: string): Promise<void> {
+  // Beside the copy, where no container can reach them, and Docker deletes them with the volume.
+  const [next, previous] = [`${copy}.next`, `${copy}.previous`];
+  const clear = (): Promise<unknown> => runProgram('rm', ['-rf', '--one-file-system', '--', next, previous]);
+
+  await clear();
+  await linkTree(Buffer.from(copy), Buffer.from(next), { entries: maxEntries });
+  // Without a pause in between, in which the agent could stop.
+  renameSync(copy, previous);
+  renameSync(next, copy);
+  await clear();
+}
+
+/** Creates the directories of `from` at `to`, with hard links to all else. Follows no symlink, even in a race. */
+async function linkTree(from: Buffer, to: Buffer, budget: { entries: number }): Promise<void> {
+  await using directory = await open(from, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+  const held = Buffer.from(`/proc/self/fd/${directory.fd}`);
+  const { gid, mode, uid } = await directory.stat();
+  await mkdir(to);
+  await chown(to, uid, gid);
+  await chmod(to, mode);
+
+  // latin1 keeps the bytes of any name.
+  for await (const entry of await opendir(held, { encoding: 'latin1' })) {
+    if (--budget.entries < 0) throw new Error(`it has more than ${maxEntries} files`);
+    const name = Buffer.from(`/${entry.name}`, 'latin1');
+    const [source, target] = [Buffer.concat([held, name]), Buffer.concat([to, name])];
+    await (entry.isDirectory() ? linkTree(source, target, budget) : link(source, target));
   }
 }
 

@@ -23,7 +23,7 @@ import {
 import { isRuncFixed, runcVersionOf } from '#plan/grants/runc.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
 import { orderOf } from './container-spec.ts';
-import { etcCopyOf, replaceLinkedUserFiles } from './etc-copy.ts';
+import { etcCopyOf, replaceDirectories, replaceLinkedUserFiles } from './etc-copy.ts';
 import { failedTo } from '#agent/drivers/docker/api/errors.ts';
 import { type ContainerMounts, isFileOfVolume, mayStartUnchecked, volumeOfPin } from './mounts.ts';
 import { joinedId } from './observed-unit.ts';
@@ -87,10 +87,6 @@ export class MountTargets {
         await this.#check(found, shared, true);
         await start();
       });
-    // Before this start marks it: only a run in this boot can have passed its /etc to another container.
-    const isCopyShared = found.State.Status !== 'created' && copy && existsSync(join(sharedDirectory, copy));
-    if (isCopyShared && (await this.#oldRunc()) !== undefined)
-      throw new PhotonError('unit_broken', 'could not start the container safely: another one may keep its /etc open');
     await this.#noteJoined(found, volumes);
     // Without mounts, only a container with a common namespace can have changed its /dev. Podman also keeps the image's
     // links there.
@@ -160,6 +156,7 @@ export class MountTargets {
     // Through such a file, the other container could change the layer after the check.
     if (found.State.Status !== 'created' && upper && lower && (await isLayerInUse(upper, lower)))
       throw new PhotonError('unit_broken', 'could not start the container safely: another one keeps its files open');
+    if (found.State.Status !== 'created' && oldRunc !== undefined) await unshareEtcCopy(found);
     const refusal = await this.#unsafeImageError(found, layers, mounts, oldRunc).catch((error: Error) =>
       unsafe(`the agent can't check its files: ${error.message}`, oldRunc),
     );
@@ -266,6 +263,15 @@ function unsafe(problem: string, oldRunc: string | undefined, remedy = 'Change t
       next: `${remedy}, or ${adviceOn('runc_old', {}, { version: oldRunc })}`,
     },
   );
+}
+
+/** Takes the copy of /etc of a stopped container from the containers that its last run may have passed it to. */
+async function unshareEtcCopy(found: Docker.ContainerInspectInfo): Promise<void> {
+  const copy = etcCopyOf(found);
+  if (!copy?.Name || !existsSync(join(sharedDirectory, copy.Name))) return;
+  await replaceDirectories(copy.Source).catch((error: Error) => {
+    throw new PhotonError('unit_broken', `could not renew the container's copy of /etc: ${error.message}`);
+  });
 }
 
 /** Checks the files that Docker opens, and then those in the copy of /etc, which an old runc opens. */

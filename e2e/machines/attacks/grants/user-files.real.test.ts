@@ -122,7 +122,7 @@ test('an app with a user and a health check can change its /etc, also beside a s
       'test $(whoami) = admin -a -s /etc/app/settings',
     ),
     { ...checked('of-image', 'true', { image: 'localhost/linked:1' }), health: { type: 'image' } },
-    checked('shares-1', 'true', shared),
+    checked('shares-1', 'echo started >>/etc/starts', shared),
     checked('shares-2', 'true', shared),
   ];
   const names = services.map(({ name }) => String(name));
@@ -136,6 +136,7 @@ test('an app with a user and a health check can change its /etc, also beside a s
     );
   }
   assert.equal(await inside('appends', 'grep -c ^app: /etc/passwd'), '2\n');
+  assert.equal(await inside('shares-1', 'grep -c started /etc/starts'), '2\n');
 
   for (const name of names) await remove(name);
   await waitFor('the removal of the copies of /etc', async () => (await unnamed()) === '');

@@ -15,7 +15,8 @@ import {
 } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { type TestContext, test } from 'node:test';
-import { replaceDirectories } from './etc-copy.ts';
+import type Docker from 'dockerode';
+import { replaceDirectories, replaceLinkedUserFiles } from './etc-copy.ts';
 
 async function scratch(t: TestContext): Promise<string> {
   const directory = await mkdtemp(`${tmpdir()}/etc-copy-`);
@@ -45,4 +46,22 @@ test('after its directories are replaced, a copy of /etc has its files, and an o
   assert.equal((await stat(`${copy}/app`)).mode & 0o7777, 0o1770);
   assert.equal((await readdir(copy)).length, 3);
   assert.deepEqual(await readdir(volume), ['_data']);
+});
+
+test("a symlink as a container's /etc makes the agent write no file of the machine", async (t) => {
+  const [layer, ofMachine] = [await scratch(t), await scratch(t)];
+  await symlink(ofMachine, `${layer}/etc`);
+  await mkdir(layer + ofMachine, { recursive: true });
+  await writeFile(`${layer}${ofMachine}/passwd`, 'app::0:0::/:/bin/sh');
+  const found = {
+    Config: { User: 'app', Healthcheck: { Test: ['CMD', 'true'] } },
+    HostConfig: { Tmpfs: { '/etc': '' } },
+    Mounts: [],
+  } as unknown as Docker.ContainerInspectInfo;
+  const linkAt = (path: string): Promise<string | undefined> => readlink(`${layer}/${path}`).catch(() => undefined);
+
+  const outcome = await replaceLinkedUserFiles(found, { root: layer, upper: layer }, linkAt).catch(String);
+
+  assert.deepEqual(await readdir(ofMachine), []);
+  assert.match(String(outcome), /\/etc is a symlink/);
 });

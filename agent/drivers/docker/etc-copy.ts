@@ -86,6 +86,8 @@ export async function replaceLinkedUserFiles(
   linkAt: (path: string) => Promise<string | undefined>,
 ): Promise<void> {
   if (!isOpenedByChecks(found.Config) || !hasMountAtEtc(found)) return;
+  // Another container can replace the mount point. The writes below would follow that symlink on the machine.
+  if ((await linkAt('etc')) !== undefined) throw new Error('/etc is a symlink');
 
   const places = await Promise.all(userFiles.map((file) => placeOf(file, linkAt)));
   for (const [at, file] of userFiles.entries()) {

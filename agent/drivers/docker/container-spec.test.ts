@@ -153,6 +153,12 @@ test("an image's check is off if the service has another kind of check, or none"
   assert.equal(healthcheckOf(undefined, undefined, true), undefined);
 });
 
+test("a debug shell does not run its image's check", () => {
+  const app = { Config: { User: '' }, HostConfig: {} };
+  const body = debugContainerBody({ clusterId: 'c', nodeId: 'n', image: 'tools', target: 'id', app });
+  assert.deepEqual(body.Healthcheck, { Test: ['NONE'] });
+});
+
 test('a container beside an app has no labels of an app, whatever its image has', () => {
   const { Labels: labels = {} } = debugContainerBody({
     clusterId: 'c',

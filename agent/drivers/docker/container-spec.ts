@@ -617,6 +617,8 @@ export function debugContainerBody({
       [debugLabel]: nodeId,
     },
     User: user,
+    // For a check of the image, Docker would open files that the shell can change: see etc-copy.ts.
+    Healthcheck: { Test: ['NONE'] },
     Tty: term !== undefined,
     OpenStdin: true,
     StdinOnce: true,

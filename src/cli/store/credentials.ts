@@ -59,9 +59,9 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     }
     if (revoke) {
       await access.revoke(client);
+      await revokeCertificates(admin, user, storeCa.lastExpiry());
       const ended = await loginsBeyond(admin, user, undefined);
-      const writes = [...(await revocations(admin, user, storeCa.lastExpiry())), ...ended.map(deletionOf)];
-      await commitAudited(admin, { writes }, [{ action: 'access_revoked', subject: `person/${user}` }]);
+      for (const login of ended) await commitAudited(admin, { writes: [deletionOf(login)] }, []);
       // A certificate has its time in whole seconds, and the next one must be later than the revocation.
       await context.clock.sleep(1000);
       printResult(context, { user, revoked: true }, () => terminal.out(`${user} no longer has access to the store\n`));
@@ -124,10 +124,10 @@ async function listings(context: DirectContext, { role, user }: StorePerson, iss
 }
 
 /**
- * Returns the writes that revoke a user's certificates, which a later user of that name would otherwise revive. The
- * records may lack some, if only because the user has deleted them. So the name is revoked too, until `lastMs`.
+ * Revokes a user's certificates, which a later user of that name would otherwise revive. The user may have deleted
+ * their records, or forged more than one commit can take. So the name is revoked first, until `lastMs`.
  */
-async function revocations(context: DirectContext, user: string, lastMs: number): Promise<Write[]> {
+async function revokeCertificates(context: DirectContext, user: string, lastMs: number): Promise<void> {
   const { clock, clusterId, operator } = context;
   const revocationOf = (fingerprint: string, until: string): RevokedCertificate => ({
     fingerprint_sha256: fingerprint,
@@ -139,18 +139,19 @@ async function revocations(context: DirectContext, user: string, lastMs: number)
     reissue: false,
   });
 
-  const listed = await certificatesOf(context, user);
-  const valid = listed.filter(({ record }) => !isExpired(record, clock.now()));
-  const revoked = valid.map(({ record }) => revocationOf(record.fingerprint_sha256, record.expires_at));
-  const deletions = listed.map(({ key, modRevision }) => ({ key, expect: modRevision }));
-
   const fingerprint = userFingerprint(user);
   const ofName = {
     key: keyOf(clusterId, 'revoked-certificate', fingerprint),
     value: encodeRecord(revocationOf(fingerprint, timestamp(lastMs))),
     expect: modRevisionOf(await readOne(context, 'revoked-certificate', [fingerprint])),
   };
-  return [ofName, ...deletions, ...(await revocationWrites(context, revoked))];
+  await commitAudited(context, { writes: [ofName] }, [{ action: 'access_revoked', subject: `person/${user}` }]);
+
+  for (const { key, modRevision, record } of await certificatesOf(context, user)) {
+    const revoked = isExpired(record, clock.now()) ? [] : [revocationOf(record.fingerprint_sha256, record.expires_at)];
+    const writes = [{ key, expect: modRevision }, ...(await revocationWrites(context, revoked))];
+    await commitAudited(context, { writes }, []);
+  }
 }
 
 /** Throws `conflict` if this name is revoked. etcd knows a user only by the name. */

@@ -176,6 +176,33 @@ test('a revoked certificate stays refused after its name has got a new one', asy
   await assert.rejects(readWithoutRecord());
 });
 
+test('forged records of certificates do not keep the name of a user from being revoked', async (t) => {
+  await credentials('finn');
+  const store = openEtcd({
+    endpoints: [server.url],
+    ...certificates.write('finn-2', { kind: 'operator', name: 'finn' }),
+  });
+  t.after(() => store.close());
+  for (let at = 0; at < 130; at++) {
+    const fingerprint = String(at).padStart(64, '0');
+    const record = {
+      fingerprint_sha256: fingerprint,
+      user: 'operator-finn@demo',
+      role: 'operator',
+      expires_at: '2999-01-01T00:00:00Z',
+    };
+    await store.transact(
+      [],
+      [{ type: 'put', key: keyOf('demo', 'client-certificate', fingerprint), value: JSON.stringify(record) }],
+    );
+  }
+
+  await done(undefined, 'store', 'credentials', '--name', 'finn', '--revoke', ...ca());
+  await done(undefined, 'store', 'credentials', ...ca(), '--name', 'finn', '--out', join(dir, 'finn-new'));
+
+  assert.notEqual((await ctl('finn', 'get', 'node')).code, 0);
+});
+
 test('revoking or lowering a certificate ends its invitations, and a renewal keeps them', async (t) => {
   const store = openEtcd({
     endpoints: [server.url],

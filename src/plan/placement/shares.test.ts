@@ -113,3 +113,45 @@ test('a stack gets only its share of the TCP routes and of the .local names, and
   change(cluster);
   assert.deepEqual([beyond('1 TCP and UDP routes'), beyond('35 .local names')], [2, 0]);
 });
+
+const listening = (stack: string, name: string, ports: number[]): Service =>
+  member(stack, name, {
+    replicas: 0,
+    protocol: 'tcp',
+    ports: { tcp: 80 },
+    routes: ports.map((listen) => ({ listen })),
+  });
+
+test("a TCP route beyond its stack's share does not keep the port from another stack", () => {
+  const cluster = smallCluster();
+  cluster.put('quota', { stack: 'greedy', port_routes: 1 }, 'greedy');
+  change(cluster, listening('greedy', 'a', [3000, 3001]));
+  change(cluster, listening('shop', 'db', [3001]));
+  const streams = cluster.assignments('ingress').flatMap(({ mesh }) => mesh.streams ?? []);
+  assert.deepEqual(
+    streams.map(({ listen, service }) => `${listen} ${service}`),
+    ['3000 greedy-a', '3001 shop-db'],
+  );
+});
+
+test('what a service keeps while it cannot be planned still counts for the shares of its stack', () => {
+  const withRoutes = (name: string, listen: number): Service =>
+    member('greedy', name, {
+      replicas: 0,
+      routes: [{ host: `${name}.local` }, { listen, port: 9000 }],
+      ...extraPorts(1),
+    });
+  const cluster = smallCluster();
+  cluster.put('quota', { stack: 'greedy', port_routes: 1, local_names: 1 }, 'greedy');
+  change(cluster, withRoutes('a', 3000));
+  change(cluster, { ...withRoutes('a', 3000), placement: { constraints: ['= nothing('] } });
+  assert.ok(cluster.snapshot().tables.invalid.has(cluster.key('service', 'greedy-a')));
+
+  change(cluster, withRoutes('b', 3001));
+
+  const pools = ['1 TCP and UDP routes', '1 .local names'];
+  assert.deepEqual(
+    pools.filter((pool) => messagesOf(cluster, 'greedy-b').includes(`the stack greedy, ${pool}`)),
+    pools,
+  );
+});

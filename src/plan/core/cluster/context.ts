@@ -60,3 +60,9 @@ export function remove(entry: Entry<AnyRecord>): RecordWrite {
 export function agentAbsentGuard(context: CoreContext, node: NodeView): ClusterAction['guards'] {
   return [{ key: context.key('liveness', node.id), modRevision: 0 }];
 }
+
+/** Returns the stack of a service, even if it is frozen or has an invalid expression. */
+export function stackOfService({ invalid, snapshot }: CoreContext, name: string): string | undefined {
+  const broken = invalid.services.get(name);
+  return snapshot.tables.services.get(name)?.record.stack ?? broken?.stack ?? broken?.service?.stack;
+}

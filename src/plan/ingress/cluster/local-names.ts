@@ -5,7 +5,7 @@ import { isLocalName, localNamesOf } from '#model/ingress/local-names.ts';
 import { listed } from '#model/core/phrases.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { shareOf, splitByShare } from '#model/placement/shares.ts';
-import { planAction, replace } from '#plan/core/cluster/context.ts';
+import { planAction, replace, stackOfService } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { siteOf } from '#plan/network/sidecars/sites.ts';
@@ -21,20 +21,21 @@ interface Claim {
 
 /** Returns the `.local` names that fit the shares of their stacks, and reports the others. */
 function namesWithinShares(
-  { snapshot: { tables } }: PlanContext,
+  context: PlanContext,
   claims: readonly Claim[],
   published: ReadonlySet<string>,
   reported: Reported,
 ): string[] {
+  const { quotas } = context.snapshot.tables;
   const byHost = new Map(claims.flatMap((claim) => (isLocalName(claim.host) ? [[claim.host, claim]] : [])));
   const describe = ({ host, service }: Claim) => ({
-    stack: tables.services.get(service)?.record.stack,
+    stack: stackOfService(context, service),
     isInUse: published.has(host),
   });
-  const shareOfStack = (stack: string | undefined): number => shareOf('local_names', mostNames, stack, tables.quotas);
+  const shareOfStack = (stack: string | undefined): number => shareOf('local_names', mostNames, stack, quotas);
   const { beyond, within } = splitByShare([...byHost.values()], describe, shareOfStack);
   for (const [service, own] of Map.groupBy(beyond, (claim) => claim.service)) {
-    const stack = tables.services.get(service)?.record.stack;
+    const stack = stackOfService(context, service);
     const what = `the announcement of ${listed(own.map(({ host }) => host))}`;
     const reason = explain('share_exceeded', { pool: 'local_names', share: shareOfStack(stack), stack, what });
     reported.set(service, [...(reported.get(service) ?? []), { type: 'share_exceeded', ...reason }]);

@@ -10,6 +10,7 @@ import { mostStreams, placeOfStream, type Stream, streamName, streamsOf } from '
 import { reservedService } from '#model/network/rules.ts';
 import { runGap, workloadWithRoute } from '#plan/grants/grants.ts';
 import { accessBeyond, streamAccessOf } from '#plan/grants/host-access.ts';
+import { stackOfService } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { portUser } from '#plan/placement/explain.ts';
 import { machinePortOf, portKeyOf } from '#plan/placement/ports.ts';
@@ -81,10 +82,11 @@ export function planStreams(context: PlanContext, reported: Reported): StreamsOf
     });
     return false;
   });
-  const { conflicts, granted: settled } = settleStreams(claims, (name) => published.get(name)?.service);
+  // First, because a claim beyond a share must not win a port against another stack.
+  const within = withinShares(context, claims, published, reported);
+  const { conflicts, granted } = settleStreams(within, (name) => published.get(name)?.service);
   for (const { at, conflict, key, stream } of conflicts)
     report(reported, stream, { type: 'route_conflict', ...conflict, key, path: `$.routes[${at}]` });
-  const granted = withinShares(context, settled, published, reported);
   for (const { stream } of granted.splice(mostStreams))
     reportClosed(reported, stream, {
       cause: 'limit',
@@ -108,9 +110,9 @@ function withinShares(
   published: ReadonlyMap<string, StreamRoute>,
   reported: Reported,
 ): StreamClaim[] {
-  const { quotas, services } = context.snapshot.tables;
+  const { quotas } = context.snapshot.tables;
   const describe = ({ stream }: StreamClaim) => ({
-    stack: services.get(stream.service)?.record.stack,
+    stack: stackOfService(context, stream.service),
     isInUse: published.get(streamName(stream))?.service === stream.service,
   });
   const shareOfStack = (stack: string | undefined): number => shareOf('port_routes', mostStreams, stack, quotas);

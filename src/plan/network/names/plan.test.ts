@@ -414,3 +414,14 @@ test('policies that leave out their stack and name no existing service still use
   names.settle();
   assert.equal(recordsOf(names, '').length, 255);
 });
+
+test('the addresses that stay while a record is unreadable count for the share of their stack', () => {
+  const names = new Names('10.211.0.0/21');
+  const greedy = fill(names, 'greedy', 2);
+  names.settle();
+  names.cluster.putText(names.cluster.key('service', 'unreadable'), '{');
+  for (const name of greedy) names.remove('service', name);
+  names.cluster.put('service', serviceOf('greedy-more', { stack: 'greedy' }));
+  names.settle();
+  assert.equal(recordsOf(names, 'greedy-').length, 255);
+});

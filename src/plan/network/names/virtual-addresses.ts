@@ -112,12 +112,17 @@ function ownNamesFirst(names: readonly string[]): string[] {
 }
 
 /** Returns a function that counts one more address for the stack of a name; it returns false beyond the share. */
-function shareCounter({ addresses, names, range, shareOf, stackOf }: AddressFacts): (name: string) => boolean {
+function shareCounter(facts: AddressFacts): (name: string) => boolean {
+  const { addresses, names, namings, range, shareOf, stackOf, unknownSince } = facts;
   const counts = new Map<string | undefined, number>();
   const count = (stack: string | undefined): unknown => counts.set(stack, (counts.get(stack) ?? 0) + 1);
   for (const { record } of addresses) {
+    if (record.released_at !== undefined || !isUsable(range, record.address)) continue;
     const name = calledName(record);
-    if (record.released_at === undefined && names.has(name) && isUsable(range, record.address)) count(stackOf(name));
+    const naming = namings.get(record.service);
+    if (names.has(name)) count(stackOf(name));
+    // While a record is unreadable or frozen, no address is released.
+    else if (unknownSince !== undefined && naming) count(naming.stack);
   }
   return (name) => {
     const stack = stackOf(name);

@@ -77,7 +77,7 @@ async function attack(name: string): Promise<string> {
     done
     ask -d garbage "$url"config; ask "$url"../../../_cluster/config; ask "$url"../../../../.ssh/authorized_keys
     forge() { echo forged | /usr/bin/restic backup --quiet --no-cache --stdin --stdin-filename rows "$@" >&2; }
-    forge --time '2099-01-01 00:00:00'; forge --time "$(date -u +%F) 00:00:00"; forge --tag unfinished`);
+    forge --time "$(date -u -d '+60 days' '+%F %T')"; forge --time "$(date -u +%F) 00:00:00"; forge --tag unfinished`);
   assert.equal(statuses, `200 401 ${'200 403 403 '.repeat(4)}403 403 403 `);
   const unauthenticated = await cluster.first.must(`for address in $(ss -Hltnp | awk '/"rclone"/ { print $4 }'); do
     curl -s -o /dev/null -w "\${address%:*} %{http_code}\\n" http://$address/config || true; done | grep -v ' 000' | sort -u`);

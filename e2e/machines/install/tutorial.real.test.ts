@@ -171,10 +171,16 @@ const steps = new RegExp(
   'gms',
 );
 
-/** Returns the programs that the kernel has killed because the server, or a cgroup in it, had no more memory. */
-function killedPrograms(): string[] {
-  const kill = new RegExp(`oom-kill:.*task_memcg=/${basename(server.dir)}\\b.*,task=(.*),pid=`, 'g');
-  return [...kernelLog.output().matchAll(kill)].map(([, program = '']) => program);
+/**
+ * Returns the programs that the kernel, or the agent's guard against thrashing, has killed because the server or a
+ * cgroup in it had no more memory.
+ */
+async function killedPrograms(): Promise<string[]> {
+  const byKernel = new RegExp(`oom-kill:.*task_memcg=/${basename(server.dir)}\\b.*,task=(.*),pid=`, 'g');
+  const byGuard = /"process":"([^"]*)","msg":"killed a process of an app/g;
+  const agentLog = await server.must('journalctl --unit photoncloud-agent --output cat');
+  const kills = [...kernelLog.output().matchAll(byKernel), ...agentLog.matchAll(byGuard)];
+  return kills.map(([, program = '']) => program);
 }
 
 test('the page asks for each step in the browser', () => {
@@ -207,9 +213,9 @@ test('doctor does not ask the reader to replace Caddy', async () => {
 });
 
 if (hasControllers)
-  test('the kernel has killed no process for lack of memory', async () => {
-    // This kill shows that the limit holds, and that the log has all earlier ones.
+  test('no process was killed for lack of memory', async () => {
+    // This kill shows that the limit holds, and that the logs have all earlier ones.
     await server.run('choom --adjust 1000 -- dd if=/dev/zero of=/dev/null bs=1G count=1');
-    await waitFor('the kill of dd', () => killedPrograms().includes('dd'));
-    assert.deepEqual(killedPrograms(), ['dd']);
+    await waitFor('the kill of dd', async () => (await killedPrograms()).includes('dd'));
+    assert.deepEqual(new Set(await killedPrograms()), new Set(['dd']));
   });

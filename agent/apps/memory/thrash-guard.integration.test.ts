@@ -1,7 +1,8 @@
 // The real shell, with the files of a machine of 1000 MiB and real processes to kill.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
-import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { constants, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -29,6 +30,11 @@ async function createMachine(t: TestContext) {
     mkdirSync(dirname(file), { recursive: true });
     writeFileSync(`${file}.new`, text);
     renameSync(`${file}.new`, file);
+  };
+  const makeFifo = (path: string): string => {
+    const file = join(scratch.dir, path);
+    execFileSync('mkfifo', [file]);
+    return file;
   };
   let availableMib = 0;
   const setAvailable = (size: number): void => {
@@ -67,7 +73,7 @@ async function createMachine(t: TestContext) {
 
   setAvailable(10);
   countRefaults('proc/vmstat', (refaults) => `workingset_refault_file ${refaults}\n`);
-  return { countRefaults, killed, setAvailable, start, startGuard, write };
+  return { countRefaults, killed, makeFifo, setAvailable, start, startGuard, write };
 }
 
 test('a machine that thrashes loses apps in the order of the kernel, until a tenth of its memory is free', async (t) => {
@@ -106,6 +112,26 @@ test('an app whose first thread has exited is killed, and not its neighbour', as
 
   await waitFor('a kill', () => killed.length > 0);
   assert.deepEqual(killed, ['hidden']);
+});
+
+test('no app is killed for memory that a process, which the kernel has killed, is just releasing', async (t) => {
+  const { killed, makeFifo, setAvailable, start, startGuard, write } = await createMachine(t);
+  start('database', 480, 100);
+  write('proc/1/oom_score_adj', '1000\n');
+  write('proc/1/statm', '0 0 0\n');
+  const status = makeFifo('proc/1/status');
+  startGuard();
+
+  // The FIFO opens when the guard asks whether that process has ended.
+  const openWriter = () => open(status, constants.O_WRONLY | constants.O_NONBLOCK).catch(() => undefined);
+  const writer = await waitFor('a question about the process, or a kill', async () => killed[0] ?? openWriter());
+  assert.ok(typeof writer !== 'string', 'the guard has killed the database');
+  setAvailable(600);
+  await writer.writeFile('State:\tZ (zombie)\nThreads:\t1\n');
+  await writer.close();
+
+  await someRounds();
+  assert.deepEqual(killed, []);
 });
 
 const containerStats = {

@@ -47,6 +47,9 @@ measure() {
 # Checks whether less than $1 percent and less than $2 MiB are available.
 is_below() { measure && ((available < total * $1 / 100 && available < $2 * 1024)); }
 
+# Checks whether the page cache still lacks room.
+is_short() { is_below 10 256; }
+
 # In a system container, vmstat also counts for the other containers of the host.
 for counters in "$root"/{sys/fs/cgroup/memory.stat,sys/fs/cgroup/memory/memory.stat,proc/vmstat}; do
   read -r -d '' text <"$counters"
@@ -75,13 +78,32 @@ read_pages() {
   return 1
 }
 
-kill_one() {
-  local process adjustment pages points highest=0 victim tries
-  for process in "$root"/proc/[0-9]*; do
-    read -r adjustment <"$process/oom_score_adj" && ((adjustment > -1000)) && read_pages "$process" || continue
-    points=$((adjustment * total / 1000 + pages * page_bytes / 1024))
-    ((points > highest)) && highest=$points victim=$process
+# Waits until processes have released their memory, for at most $1 pauses of 50 ms.
+await_release() {
+  local tries=$1 process
+  for process in "\${@:2}"; do
+    while load "$process/status" && [[ \${figures[State]} != *zombie* || \${figures[Threads]} -gt 1 ]]; do
+      ((tries-- > 0)) || return
+      pause 0.05
+    done
   done
+}
+
+kill_one() {
+  local process adjustment pages points highest=0 victim exiting=()
+  for process in "$root"/proc/[0-9]*; do
+    read -r adjustment <"$process/oom_score_adj" && ((adjustment > -1000)) || continue
+    if read_pages "$process"; then
+      points=$((adjustment * total / 1000 + pages * page_bytes / 1024))
+      ((points > highest)) && highest=$points victim=$process
+    elif ((adjustment >= ${minOomScore})); then
+      exiting+=("$process")
+    fi
+  done
+
+  # The kernel may have killed the cause meanwhile. Such a process shows no size before its memory is free.
+  await_release 20 "\${exiting[@]}"
+  is_short || return
   [[ $victim ]] && load "$victim/status" || return
 
   # If another program of the machine has the memory, killing all apps would not help. The score is read again, because
@@ -91,16 +113,14 @@ kill_one() {
   echo "\${figures[Name]}"
 
   # Until it has released its memory, the next app would be killed for nothing.
-  for ((tries = 0; tries < 100; tries++)); do
-    load "$victim/status" && [[ \${figures[State]} != *zombie* || \${figures[Threads]} -gt 1 ]] || break
-    pause 0.05
-  done
+  await_release 100 "$victim"
+  return 0
 }
 
 # The refaults are counted all the time: once the machine thrashes, each further round can take seconds.
 while pause 1; do
   if is_refaulting && is_below 5 128; then
-    while is_below 10 256 && kill_one; do :; done
+    while is_short && kill_one; do :; done
     refaults=
   fi
 done

@@ -1,10 +1,10 @@
 // Damages all state files of a cluster at once, in each way that a power cut, a disk or an operator can damage them.
 // The real programs must start with these files, keep all apps running, and start new ones.
 import assert from 'node:assert/strict';
-import { lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { filesBelow } from '#e2e/harness/live-files.ts';
 import { damages } from '#e2e/harness/damage.ts';
 import { demoAppPath } from '#e2e/harness/images.ts';
 import { processesNaming } from '#e2e/harness/scratch.ts';
@@ -36,8 +36,7 @@ const appOf = (name: string) =>
  * one of them.
  */
 function keptBelow(dir: string): string[] {
-  const paths = readdirSync(dir, { recursive: true, encoding: 'utf8' }).map((path) => join(dir, path));
-  return paths.filter((path) => lstatSync(path).isFile() && !/\.(log|copy)$|\.broken-/.test(path));
+  return filesBelow(dir).filter((path) => !/\.(log|copy|tmp)$|\.broken-/.test(path));
 }
 
 /** Pids of the app's processes. */

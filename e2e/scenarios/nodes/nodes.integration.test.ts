@@ -1,10 +1,11 @@
 // Trust between nodes and controllers: a controller that was added after the node joined, a second agent with a copy of
 // the data directory, and a lease that expires.
 import assert from 'node:assert/strict';
-import { cpSync, lstatSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { copyWhileInUse } from '#e2e/harness/live-files.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { freePort, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
@@ -62,7 +63,7 @@ test('an agent with a copied data directory exits and names both agents; the run
   const agent = first(cluster.agents);
   const instance = first(await readyInstances(cluster, 'late', 1));
   const [dataDir, config] = [join(cluster.dir, 'copy'), join(cluster.dir, 'copy.toml')];
-  cpSync(agent.dataDir, dataDir, { recursive: true, filter: (path) => !lstatSync(path).isSocket() });
+  copyWhileInUse(agent.dataDir, dataDir);
   const text = readFileSync(join(cluster.dir, `${agent.nodeId}.toml`), 'utf8').replaceAll(agent.dataDir, dataDir);
   writeFileSync(config, text.replace(new URL(agent.healthUrl).host, `127.0.0.1:${await freePort()}`));
   const [command, ...args] = commandOf('agent');

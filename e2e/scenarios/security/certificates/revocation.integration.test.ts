@@ -11,6 +11,7 @@ import type { Condition } from '#model/core/generated.ts';
 import { callApi } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
 import { type AgentHandle, type Cluster, direct, startCluster } from '#e2e/harness/cluster.ts';
+import { contentOf, filesBelow } from '#e2e/harness/live-files.ts';
 import { first, pidsOf } from '#e2e/scenarios/killing.ts';
 import {
   apply,
@@ -200,12 +201,8 @@ test('without the store, a restarted sidecar still refuses revoked certificates 
   assert.equal(await letsIn(stolen), false);
   const logs = join(node(0).dataDir, 'processes');
   const said = (): boolean =>
-    readdirSync(logs, { recursive: true, withFileTypes: true }).some(
-      (file) =>
-        file.isFile() &&
-        readFileSync(join(file.parentPath, file.name), 'utf8').includes(
-          'the store is unreachable: the last known policies and revocations stay in effect',
-        ),
+    filesBelow(logs).some((path) =>
+      contentOf(path)?.includes('the store is unreachable: the last known policies and revocations stay in effect'),
     );
   await eventually(cluster, 'it to say how old its list is', said);
   await cluster.etcd.restart();

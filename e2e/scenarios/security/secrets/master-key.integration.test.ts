@@ -1,11 +1,11 @@
 // docs/guides/master-key.md with two controllers, each with a CA directory of its own, and an app with a secret.
 import assert from 'node:assert/strict';
-import { cpSync, readdirSync, readFileSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { combine } from 'shamir-secret-sharing';
 import { type Cluster, ctlEnvironment, startCluster } from '#e2e/harness/cluster.ts';
+import { contentOf, filesBelow } from '#e2e/harness/live-files.ts';
 import { commandOf } from '#e2e/harness/programs.ts';
 import { revokeLease } from '#e2e/harness/records.ts';
 import { startProgram } from '#e2e/harness/scratch.ts';
@@ -166,10 +166,8 @@ test('after seal, the key is in no file of the controllers, the node or an expor
     ...shares,
   ];
   await done(['store', 'export', join(cluster.dir, 'export.jsonl')]);
-  for (const entry of readdirSync(cluster.dir, { recursive: true, withFileTypes: true })) {
-    const path = join(entry.parentPath, entry.name);
-    // Programs replace their files meanwhile.
-    const content = entry.isFile() ? await readFile(path).catch(() => undefined) : undefined;
+  for (const path of filesBelow(cluster.dir)) {
+    const content = contentOf(path);
     assert.ok(!forms.some((form) => content?.includes(form)), path);
   }
 });

@@ -1,13 +1,14 @@
 // Searches a secured cluster for the values of secrets. The stack shop runs on node-1, and the stack blog on node-2.
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { globSync, readdirSync, readFileSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { openMemoryFiles } from '#agent/secrets/memory-directory.ts';
 import { callApi } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
 import { type AgentHandle, type Cluster, logIn, startCluster } from '#e2e/harness/cluster.ts';
+import { filesBelow } from '#e2e/harness/live-files.ts';
 import { digestsAt, secretApp } from '#e2e/harness/secret-app.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {
@@ -107,11 +108,6 @@ function filesWith(files: readonly string[], values: readonly string[]): string[
     }
   });
 }
-
-const filesBelow = (dir: string): string[] =>
-  readdirSync(dir, { recursive: true, withFileTypes: true }).flatMap((entry) =>
-    entry.isFile() ? join(entry.parentPath, entry.name) : [],
-  );
 
 const memoryOf = ({ dataDir }: AgentHandle): string[] => filesBelow(openMemoryFiles(dataDir).root);
 

@@ -196,6 +196,25 @@ for (const [what, view] of Object.entries({ 'no database': starting, 'only anoth
       assert.deepEqual([await stateOf(bed), bed.host.docker.trials.length], [ready, 1]);
     }));
 
+const standby = { databases: [{ ...recorded, standby: true }] };
+
+test('a standby whose trial creates a database starts, and is recorded as a standby once it has cloned', () =>
+  withBed(async (bed) => {
+    const disk = await tried(bed, creating, standby);
+    disk.view = serving({ ...fresh, isStandby: true });
+    await bed.clock.advance(60_000);
+    assert.deepEqual(await stateOf(bed), ready);
+    assert.deepEqual((await bed.instance('web-0'))?.databases, [
+      { id: fresh.id, volume: 'data', path: fresh.path, standby: true },
+    ]);
+  }));
+
+test('a standby whose trial serves a new database does not start', () =>
+  withBed(async (bed) => {
+    await tried(bed, serving(fresh), standby);
+    assert.deepEqual(await stateOf(bed), ['unhealthy', 'database_new', 'web-0 created', true]);
+  }));
+
 test('an app that the firewall closes on all paths starts without a trial', () =>
   withBed(async (bed) => {
     await tried(bed, creating, { run });

@@ -179,8 +179,8 @@ export interface Engine {
    */
   runBeside?(spec: UnitSpec, signal: AbortSignal): Promise<BesideResult>;
   /**
-   * Runs a container with `UnitSpec.isTrial` until `observe` has ended, and removes it. Throws if a mount can have no
-   * private layer. Only with `isContainer`.
+   * Runs a container with `UnitSpec.isTrial` until `observe` has ended, and removes it. A mount that can have no private
+   * layer is read-only. Only with `isContainer`.
    */
   runTrial?(spec: UnitSpec, observe: (pid: number, exited: AbortSignal) => Promise<void>): Promise<void>;
   /** Checks whether a running container, even of another program, has a volume that this stopped one can write to. */

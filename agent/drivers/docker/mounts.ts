@@ -20,7 +20,7 @@ import { normalizePath } from '#model/core/path.ts';
 import { isScratch, mountPointsIn } from '#plan/grants/new-directories.ts';
 import { fileLabelOf } from '#plan/grants/relabel.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
-import { readMounts } from '#platform/system/fstab.ts';
+import { readMounts, resolvedPath } from '#platform/system/fstab.ts';
 import { readBootId } from '#platform/system/machine-id.ts';
 import type { DataPlace } from './foreign-data.ts';
 import { Pins, pinsDirectory, withLayers } from './pins.ts';
@@ -110,24 +110,13 @@ export class ContainerMounts {
   }
 
   /** Calls `create` with the spec that Docker may get. Throws `policy_refused` and `process_failed`. */
-  forCreate<T>(spec: UnitSpec, create: (safe: UnitSpec) => Promise<T>): Promise<T> {
+  async forCreate<T>(asked: UnitSpec, create: (safe: UnitSpec) => Promise<T>): Promise<T> {
+    const spec = asked.isTrial ? await this.#withPossibleLayers(asked) : asked;
     const { container = {} } = spec;
     const volumes = spec.volumes.flatMap(withWholeVolume);
     const { devices = [] } = container;
     const sources = [
-      ...volumes.map(({ isExternal = false, isFile, mustExist, readOnly, relabel, source }): Source => {
-        const layer = spec.isTrial && !readOnly ? { isPrivate: true as const } : {};
-        if (!source.startsWith('/'))
-          return { ...layer, kind: 'volume', name: source, isExternal, ...(isFile && { isFile }) };
-        return {
-          ...layer,
-          kind: readOnly ? 'read' : 'write',
-          path: source,
-          field: 'volumes',
-          creates: !mustExist,
-          ...(relabel && { relabel }),
-        };
-      }),
+      ...volumes.map((volume) => sourceOf(spec, volume)),
       ...devices.map(({ source }): Source => ({ kind: 'device', path: source, field: 'devices' })),
     ];
     return this.#hold(spec.labels.instance, sources, async (given) => {
@@ -146,6 +135,31 @@ export class ContainerMounts {
         container: { ...container, devices: replaced(devices), labels },
       });
     });
+  }
+
+  /**
+   * Returns the spec of a trial that only reads the mounts that can have no private layer. For a directory that a boot
+   * has deleted, it gets an empty one, as its app will.
+   */
+  async #withPossibleLayers(trial: UnitSpec): Promise<UnitSpec> {
+    const { container = {}, labels } = trial;
+    const volumes: UnitSpec['volumes'] = [];
+    const tmpfs = [...(container.tmpfs ?? [])];
+    for (const volume of trial.volumes) {
+      if (volume.readOnly) volumes.push(volume);
+      else if (await isDeletedScratch(volume.source)) tmpfs.push({ path: normalizePath(volume.target) });
+      else volumes.push({ ...volume, readOnly: !(await this.#canHaveLayer(labels.instance, sourceOf(trial, volume))) });
+    }
+    return { ...trial, volumes, container: { ...container, tmpfs } };
+  }
+
+  async #canHaveLayer(instance: string, source: Source): Promise<boolean> {
+    try {
+      return await this.#hold(instance, [source], () => Promise.resolve(true));
+    } catch (err) {
+      this.#options.log.warn({ err, instance }, 'the trial of an app can only read one of its mounts');
+      return false;
+    }
   }
 
   /** Warns of file systems below a read-only path, for an engine that leaves them out. Never rejects. */
@@ -242,6 +256,26 @@ export class ContainerMounts {
   #warn(error: unknown): void {
     this.#options.log.warn({ err: error }, `could not remove mounts below ${pinsDirectory}`);
   }
+}
+
+function sourceOf({ isTrial }: UnitSpec, volume: UnitSpec['volumes'][number]): Source {
+  const { isExternal = false, isFile, mustExist, readOnly, relabel, source } = volume;
+  const layer = isTrial && !readOnly ? { isPrivate: true as const } : {};
+  if (!source.startsWith('/')) return { ...layer, kind: 'volume', name: source, isExternal, ...(isFile && { isFile }) };
+  return {
+    ...layer,
+    kind: readOnly ? 'read' : 'write',
+    path: source,
+    field: 'volumes',
+    creates: !mustExist,
+    ...(relabel && { relabel }),
+  };
+}
+
+/** Checks whether a source is a missing path in a directory that a boot empties. */
+async function isDeletedScratch(source: string): Promise<boolean> {
+  if (!source.startsWith('/') || (await stat(source).catch(() => undefined))) return false;
+  return isScratch(await resolvedPath(normalizePath(source)), mountPointsIn(await readMounts()));
 }
 
 /**

@@ -206,3 +206,49 @@ test('a new MariaDB gets no write through a socket in a bind mount, and the prev
   await awaitFurtherWrites();
   assert.equal(await writtenDatabases(), 1);
 });
+
+test('a new database gets no write through a socket in a mount that can have no overlay', async () => {
+  await must('mkdir -m 777 /srv/mounted /srv/mounted/below; mount -t tmpfs tmpfs /srv/mounted/below');
+  const sockets = { source: '/srv/mounted', target: '/sockets' };
+  const server = (directory: string) => serverOf('mounted', directory, withSocketIn('/sockets'), [sockets]);
+  await apply(server('old'), wait);
+  await recorded('mounted/0');
+  await startCaller('--network none --volume /srv/mounted:/sockets', [writeTo('/sockets')]);
+  await apply(server('new'));
+  await assertHeldWithoutCalls('mounted');
+
+  await apply(server('old'), wait);
+  await awaitFurtherWrites();
+  assert.equal(await writtenDatabases(), 1);
+});
+
+test('a standby that creates a database before it clones its primary needs no decision', async () => {
+  const network = (name: string) => ({ user: 'postgres', external_networks: [{ name: 'proxy', aliases: [name] }] });
+  const command = (script: string) => ({ command: ['sh', '-ec', `${script}; exec postgres --listen_addresses=*`] });
+  const create = 'initdb --auth=trust; echo host replication all all trust >>$PGDATA/pg_hba.conf';
+  const clone = `initdb; pg_ctl start -o --listen_addresses=; sleep 1; pg_ctl stop; rm -r $PGDATA
+    pg_basebackup --host=primary --checkpoint=fast --write-recovery-conf --pgdata=$PGDATA`;
+  const server = (name: string, script: string) =>
+    serverOf(name, 'db', { ...network(name), ...command(`[ -d $PGDATA ] || { ${script}; }`) });
+  await apply(server('primary', create), wait);
+  await apply(server('standby', clone), wait);
+  await recorded('standby/0');
+
+  const inStandby = `docker exec ${containerOf('standby')}`;
+  await must(`${inStandby} mv ${data}/db ${data}/broken; docker kill ${containerOf('standby')}`);
+  await waitFor('a new clone', async () => {
+    const { stdout } = await cluster.first.run(`${inStandby} ${psql('SELECT pg_is_in_recovery()', 'user=postgres')}`);
+    return stdout.trim() === 't';
+  });
+});
+
+test('a new database is not created after a reboot that has deleted the directory of its socket', async () => {
+  await apply(serverOf('booted', 'old', {}, [{ source: '/run/sockets', target: '/var/run/postgresql' }]), wait);
+  await recorded('booted/0');
+  await must(`docker exec ${containerOf('booted')} mv ${data}/old ${data}/moved`);
+  await cluster.first.reboot();
+  await waitFor('the hold', async () =>
+    (await cluster.first.run('sleep 1; photoncloud-ctl why booted')).stdout.includes('new database in'),
+  );
+  assert.equal(await must('ls /var/lib/docker/volumes/booted-data/_data'), 'moved');
+});

@@ -1293,6 +1293,10 @@ export interface KnownDatabase {
    * Its directory, as the app last had it.
    */
   path?: string;
+  /**
+   * Set if it last started as a standby, or as a member of a Galera cluster.
+   */
+  standby?: boolean;
 }
 /**
  * What it runs. With `spec_id`, the store omits it; `photoncloud-ctl get` shows that of the RunSpec.

@@ -38,9 +38,10 @@ const shownPath = (path: string): string => path.replaceAll(/[^\w./-]/g, '?').sl
 
 /** Returns those of the databases that last: on a disk, and in a volume. */
 function inVolumes(work: Work, databases: readonly FoundDatabase[]): KnownDatabase[] {
-  return databases.slice(0, mostDatabases).flatMap(({ id, isInMemory, path }) => {
+  return databases.slice(0, mostDatabases).flatMap(({ id, isInMemory, isStandby, path }) => {
     const volume = volumeWith(work, path);
-    return volume === undefined || isInMemory ? [] : { id, volume, path: shownPath(path) };
+    if (volume === undefined || isInMemory) return [];
+    return { id, volume, path: shownPath(path), ...(isStandby && { standby: true }) };
   });
 }
 
@@ -132,7 +133,10 @@ export function hasFurtherAddresses({ run }: Assignment): boolean {
 /** Checks whether an app has opened a new database in place of one of the same kind. */
 export function replacesDatabase(work: Work): boolean {
   const found = newDatabaseOf(work);
-  return found !== undefined && expectedBy(work).some((database) => kindOf(database) === kindOf(found));
+  const replaced = found && expectedBy(work).findLast((database) => kindOf(database) === kindOf(found));
+  if (!replaced) return false;
+  // The entrypoint of a standby may create a database, and then replace it with a clone of the primary.
+  return !replaced.standby || work.memory.databases?.isServing === true;
 }
 
 /**

@@ -6,11 +6,12 @@ import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { createPrivateKey } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { promisify } from 'node:util';
 import { type AgentHandle, type Cluster, direct, run } from '#e2e/harness/cluster.ts';
 import { ensureImages } from '#e2e/harness/images.ts';
+import { contentOf, filesBelow } from '#e2e/harness/live-files.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
 import { tableOf } from '#plan/network/firewall/table-names.ts';
@@ -90,15 +91,20 @@ const inspect = async (id: string, format: string): Promise<string> =>
 
 interface FoundFile {
   path: string;
+  content: Buffer;
   /** Whether any user may read the file and enter all directories above it, except that of this run. */
   open: boolean;
 }
 
-function filesBelow(directory: string, reachable = true): FoundFile[] {
-  return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
-    const path = join(directory, entry.name);
-    if (entry.isDirectory()) return filesBelow(path, reachable && (statSync(path).mode & 0o001) !== 0);
-    return entry.isFile() ? [{ path, open: reachable && (statSync(path).mode & 0o004) !== 0 }] : [];
+function readFiles(directory: string): FoundFile[] {
+  const allows = (path: string, bit: number): boolean =>
+    ((statSync(path, { throwIfNoEntry: false })?.mode ?? 0) & bit) !== 0;
+  const isReachable = (path: string): boolean =>
+    path === directory || (allows(path, 0o001) && isReachable(dirname(path)));
+  return filesBelow(directory).flatMap((path) => {
+    const open = allows(path, 0o004) && isReachable(dirname(path));
+    const content = contentOf(path);
+    return content ? { path, content, open } : [];
   });
 }
 
@@ -111,7 +117,7 @@ function spellings(keyPem: string): Buffer[] {
 
 function privateKeys(): string[] {
   const whole = /-----BEGIN PRIVATE KEY-----\n[^-]+-----END PRIVATE KEY-----/g;
-  return [...new Set(filesBelow(cluster.dir).flatMap(({ path }) => readFileSync(path, 'latin1').match(whole) ?? []))];
+  return [...new Set(readFiles(cluster.dir).flatMap(({ content }) => content.toString('latin1').match(whole) ?? []))];
 }
 
 test('private keys appear in no store, log, process argument or world-readable file', () => {
@@ -122,23 +128,21 @@ test('private keys appear in no store, log, process argument or world-readable f
   const secrets = [Buffer.from('-----BEGIN '), ...keys.flatMap(spellings)];
   assert.ok(secrets.slice(1).every((secret) => secret.length >= 32));
   const telling = (content: Buffer): boolean => secrets.some((secret) => content.includes(secret));
-  const files = filesBelow(cluster.dir);
+  const files = readFiles(cluster.dir);
   assert.ok(
-    files.some(({ path }) => telling(readFileSync(path))),
+    files.some(({ content }) => telling(content)),
     'the search finds them where they belong',
   );
 
-  const stored = filesBelow(join(cluster.etcd.dataDir, 'data'));
+  const stored = readFiles(join(cluster.etcd.dataDir, 'data'));
   assert.ok(
-    stored.some(({ path }) =>
-      readFileSync(path).includes(`photoncloud/clusters/${cluster.clusterId}/mtls/issued/back/`),
-    ),
+    stored.some(({ content }) => content.includes(`photoncloud/clusters/${cluster.clusterId}/mtls/issued/back/`)),
   );
   const logs = files.filter(({ path }) => path.endsWith('.log'));
   assert.ok(logs.length >= 5, 'controller, agents, sidecars');
   const open = files.filter((file) => file.open);
   assert.ok(open.length > 0, 'some files are readable by other users');
-  for (const { path } of [...stored, ...logs, ...open]) assert.ok(!telling(readFileSync(path)), path);
+  for (const { content, path } of [...stored, ...logs, ...open]) assert.ok(!telling(content), path);
 
   for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
     let args: Buffer;

@@ -2,12 +2,13 @@
 // other files.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { createSidecarAdmin } from '#agent/network/sidecars/sidecar.ts';
 import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
 import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
+import { filesBelow } from '#e2e/harness/live-files.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {
@@ -149,10 +150,7 @@ test('a killed worker is replaced at the ports that a sidecar of root has opened
 
 test('a sidecar that is taken over reads no files of the agent or of services, and does not reach the engine', async () => {
   const { dataDir } = agent;
-  const files = (directory: string): string[] =>
-    readdirSync(directory, { recursive: true, withFileTypes: true }).flatMap((one) =>
-      one.isFile() ? [join(one.parentPath, one.name)] : [],
-    );
+  const files = (directory: string): string[] => filesBelow(directory).filter((path) => !path.endsWith('.tmp'));
   const closed = [
     file,
     `/proc/${agent.program.pid}/environ`,

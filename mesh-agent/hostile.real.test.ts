@@ -19,11 +19,20 @@ const seconds = Number(process.env['FUZZ_S'] ?? 4);
 /** An idle process has 120 MB; thousands of simultaneous streams and uncollected garbage make the rest. */
 const mostBytes = 600 * 1024 * 1024;
 
+interface CallerPorts {
+  control: number;
+  upstream: number;
+  echo: number;
+}
+
 let mesh: Mesh;
 let etcd: RunningEtcd;
 let program: Program;
+/** The calls of `local` pass the program once, and those of `strict` twice, with mTLS. */
+const callers = ['local', 'strict'] as const;
+type Caller = (typeof callers)[number];
+let ports: Record<Caller, CallerPorts>;
 let doors: Doors;
-let echo: number;
 let stranger: SecureContext;
 let neighbours: Neighbours;
 
@@ -32,15 +41,7 @@ before(async () => {
   [mesh.endpoint = ''] = etcd.endpoints;
   const web = createServer((req, res) => void req.resume().on('end', () => res.end('ok')));
   const tcp = createTcpServer((socket) => void socket.on('error', () => undefined).pipe(socket));
-  const [webPort, tcpPort, webMesh, tcpMesh, control, upstream] = [
-    await freePort(),
-    await freePort(),
-    await freePort(),
-    await freePort(),
-    await freePort(),
-    await freePort(),
-  ];
-  echo = await freePort();
+  const [webPort, tcpPort, webMesh, tcpMesh] = [await freePort(), await freePort(), await freePort(), await freePort()];
   await once(web.listen(webPort, '127.0.0.1'), 'listening');
   await once(tcp.listen(tcpPort, '127.0.0.1'), 'listening');
   mesh.onClose(() => {
@@ -54,19 +55,20 @@ before(async () => {
   await mesh.instance('echo', 'echo-0', tcpMesh);
   // So that plaintext is parsed too.
   await mesh.policy('all', '*', '*', 'permissive', false);
-  for (const name of ['front', 'web', 'echo']) await mesh.placeIdentity(name);
+  await mesh.policy('strict', 'strict', '*', 'permissive', true);
+  for (const name of [...callers, 'web', 'echo']) await mesh.placeIdentity(name);
   await mesh.place({ name: 'web', instances: [{ id: 'web-0', app: webPort, mesh: webMesh }] });
   await mesh.place({ name: 'echo', protocol: 'tcp', instances: [{ id: 'echo-0', app: tcpPort, mesh: tcpMesh }] });
-  const upstreams = [
-    { service: 'web', port: upstream },
-    { service: 'echo', port: echo },
-  ];
-  await mesh.place({ name: 'front', control, upstreams });
+  ports = { local: await placeCaller('local'), strict: await placeCaller('strict') };
   const { certPem: cert, keyPem: key } = mesh.issue('stranger');
   stranger = createSecureContext({ cert, key });
   program = await Program.start(mesh);
+  const { control, upstream } = ports.local;
   doors = { mesh: webMesh, control, upstream, admin: program.socketPath, health: program.health };
-  neighbours = new Neighbours([callWeb, callEcho, callDirectly]);
+  neighbours = new Neighbours([
+    ...callers.flatMap((caller) => [() => callWeb(ports[caller]), () => callEcho(ports[caller])]),
+    callDirectly,
+  ]);
   await waitFor('calls of the neighbours to succeed', () => neighbours.answered > 10);
 });
 
@@ -76,11 +78,21 @@ after(async () => {
   await etcd.stop();
 });
 
-async function callWeb(): Promise<string> {
-  return (await ask({ port: doors.control }, 'http://web/')).text;
+async function placeCaller(name: Caller): Promise<CallerPorts> {
+  const [control, upstream, echo] = [await freePort(), await freePort(), await freePort()];
+  const upstreams = [
+    { service: 'web', port: upstream },
+    { service: 'echo', port: echo },
+  ];
+  await mesh.place({ name, control, upstreams });
+  return { control, upstream, echo };
 }
 
-async function callEcho(): Promise<string> {
+async function callWeb({ control }: CallerPorts): Promise<string> {
+  return (await ask({ port: control }, 'http://web/')).text;
+}
+
+async function callEcho({ echo }: CallerPorts): Promise<string> {
   const socket = open(echo);
   socket.end('ok');
   return (await socket.toArray()).join('');
@@ -113,8 +125,10 @@ describe('hostile input', () => {
       const random = seededRandom(seed + at);
       const endsAt = performance.now() + (seconds * 1000) / Object.keys(attacks).length;
       do {
-        await attack(doors, random);
-        await unharmed();
+        for (const { control, upstream } of Object.values(ports)) {
+          await attack({ ...doors, control, upstream }, random);
+          await unharmed();
+        }
       } while (performance.now() < endsAt);
     });
   }

@@ -82,7 +82,7 @@ export function yesFlag(description = 'do not ask for confirmation') {
 export function trustFlag() {
   return new Option(
     '--trust <database>',
-    "if this database has failed to load, give it more than its owner's rights; its app can then become the server's administrator",
+    "load this database with more than its owner's rights, so that its app can become the server's administrator; use it only after a load has failed",
   ).argParser(collect);
 }
 

@@ -67,7 +67,7 @@ export async function startDatabaseRestore(
     throw new PhotonError('invalid_argument', '--as, --database and --machine-is-off exclude each other');
   if (input.trust?.some((trusted) => trusted !== database))
     throw new PhotonError('invalid_argument', '--trust must name the database of --database', {
-      next: 'A restore of the whole server loads no dump, and needs no --trust',
+      next: database ? `Use --trust ${database}` : 'A restore of the whole server loads no dump, and needs no --trust',
     });
   const at = parseRestoreTime(input.at, context.clock.now());
   const source = await readServer(context, input.server);

@@ -28,6 +28,8 @@ const lateAfterMs = 30_000;
 const watchMs = 600_000;
 const firstReadMs = 1000;
 const trialPauseMs = 25;
+/** A trial has no other address. */
+const trialAddress = '127.0.0.1';
 
 const notStarted: DatabaseView = { inUse: [], older: [], listens: false, isServing: false };
 
@@ -103,7 +105,7 @@ export class DatabaseWatch implements Part {
     let view = notStarted;
     try {
       if (isNeeded)
-        await engine.runTrial?.(spec, async (pid, exited) => {
+        await engine.runTrial?.(unit.id, spec, async (pid, exited) => {
           view = await this.#readTrial(name, trial, pid, AbortSignal.any([signal, exited]));
         });
     } catch (err) {
@@ -118,11 +120,12 @@ export class DatabaseWatch implements Part {
   async #readTrial(name: string, { limitMs, unit }: Trial, pid: number, ended: AbortSignal): Promise<DatabaseView> {
     const { clock, findDatabases, log } = this.#options;
     for (const endMs = clock.monotonic() + limitMs; clock.monotonic() < endMs; await clock.sleep(trialPauseMs)) {
-      const found = await findDatabases?.({ address: undefined, pid, searched: [] }).catch(() => undefined);
+      const found = await findDatabases?.({ address: trialAddress, pid, searched: [] }).catch(() => undefined);
       const watched = this.#watched.get(name);
       if (!watched) return notStarted;
 
-      const work = withView(watched.work, found ?? notStarted);
+      // An app may listen before it opens its database, and no call reaches a trial.
+      const work = withView(watched.work, { ...(found ?? notStarted), listens: false });
       // Not `isServing`: no report may name a database that ends with the trial.
       if (found && replacesDatabase(work)) return { ...notStarted, inUse: found.inUse, isLate: true };
       if (ended.aborted || !isClosed(work)) return notStarted;

@@ -179,10 +179,10 @@ export interface Engine {
    */
   runBeside?(spec: UnitSpec, signal: AbortSignal): Promise<BesideResult>;
   /**
-   * Runs a container with `UnitSpec.isTrial` until `observe` has ended, and removes it. A mount that can have no private
-   * layer is read-only. Only with `isContainer`.
+   * Runs the trial of the stopped unit `id` until `observe` has ended, and removes it. `spec` has `isTrial`. Throws if a
+   * mount can have no private layer. Only with `isContainer`.
    */
-  runTrial?(spec: UnitSpec, observe: (pid: number, exited: AbortSignal) => Promise<void>): Promise<void>;
+  runTrial?(id: string, spec: UnitSpec, observe: (pid: number, exited: AbortSignal) => Promise<void>): Promise<void>;
   /** Checks whether a running container, even of another program, has a volume that this stopped one can write to. */
   sharesVolumes?(id: string): Promise<boolean>;
   /** Only with `hasImage`. */

@@ -36,7 +36,7 @@ import { GivenNames } from './given-names.ts';
 import { HeldStarts } from './held-starts.ts';
 import { DockerImages } from './images.ts';
 import { MountTargets } from './mount-targets.ts';
-import { ContainerMounts, writtenBy } from './mounts.ts';
+import { ContainerMounts, withoutDeleted, writtenBy } from './mounts.ts';
 import { DockerNetworks, type NetworkOptions } from './networks.ts';
 import { DockerBuilder } from './builder.ts';
 import { DockerOneShots } from './one-shots.ts';
@@ -625,8 +625,13 @@ export class DockerEngine implements ContainerEngine {
     return this.oneShots.runBeside(spec, signal);
   }
 
-  runTrial(spec: UnitSpec, observe: (pid: number, exited: AbortSignal) => Promise<void>): Promise<void> {
-    return this.oneShots.runTrial(spec, observe);
+  async runTrial(
+    id: string,
+    spec: UnitSpec,
+    observe: (pid: number, exited: AbortSignal) => Promise<void>,
+  ): Promise<void> {
+    const app = await this.#inspect(id);
+    if (app) await this.oneShots.runTrial(await withoutDeleted(spec, app.Config.Labels), observe);
   }
 
   async sharesVolumes(id: string): Promise<boolean> {

@@ -1,6 +1,7 @@
 // What a container gets of its machine: paths, devices and named volumes.
 // Guarantees: checks each of them when the container is created, and again at each start, and Docker mounts what was
 // checked. The list is a label of the container, so it survives restarts of the agent, of Docker and of the machine.
+import { existsSync } from 'node:fs';
 import { readdir, realpath, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type Docker from 'dockerode';
@@ -20,7 +21,7 @@ import { normalizePath } from '#model/core/path.ts';
 import { isScratch, mountPointsIn } from '#plan/grants/new-directories.ts';
 import { fileLabelOf } from '#plan/grants/relabel.ts';
 import type { Log, UnitSpec } from '#platform/ports.ts';
-import { readMounts, resolvedPath } from '#platform/system/fstab.ts';
+import { readMounts } from '#platform/system/fstab.ts';
 import { readBootId } from '#platform/system/machine-id.ts';
 import type { DataPlace } from './foreign-data.ts';
 import { Pins, pinsDirectory, withLayers } from './pins.ts';
@@ -86,6 +87,26 @@ export function writtenBy({ Config: config, Mounts: mounts }: Docker.ContainerIn
   });
 }
 
+/** Returns the directories of a container with these labels that a boot since its creation may have deleted. */
+async function emptiedByBoot(labels: Record<string, string>): Promise<string[]> {
+  const { scratch } = mountedOf(labels);
+  return scratch && scratch.bootId !== (await readBootId()) ? scratch.paths : [];
+}
+
+/**
+ * Returns the spec of a trial with a tmpfs for each directory that a boot has deleted. `labels`: those of the app's
+ * container. Only its own start creates such a directory again, if it had no data.
+ */
+export async function withoutDeleted(trial: UnitSpec, labels: Record<string, string>): Promise<UnitSpec> {
+  const emptied = await emptiedByBoot(labels);
+  const deleted = trial.volumes.filter(({ source }) => emptied.includes(source) && !existsSync(source));
+  if (deleted.length === 0) return trial;
+
+  const tmpfs = [...(trial.container?.tmpfs ?? []), ...deleted.map(({ target }) => ({ path: normalizePath(target) }))];
+  const volumes = trial.volumes.filter((volume) => !deleted.includes(volume));
+  return { ...trial, volumes, container: { ...trial.container, tmpfs } };
+}
+
 export interface MountsOptions {
   /** A text that no other agent of this machine has. */
   owner: string;
@@ -110,13 +131,24 @@ export class ContainerMounts {
   }
 
   /** Calls `create` with the spec that Docker may get. Throws `policy_refused` and `process_failed`. */
-  async forCreate<T>(asked: UnitSpec, create: (safe: UnitSpec) => Promise<T>): Promise<T> {
-    const spec = asked.isTrial ? await this.#withPossibleLayers(asked) : asked;
+  forCreate<T>(spec: UnitSpec, create: (safe: UnitSpec) => Promise<T>): Promise<T> {
     const { container = {} } = spec;
     const volumes = spec.volumes.flatMap(withWholeVolume);
     const { devices = [] } = container;
     const sources = [
-      ...volumes.map((volume) => sourceOf(spec, volume)),
+      ...volumes.map(({ isExternal = false, isFile, mustExist, readOnly, relabel, source }): Source => {
+        const layer = spec.isTrial && !readOnly ? { isPrivate: true as const } : {};
+        if (!source.startsWith('/'))
+          return { ...layer, kind: 'volume', name: source, isExternal, ...(isFile && { isFile }) };
+        return {
+          ...layer,
+          kind: readOnly ? 'read' : 'write',
+          path: source,
+          field: 'volumes',
+          creates: !mustExist,
+          ...(relabel && { relabel }),
+        };
+      }),
       ...devices.map(({ source }): Source => ({ kind: 'device', path: source, field: 'devices' })),
     ];
     return this.#hold(spec.labels.instance, sources, async (given) => {
@@ -135,31 +167,6 @@ export class ContainerMounts {
         container: { ...container, devices: replaced(devices), labels },
       });
     });
-  }
-
-  /**
-   * Returns the spec of a trial that only reads the mounts that can have no private layer. For a directory that a boot
-   * has deleted, it gets an empty one, as its app will.
-   */
-  async #withPossibleLayers(trial: UnitSpec): Promise<UnitSpec> {
-    const { container = {}, labels } = trial;
-    const volumes: UnitSpec['volumes'] = [];
-    const tmpfs = [...(container.tmpfs ?? [])];
-    for (const volume of trial.volumes) {
-      if (volume.readOnly) volumes.push(volume);
-      else if (await isDeletedScratch(volume.source)) tmpfs.push({ path: normalizePath(volume.target) });
-      else volumes.push({ ...volume, readOnly: !(await this.#canHaveLayer(labels.instance, sourceOf(trial, volume))) });
-    }
-    return { ...trial, volumes, container: { ...container, tmpfs } };
-  }
-
-  async #canHaveLayer(instance: string, source: Source): Promise<boolean> {
-    try {
-      return await this.#hold(instance, [source], () => Promise.resolve(true));
-    } catch (err) {
-      this.#options.log.warn({ err, instance }, 'the trial of an app can only read one of its mounts');
-      return false;
-    }
   }
 
   /** Warns of file systems below a read-only path, for an engine that leaves them out. Never rejects. */
@@ -194,11 +201,8 @@ export class ContainerMounts {
     usedCopies: readonly string[],
     start: () => Promise<void>,
   ): Promise<void> {
-    const { given: before, scratch, sources } = mountedOf(labels);
-    const deleted =
-      scratch && scratch.bootId !== (await readBootId())
-        ? scratch.paths.filter((path) => !usedCopies.includes(path))
-        : [];
+    const { given: before, sources } = mountedOf(labels);
+    const deleted = (await emptiedByBoot(labels)).filter((path) => !usedCopies.includes(path));
     // Any other directory that has vanished may have had data.
     const existing = sources.map((source) => ({
       ...source,
@@ -256,26 +260,6 @@ export class ContainerMounts {
   #warn(error: unknown): void {
     this.#options.log.warn({ err: error }, `could not remove mounts below ${pinsDirectory}`);
   }
-}
-
-function sourceOf({ isTrial }: UnitSpec, volume: UnitSpec['volumes'][number]): Source {
-  const { isExternal = false, isFile, mustExist, readOnly, relabel, source } = volume;
-  const layer = isTrial && !readOnly ? { isPrivate: true as const } : {};
-  if (!source.startsWith('/')) return { ...layer, kind: 'volume', name: source, isExternal, ...(isFile && { isFile }) };
-  return {
-    ...layer,
-    kind: readOnly ? 'read' : 'write',
-    path: source,
-    field: 'volumes',
-    creates: !mustExist,
-    ...(relabel && { relabel }),
-  };
-}
-
-/** Checks whether a source is a missing path in a directory that a boot empties. */
-async function isDeletedScratch(source: string): Promise<boolean> {
-  if (!source.startsWith('/') || (await stat(source).catch(() => undefined))) return false;
-  return isScratch(await resolvedPath(normalizePath(source)), mountPointsIn(await readMounts()));
 }
 
 /**

@@ -132,7 +132,7 @@ export class SimulatedDocker {
         }),
       output: (id) => pass('output', () => ({ text: this.#mine(id, identity)?.output ?? '', cut: false })),
       remove: (id) => pass('remove', () => this.#remove(this.#mine(id, identity))),
-      runTrial: (spec, observe) => {
+      runTrial: (_id, spec, observe) => {
         this.trials.push(spec);
         return observe(trialPid, new AbortController().signal);
       },

@@ -64,13 +64,18 @@ async function startCaller(flags: string, writes: string[], image = postgres(15)
   await waitFor('the first writes', async () => (await writtenDatabases()) === writes.length);
 }
 
-/** Waits until a service is held and stopped, and checks that the caller has written only to its previous databases. */
-async function assertHeldWithoutCalls(service: string, replicas = 1): Promise<void> {
+/** Waits until one replica of a service is held and stopped. */
+async function untilHeld(service: string, replicas = 1): Promise<void> {
   await waitFor('the hold', async () => {
     const { stdout } = await cluster.first.run(`sleep 1; photoncloud-ctl why ${service}`);
     const running = await must(`docker ps --quiet --filter label=photoncloud.service=${service} | wc -l`);
     return stdout.includes('new database in') && Number(running) < replicas;
   });
+}
+
+/** Waits until a service is held, and checks that the caller has written only to its previous databases. */
+async function assertHeldWithoutCalls(service: string, replicas = 1): Promise<void> {
+  await untilHeld(service, replicas);
   assert.equal(await writtenDatabases(), replicas);
 }
 
@@ -207,23 +212,12 @@ test('a new MariaDB gets no write through a socket in a bind mount, and the prev
   assert.equal(await writtenDatabases(), 1);
 });
 
-test('a new database gets no write through a socket in a mount that can have no overlay', async () => {
-  await must('mkdir -m 777 /srv/mounted /srv/mounted/below; mount -t tmpfs tmpfs /srv/mounted/below');
-  const sockets = { source: '/srv/mounted', target: '/sockets' };
-  const server = (directory: string) => serverOf('mounted', directory, withSocketIn('/sockets'), [sockets]);
-  await apply(server('old'), wait);
-  await recorded('mounted/0');
-  await startCaller('--network none --volume /srv/mounted:/sockets', [writeTo('/sockets')]);
-  await apply(server('new'));
-  await assertHeldWithoutCalls('mounted');
-
-  await apply(server('old'), wait);
-  await awaitFurtherWrites();
-  assert.equal(await writtenDatabases(), 1);
-});
-
-test('a standby that creates a database before it clones its primary needs no decision', async () => {
-  const network = (name: string) => ({ user: 'postgres', external_networks: [{ name: 'proxy', aliases: [name] }] });
+test('a standby may create a database before it clones its primary, but not serve a new one', async () => {
+  const network = (name: string) => ({
+    user: 'postgres',
+    init: true,
+    external_networks: [{ name: 'proxy', aliases: [name] }],
+  });
   const command = (script: string) => ({ command: ['sh', '-ec', `${script}; exec postgres --listen_addresses=*`] });
   const create = 'initdb --auth=trust; echo host replication all all trust >>$PGDATA/pg_hba.conf';
   const clone = `initdb; pg_ctl start -o --listen_addresses=; sleep 1; pg_ctl stop; rm -r $PGDATA
@@ -240,15 +234,25 @@ test('a standby that creates a database before it clones its primary needs no de
     const { stdout } = await cluster.first.run(`${inStandby} ${psql('SELECT pg_is_in_recovery()', 'user=postgres')}`);
     return stdout.trim() === 't';
   });
+
+  await apply(serverOf('standby', 'new', { ...network('standby'), ...command(create) }));
+  await untilHeld('standby');
+  assert.equal(await must('ls /var/lib/docker/volumes/standby-data*/_data | xargs'), 'broken db');
 });
 
 test('a new database is not created after a reboot that has deleted the directory of its socket', async () => {
-  await apply(serverOf('booted', 'old', {}, [{ source: '/run/sockets', target: '/var/run/postgresql' }]), wait);
+  const command = ['sh', '-ec', 'chown postgres /var/run/postgresql; exec docker-entrypoint.sh postgres'];
+  const sockets = { source: '/run/sockets', target: '/var/run/postgresql' };
+  await apply(serverOf('booted', 'old', { command }, [sockets]), wait);
   await recorded('booted/0');
+  await cluster.first.reboot();
+  await waitFor('the same database', async () => {
+    const { code } = await cluster.first.run(`docker exec ${containerOf('booted')} pg_isready`);
+    return code === 0;
+  });
+
   await must(`docker exec ${containerOf('booted')} mv ${data}/old ${data}/moved`);
   await cluster.first.reboot();
-  await waitFor('the hold', async () =>
-    (await cluster.first.run('sleep 1; photoncloud-ctl why booted')).stdout.includes('new database in'),
-  );
+  await untilHeld('booted');
   assert.equal(await must('ls /var/lib/docker/volumes/booted-data/_data'), 'moved');
 });

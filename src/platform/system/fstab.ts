@@ -51,7 +51,7 @@ export function missingMountAbove(paths: readonly string[], before?: string): Pr
 /** The same for one path, after a first access has started its mount on demand. */
 export async function missingMountOf(path: string): Promise<string | undefined> {
   await stat(`${path}/.`).catch(() => undefined);
-  return missingMountAbove([normalizePath(path), await resolvedPath(normalizePath(path))]);
+  return missingMountAbove([normalizePath(path), await resolved(normalizePath(path))]);
 }
 
 /**
@@ -60,7 +60,7 @@ export async function missingMountOf(path: string): Promise<string | undefined> 
  */
 export async function missingBranchOf(path: string): Promise<string | undefined> {
   const table = await readFile('/etc/fstab', 'utf8').catch(() => '');
-  const branches = branchesOf(table, await resolvedPath(normalizePath(path)), await expectedPoints(table));
+  const branches = branchesOf(table, await resolved(normalizePath(path)), await expectedPoints(table));
   for (const branch of branches) {
     const point = await missingMountOf(branch);
     if (point !== undefined) return point;
@@ -72,10 +72,10 @@ async function expectedPoints(table: string): Promise<string[]> {
   return [...mountPointsIn(table), ...(await Promise.all(unitDirectories.map(pointsOfUnits))).flat()];
 }
 
-/** Returns an absolute path without the symlinks in the part of it that exists. */
-export function resolvedPath(path: string): Promise<string> {
+/** Without the links in the part that exists. */
+function resolved(path: string): Promise<string> {
   const parent = join(path, '..');
   return realpath(path).catch(async () =>
-    parent === path ? path : join(await resolvedPath(parent), path.slice(parent.length)),
+    parent === path ? path : join(await resolved(parent), path.slice(parent.length)),
   );
 }

@@ -157,7 +157,9 @@ before(async () => {
     JSON.stringify({ 'live-restore': true, 'insecure-registries': [registry, privateRegistry] }),
   );
   await first.write('/srv/ca.pem', cluster.admin.identity.ca);
-  await first.must(`useradd --create-home ci; echo ${first.ip} registry.example >>/etc/hosts; systemctl reload docker`);
+  // After a reload, Docker would use its cached /etc/hosts for up to five seconds.
+  await first.must(`echo ${first.ip} registry.example >>/etc/hosts; systemctl restart docker`);
+  await first.must('useradd --create-home ci');
   for (const [addr, more] of Object.entries({
     [registry]: {},
     [privateRegistry]: { auth: { htpasswd: { realm: 'private', path: '/srv/htpasswd' } } },

@@ -21,6 +21,7 @@ const differences: Readonly<Record<string, RegExp>> = {
   '`/tmp`': /^hardened: mount \/tmp$/,
   '`post_start`': /^prepared: file of a hook$/,
   swap: /^deployed: swap$/,
+  '`oom_score_adj`': /: oom_score_adj$/,
   'the address of a name': /: address of (server|resolver)$/,
   '`ipv4_address`': /^(resolver|fixed): fixed address on the interface$/,
   'a call to the own `ipv4_address`': /^resolver: (tcp|udp) to 172.23.0.8$/,

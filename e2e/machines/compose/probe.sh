@@ -19,6 +19,7 @@ fact init "$([ $$ = 1 ] || cat /proc/1/comm)"
 fact terminal "$([ -t 0 ] && echo input; [ -t 1 ] && echo output)"
 for name in CapEff CapBnd NoNewPrivs Seccomp Umask; do fact "$name" "$(status $name)"; done
 fact limits "$(tail -n +2 /proc/$$/limits)"
+fact oom_score_adj "$(cat /proc/$$/oom_score_adj)"
 cd /sys/fs/cgroup
 fact memory "$(first memory.max memory/memory.limit_in_bytes)"
 fact swap "$(first memory.swap.max memory/memory.memsw.limit_in_bytes)"

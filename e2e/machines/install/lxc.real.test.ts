@@ -116,10 +116,8 @@ for (const [kind, settings] of Object.entries({
       await responds('the published port', () => host.must(`curl -s ${guest.ip}:8081/healthz`));
       await responds('the name', () => inside('shop-client', 'wget -T 5 -qO- web:8080/healthz'));
       assert.equal(await inside('shop-web', 'cat /sys/fs/cgroup/memory/memory.limit_in_bytes'), `${64 * 2 ** 20}\n`);
-      assert.match(
-        await guest.must('ps -o comm= --user 65900; ps -o args= --user 65901'),
-        /^caddy\n.*photoncloud-mesh-agent/,
-      );
+      assert.match(await guest.must('ps -o comm= --user 65900'), /^caddy$/m);
+      assert.match(await guest.must('ps -o args= --user 65901'), /photoncloud-mesh-agent/);
       const mounts = await guest.must(
         'cat /proc/$(systemctl show --value --property=MainPID photoncloud-controller)/mounts',
       );

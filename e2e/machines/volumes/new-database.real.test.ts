@@ -80,7 +80,7 @@ test('after a change of only the tag, the deployment fails, and the way back has
   assert.match(await deploy(1, 'shop', shop(17)), /new database in \/var\/lib\/postgresql\/data/);
   await stopped('shop-db');
   for (const output of [await ctl(1, 'problems'), (await cluster.admin.ctl(['why', 'shop-db'])).stdout])
-    assert.match(output, /18\/docker, in the volume shop_data.*rollout undo shop-db.*start-empty shop-db\/0/s);
+    assert.match(output, /18\/docker \(volume shop_data\).*rollout undo shop-db.*start-empty shop-db\/0/s);
 
   await deploy(0, 'shop', shop(18));
   assert.equal(await inShop('TABLE orders'), 'first\n');

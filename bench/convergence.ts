@@ -13,7 +13,7 @@ import { benchImage, ensureImages } from '#e2e/harness/images.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
-import { type Nomad, nomadName, runJob, withNomad } from '#bench/harness/nomad.ts';
+import { type Nomad, runJob, withNomad } from '#bench/harness/nomad.ts';
 import { type Figure, median } from '#bench/harness/report.ts';
 import { type Seen, type Timeline, timelineOf, timelineText } from '#bench/harness/timeline.ts';
 
@@ -84,13 +84,13 @@ async function compare({ cluster, docker, nomad }: Rivals, size: number, timelin
     }
   }
   const value = median(seconds.photoncloud);
-  const name = `convergence of ${size} replicas`;
-  return [
+  const name = size === 1 ? 'start of 1 replica' : `start of ${size} replicas`;
+  const figures: Figure[] = [
     {
       name,
       value,
       unit: 's',
-      peer: 'raw docker',
+      peer: "Docker's API",
       peerValue: median(seconds.raw),
       compared: 'ratio',
       target: { at_most: 1.15 },
@@ -99,13 +99,14 @@ async function compare({ cluster, docker, nomad }: Rivals, size: number, timelin
       name,
       value,
       unit: 's',
-      peer: 'docker swarm',
+      peer: 'Swarm',
       peerValue: median(seconds.swarm),
       compared: 'ratio',
       target: { at_most: 1 },
     },
-    { name, value, unit: 's', peer: nomadName(nomad), peerValue: median(seconds.nomad), compared: 'ratio' },
   ];
+  if (!nomad) return figures;
+  return [...figures, { name, value, unit: 's', peer: 'Nomad', peerValue: median(seconds.nomad), compared: 'ratio' }];
 }
 
 /** The agents of benchmarks use the engine itself, as its other clients do. */

@@ -10,8 +10,6 @@ export interface Nomad {
   ask(method: string, path: string, body?: unknown): Promise<string>;
 }
 
-export const nomadName = (nomad: unknown): string => (nomad ? 'Nomad' : 'Nomad: not in the PATH');
-
 /** Starts a server that is also a client of this Docker engine. */
 export async function withNomad<T>(socketPath: string, use: (nomad?: Nomad) => Promise<T>): Promise<T> {
   if (spawnSync('nomad', ['version']).status !== 0) return use();

@@ -121,11 +121,18 @@ async function idleDatabases(pid: number, directories: readonly string[]): Promi
   return found;
 }
 
+function listensForCallers(pid: number, address: string | undefined): boolean {
+  if (!address) return listenersOf(pid).length > 0;
+  // Even if that is the only address, as in a trial: the temporary server of an entrypoint may listen there.
+  const listeners = listenersBeside(pid, address).filter((listener) => listener.address !== '127.0.0.1');
+  return reachablePorts(listeners, address).length > 0;
+}
+
 export const findDatabases: FindDatabases = async ({ address, pid, searched }) => {
   const main = kernelProcess(pid);
   if (!main || workingDirectoryOf(pid) === undefined) return undefined;
   // First, so that the database of a server that listens is found too.
-  const listens = (address ? reachablePorts(listenersBeside(pid, address), address) : listenersOf(pid)).length > 0;
+  const listens = listensForCallers(pid, address);
 
   const byPath = new Map<string, Identified>();
   let isMainProcess = false;

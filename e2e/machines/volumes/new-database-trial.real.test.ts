@@ -212,6 +212,17 @@ test('a new MariaDB gets no write through a socket in a bind mount, and the prev
   assert.equal(await writtenDatabases(), 1);
 });
 
+test('with a mount that can have no overlay, a database starts without a trial, and a new one is stopped', async () => {
+  await must('mkdir -p /srv/mounted/below; mount -t tmpfs tmpfs /srv/mounted/below');
+  const server = (directory: string) =>
+    serverOf('mounted', directory, {}, [{ source: '/srv/mounted', target: '/mounted' }]);
+  await apply(server('old'), wait);
+  await recorded('mounted/0');
+  await apply(server('new'));
+  await untilHeld('mounted');
+  await apply(server('old'), wait);
+});
+
 test('a standby may create a database before it clones its primary, but not serve a new one', async () => {
   const network = (name: string) => ({
     user: 'postgres',
@@ -220,7 +231,7 @@ test('a standby may create a database before it clones its primary, but not serv
   });
   const command = (script: string) => ({ command: ['sh', '-ec', `${script}; exec postgres --listen_addresses=*`] });
   const create = 'initdb --auth=trust; echo host replication all all trust >>$PGDATA/pg_hba.conf';
-  const clone = `initdb; pg_ctl start -o --listen_addresses=; sleep 1; pg_ctl stop; rm -r $PGDATA
+  const clone = `initdb; pg_ctl start; sleep 1; pg_ctl stop; rm -r $PGDATA
     pg_basebackup --host=primary --checkpoint=fast --write-recovery-conf --pgdata=$PGDATA`;
   const server = (name: string, script: string) =>
     serverOf(name, 'db', { ...network(name), ...command(`[ -d $PGDATA ] || { ${script}; }`) });

@@ -349,7 +349,7 @@ export async function planning(): Promise<Figure[]> {
   const { placed, putsOnly } = await placing();
   return [
     {
-      name: `pass without changes, ${nodes} nodes × ${services * replicas} instances`,
+      name: `pass without changes, ${nodes} nodes × ${perNode}`,
       value: passMs,
       unit: 'ms',
       peer: 'limit',

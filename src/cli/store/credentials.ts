@@ -18,7 +18,7 @@ import { visible } from '#platform/terminal.ts';
 import type { Write } from '#store/commit.ts';
 import { Credentials, deletionOf } from '#store/access/credentials.ts';
 import { saveCredentials } from '#install/store/client-config.ts';
-import { commitAudited } from '#ops/store/audited-commit.ts';
+import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import type { DirectContext } from '#cli/core/context.ts';
 import { revocationWrites } from '#ops/certificates/revocation-records.ts';
 import { readEntries, readOne } from '#ops/store/read.ts';
@@ -59,9 +59,13 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     }
     if (revoke) {
       await access.revoke(client);
-      await revokeCertificates(admin, user, storeCa.lastExpiry());
+      // For the message. Once the certificates are revoked, a controller deletes these logins too.
       const ended = await loginsBeyond(admin, user, undefined);
-      for (const login of ended) await commitAudited(admin, { writes: [deletionOf(login)] }, []);
+      await retryOnConflict(() => revokeCertificates(admin, user, storeCa.lastExpiry()));
+      await retryOnConflict(async () => {
+        for (const login of await loginsBeyond(admin, user, undefined))
+          await commitAudited(admin, { writes: [deletionOf(login)] }, []);
+      });
       // A certificate has its time in whole seconds, and the next one must be later than the revocation.
       await context.clock.sleep(1000);
       printResult(context, { user, revoked: true }, () => terminal.out(`${user} no longer has access to the store\n`));
@@ -82,13 +86,14 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     await access.grant(client);
     const granted = await currentRole();
     const issued = storeCa.client(client, lifetimeMs);
-    const ended = granted ? await loginsBeyond(admin, user, granted) : [];
-    const writes = granted
-      ? [...(await listings(admin, { user, role: granted }, issued)), ...ended.map(deletionOf)]
-      : [];
-    await commitAudited(admin, { writes }, [
-      { action: 'access_granted', subject: `person/${user}`, ...(granted && { reason: granted }) },
-    ]);
+    const ended = await retryOnConflict(async () => {
+      const logins = granted ? await loginsBeyond(admin, user, granted) : [];
+      const writes = granted ? await listings(admin, { user, role: granted }, issued) : [];
+      await commitAudited(admin, { writes: [...writes, ...logins.map(deletionOf)] }, [
+        { action: 'access_granted', subject: `person/${user}`, ...(granted && { reason: granted }) },
+      ]);
+      return logins;
+    });
     const configFile = out === undefined ? context.configFile : join(resolve(out), 'config.toml');
     const written = await saveCredentials(configFile, {
       clusterId,

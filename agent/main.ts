@@ -105,7 +105,7 @@ import { wireguardUnit } from '#model/install/installation.ts';
 import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { copyFinder } from '#agent/volumes/find-copy.ts';
 import { closeApp } from '#agent/volumes/close-app.ts';
-import { findDatabases } from '#agent/volumes/find-databases.ts';
+import { findDatabases, storedDatabaseFinder } from '#agent/volumes/find-databases.ts';
 import { bootFile } from '#platform/system/boot-file.ts';
 import { readBootId } from '#platform/system/machine-id.ts';
 import { Kills } from '#loop/kills.ts';
@@ -224,6 +224,7 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
     engines,
     findCopy,
     findDatabases,
+    findStoredDatabases: storedDatabaseFinder(storeOf(engines, 'volumes')),
     ...(process.getuid?.() === 0 && { closeApp }),
     openHandlers: (tools) =>
       openHandlers({ ...forOrders, findCopy, queue, pushed: api?.pushed, saved: api?.saved }, tools),

@@ -5,9 +5,10 @@ import type { LoginRequest } from '#api/protocol.ts';
 import type { NodeReport, OsUpdate, Peer } from '#model/core/generated.ts';
 import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
 import type { NodeRange } from '#plan/core/node/network-view.ts';
-import type { DatabaseView } from '#plan/core/node/snapshot.ts';
+import type { DatabaseView, FoundDatabase } from '#plan/core/node/snapshot.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
 import type { BootedSlot } from '#plan/reboots/os-update.ts';
+import type { VolumePlace } from '#plan/volumes/new-database.ts';
 import type { FoundCopy } from '#plan/volumes/copy-ids.ts';
 import type {
   CaddyAdmin,
@@ -159,6 +160,8 @@ export interface AgentInterfaces extends LeasePorts, Partial<Pick<PlanGuardPorts
   findCopy?: FindCopy;
   /** Without it, an app may use any database. */
   findDatabases?: FindDatabases;
+  /** Without it, the agent does not know whether a stopped app still has its database. */
+  findStoredDatabases?: FindStoredDatabases;
   /** Without it, only the node's firewall and trials keep calls from a new database. */
   closeApp?: CloseApp;
   /** Port of this agent's API; absent if it serves none. */
@@ -212,6 +215,12 @@ export type FindDatabases = (app: {
   address: string | undefined;
   searched: readonly string[];
 }) => Promise<DatabaseView | undefined>;
+
+/**
+ * Returns the databases at a place in a volume, or a few levels below it; undefined if the agent cannot look there.
+ * Their paths begin with `seenAt`.
+ */
+export type FindStoredDatabases = (place: VolumePlace & { seenAt: string }) => Promise<FoundDatabase[] | undefined>;
 
 /** Refuses or accepts new connections on all interfaces of the container with this main process, until it exits. */
 export type CloseApp = (pid: number, isClosed: boolean) => Promise<void>;

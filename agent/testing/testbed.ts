@@ -87,6 +87,7 @@ export class Bed {
   /** What agents that start later find on the disk. Without it, no copy is missing. */
   findCopy: LoopInterfaces['findCopy'];
   findDatabases: LoopInterfaces['findDatabases'];
+  findStoredDatabases: LoopInterfaces['findStoredDatabases'];
   closeApp: LoopInterfaces['closeApp'];
   /** Machine id of agents that start later. */
   machineId = 'machine';
@@ -193,6 +194,7 @@ export class Bed {
         ...(this.findCopy && { findCopy: this.findCopy }),
         ...(this.closeApp && { closeApp: this.closeApp }),
         ...(this.findDatabases && { findDatabases: this.findDatabases }),
+        ...(this.findStoredDatabases && { findStoredDatabases: this.findStoredDatabases }),
         uid: this.uid,
         version: 'test',
         policy: {

@@ -5,13 +5,16 @@ import { trialPid } from '#agent/testing/simulated/docker.ts';
 import { type Bed, cluster, withBed } from '#agent/testing/testbed.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { isTrialRequired } from '#plan/apps/instances/trial.ts';
+import type { Unit } from '#plan/core/unit.ts';
 import type { DatabaseView, FoundDatabase } from '#plan/core/node/snapshot.ts';
 
 const found = (id: string, path: string): FoundDatabase => ({ id, path, isStandby: false, isInMemory: false });
 const old = found('postgres.1', '/pg/18');
 const fresh = found('postgres.2', '/pg/data');
 const mysql = found('mysql.1', '/pg/mysql');
-const recorded = { id: old.id, volume: 'data', path: old.path };
+const revision = '0123456789abcdef';
+const recorded = { id: old.id, volume: 'data', path: old.path, revision };
 const run = { driver: 'docker' as const, image: 'example/app:1', volumes: [{ source: 'data', target: '/pg' }] };
 
 const starting: DatabaseView = { inUse: [], older: [], listens: false, isServing: false };
@@ -29,7 +32,7 @@ async function started(bed: Bed, view: DatabaseView, change: Partial<Assignment>
   };
   await bed.cluster('node-1');
   bed.run();
-  await bed.assign('web-0', { run, ...change });
+  await bed.assign('web-0', { run, revision, ...change });
   await bed.clock.advance(10_000);
   return disk;
 }
@@ -149,13 +152,14 @@ test('an app with further addresses is closed in its own network, until it is se
   }));
 
 /** As `started`, for an app whose trials find another view than the app itself. */
-async function tried(bed: Bed, ofTrial: DatabaseView, change: Partial<Assignment> = {}) {
-  const disk = { ofTrial, view: serving(old) };
+async function tried(bed: Bed, ofTrial: DatabaseView, change: Partial<Assignment> = {}, stored = [old]) {
+  const disk = { ofTrial, view: serving(old), stored };
+  bed.findStoredDatabases = async () => disk.stored;
   bed.findDatabases = async ({ pid }) => (pid === trialPid ? disk.ofTrial : disk.view);
   await bed.cluster('node-1');
   bed.run();
-  await bed.assign('web-0', { run: { ...run, ipv6: true }, databases: [recorded], ...change });
-  await bed.clock.advance(60_000);
+  await bed.assign('web-0', { run: { ...run, ipv6: true }, revision, databases: [recorded], ...change });
+  await bed.clock.advance(150_000);
   return disk;
 }
 
@@ -188,13 +192,66 @@ test('each restart has one trial, and a new database in it keeps the app stopped
   }));
 
 for (const [what, view] of Object.entries({ 'no database': starting, 'only another kind of database': serving(mysql) }))
-  test(`an app whose trial opens ${what} starts, and restarts without a trial`, () =>
+  test(`an unchanged app whose trial opens ${what} starts, and restarts without a trial`, () =>
     withBed(async (bed) => {
       await tried(bed, view);
       bed.host.crashUnit('web-0', 1);
       await bed.clock.advance(60_000);
       assert.deepEqual([await stateOf(bed), bed.host.docker.trials.length], [ready, 1]);
     }));
+
+const unchecked = ['unhealthy', 'database_unchecked', 'web-0 created', true];
+const changed = { revision: 'fedcba9876543210' };
+const onBindMount = { ...changed, run: { ...run, volumes: [{ source: '/srv/pg', target: '/pg' }] } };
+const server = { run: { ...run, image: 'postgres:18', ipv6: true }, databases: undefined } as unknown as Assignment;
+const withoutResult: Record<string, [Partial<Assignment>, FoundDatabase[], unknown[]]> = {
+  'a new revision': [changed, [old], unchecked],
+  'an app whose database has vanished': [{}, [], unchecked],
+  'an app whose database was replaced': [{}, [{ ...fresh, path: old.path }], unchecked],
+  'a server with imported data': [server, [old], unchecked],
+  'a server without data': [server, [], ready],
+  'a standby without its directory': [{ databases: [{ ...recorded, standby: true }] }, [], ready],
+  'a new revision after a decision': [{ ...changed, databases: [{ ...recorded, start_unchecked: true }] }, [], ready],
+};
+
+for (const [name, [change, stored, expected]] of Object.entries(withoutResult))
+  test(`if its trial shows no database, ${name} ${expected === ready ? 'starts' : 'does not start'}`, () =>
+    withBed(async (bed) => {
+      await tried(bed, starting, change, stored);
+      assert.deepEqual(await stateOf(bed), expected);
+    }));
+
+test('a trial is required for a bind mount only if the database has had a socket in a mount', () => {
+  const facts = { exposure: 'bind_mount' as const, stored: [old], unit: { state: 'created' } as Unit };
+  const isRequired = (socket: boolean): boolean =>
+    isTrialRequired({ ...onBindMount, databases: [{ ...recorded, socket }] } as Assignment, facts);
+  assert.deepEqual([isRequired(false), isRequired(true)], [false, true]);
+});
+
+test('a socket is recorded only if it is in a mount, or behind a symlink', () =>
+  withBed(async (bed) => {
+    const disk = await started(bed, starting);
+    for (const [directory, isShared] of Object.entries({ '/run': undefined, '/pg/run': true, unknown: true })) {
+      disk.view = serving({ ...old, socketDirectories: [directory] });
+      await bed.clock.advance(30_000);
+      assert.equal((await bed.instance('web-0'))?.databases?.[0]?.socket, isShared, directory);
+    }
+  }));
+
+test('a failed trial is repeated, and the app starts once it passes', () =>
+  withBed(async (bed) => {
+    const disk = await tried(bed, starting, changed);
+    disk.ofTrial = serving(old);
+    await bed.clock.advance(700_000);
+    assert.deepEqual([await stateOf(bed), bed.host.docker.trials.length], [ready, 2]);
+  }));
+
+test('a server whose trial ignores its imported data does not start, and that data is recorded', () =>
+  withBed(async (bed) => {
+    await tried(bed, creating, server);
+    assert.deepEqual(await stateOf(bed), ['unhealthy', 'database_new', 'web-0 created', true]);
+    assert.deepEqual((await bed.instance('web-0'))?.databases, [{ id: old.id, volume: 'data', path: old.path }]);
+  }));
 
 const standby = { databases: [{ ...recorded, standby: true }] };
 
@@ -205,7 +262,7 @@ test('a standby whose trial creates a database starts, and is recorded as a stan
     await bed.clock.advance(60_000);
     assert.deepEqual(await stateOf(bed), ready);
     assert.deepEqual((await bed.instance('web-0'))?.databases, [
-      { id: fresh.id, volume: 'data', path: fresh.path, standby: true },
+      { id: fresh.id, volume: 'data', path: fresh.path, standby: true, revision },
     ]);
   }));
 
@@ -257,7 +314,7 @@ test('a database that ran before it had an identity is recorded and stays open, 
     const created = { node_id: 'node-1', sources: ['data'], created_at: '2026-01-01T00:00:00Z' };
     await bed.put(volume, { service: 'web', slot: '0', ...created });
     const { agent } = bed.run();
-    await bed.assign('web-0', { run });
+    await bed.assign('web-0', { run, revision });
     const { container_id: container } = await bed.untilState('web-0', 'ready');
     await bed.clock.advance(700_000);
     await agent.stop(0);

@@ -1,24 +1,24 @@
-// Observes which databases the apps of this node use, and which ones their trials open (ADR 51).
+// Observes which databases the apps of this node use (ADR 51).
 // Guarantees: each run of an app is read for its first minutes, and until it serves. A pass waits only
 // for the first read of an app that already runs, and only briefly: the disk may hang.
-import type { CloseApp, FindDatabases } from '#agent/core/interfaces.ts';
+import type { CloseApp } from '#agent/core/interfaces.ts';
 import type { Part } from '#agent/core/part.ts';
 import { sameJson } from '#model/core/json.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
-import type { LocalInstance } from '#plan/core/node/local-instance.ts';
-import type { DatabaseView, NodeAction } from '#plan/core/node/snapshot.ts';
+import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
+import type { DatabaseView } from '#plan/core/node/snapshot.ts';
 import { anyDatabase } from '#plan/volumes/database-ids.ts';
 import {
   hasFurtherAddresses,
   isClosed,
   mayUseDatabase,
-  replacesDatabase,
   whyHeld,
   whyStoppedForDatabase,
 } from '#plan/volumes/new-database.ts';
-import type { Clock, Engine, Log, Timer, Unit } from '#platform/ports.ts';
+import type { Engine, Timer, Unit } from '#platform/ports.ts';
+import { DatabaseTrials, notStarted, type Trial, type TrialOptions, withView } from './database-trials.ts';
 
 /** The pause between two reads is a share of the app's age. */
 const pause = { share: 0.1, minMs: 50, maxMs: 60_000, maxClosedMs: 500 };
@@ -27,11 +27,6 @@ const lateAfterMs = 30_000;
 /** An app may start several databases. Later ones are its work, such as the tests that a CI server runs. */
 const watchMs = 600_000;
 const firstReadMs = 1000;
-const trialPauseMs = 25;
-/** A trial has no other address. */
-const trialAddress = '127.0.0.1';
-
-const notStarted: DatabaseView = { inUse: [], older: [], listens: false, isServing: false };
 
 interface Watched {
   work: LocalInstance;
@@ -44,25 +39,20 @@ interface Watched {
   isNetworkClosed?: boolean;
 }
 
-type Trial = Extract<NodeAction, { kind: 'try_unit' }>;
-
-interface DatabaseWatchOptions {
-  clock: Clock;
-  log: Log;
-  findDatabases?: FindDatabases | undefined;
+interface DatabaseWatchOptions extends TrialOptions {
   closeApp?: CloseApp | undefined;
   /** Called when the view of an instance has changed between two passes. */
   onChange: (name: string) => void;
 }
 
-function withView(work: LocalInstance, view: DatabaseView | undefined): LocalInstance {
-  const { databases: _previous, ...memory } = work.memory;
-  return { ...work, memory: view ? { ...memory, databases: view } : memory };
-}
-
-/** Returns the view of an app that does not run. It keeps a new database for as long as that holds the app. */
-function stoppedViewOf(work: LocalInstance, unit: Unit | undefined, before: DatabaseView | undefined): DatabaseView {
+/**
+ * Returns the view of an app that does not run. It keeps a new database for as long as that holds the app, and a
+ * failed trial until the next one has ended.
+ */
+function stoppedViewOf(work: LocalInstance, unit: Unit | undefined, before: DatabaseView | undefined, nowMs: number) {
   if (!unit || !before) return notStarted;
+  if (before.unchecked) return nowMs < before.unchecked.retryAtMs ? before : { ...before, tried: undefined };
+
   const isTried = before.tried === runKey(unit);
   const isHeld = (isTried ? whyHeld : whyStoppedForDatabase)(withView(work, before));
   if (isHeld) return before;
@@ -72,11 +62,11 @@ function stoppedViewOf(work: LocalInstance, unit: Unit | undefined, before: Data
 export class DatabaseWatch implements Part {
   readonly #options: DatabaseWatchOptions;
   readonly #watched = new Map<string, Watched>();
-  /** By instance: the unit whose trial has timed out. Another trial would only delay its restarts. */
-  readonly #timedOut = new Map<string, string>();
+  readonly #trials: DatabaseTrials;
 
   constructor(options: DatabaseWatchOptions) {
     this.#options = options;
+    this.#trials = new DatabaseTrials(options);
   }
 
   /** Watches exactly the apps in `work` that may use a database. Returns `work` with their views in its memory. */
@@ -84,7 +74,7 @@ export class DatabaseWatch implements Part {
     if (!this.#options.findDatabases) return work;
     const watched = new Map(work.filter(({ assignment }) => mayUseDatabase(assignment)).map((app) => [app.name, app]));
     for (const name of this.#watched.keys()) if (!watched.has(name)) this.#drop(name);
-    for (const name of this.#timedOut.keys()) if (!watched.has(name)) this.#timedOut.delete(name);
+    this.#trials.keepOnly(watched);
 
     const firstReads = [...watched.values()].flatMap((app) => this.#follow(app) ?? []);
     if (firstReads.length > 0) {
@@ -96,43 +86,19 @@ export class DatabaseWatch implements Part {
     return work.map((app) => withView(app, this.#watched.get(app.name)?.view));
   }
 
-  /** Runs a trial if it is needed, and notes the result. If it can't run, the app starts, and is watched as any other. */
+  /** Runs the trial of a stopped app if it needs one, and notes the result. */
   async runTrial(engine: Engine, trial: Trial, signal: AbortSignal): Promise<void> {
-    const { instance, isExposed, service, spec, unit } = trial;
-    const name = `${service}/${instance}`;
-    const isNeeded = this.#timedOut.get(name) !== unit.id && (isExposed || (await engine.sharesVolumes?.(unit.id)));
+    const name = `${trial.service}/${trial.instance}`;
+    const work = this.#watched.get(name)?.work;
+    if (!work) return;
 
-    let view = notStarted;
-    try {
-      if (isNeeded)
-        await engine.runTrial?.(unit.id, spec, async (pid, exited) => {
-          view = await this.#readTrial(name, trial, pid, AbortSignal.any([signal, exited]));
-        });
-    } catch (err) {
-      this.#options.log.warn({ err, instance: name }, 'could not try which database an app opens before its start');
-    }
-
+    const isDesired = (): boolean => {
+      const current = this.#watched.get(name)?.work;
+      return !signal.aborted && current !== undefined && !isLeaving(current);
+    };
+    const view = await this.#trials.run(engine, trial, work, isDesired);
     const watched = this.#watched.get(name);
-    if (watched && watched.run === undefined) watched.view = { ...view, tried: runKey(unit) };
-  }
-
-  /** Returns a view that holds the app if its trial opens a new database, and otherwise `notStarted`. */
-  async #readTrial(name: string, { limitMs, unit }: Trial, pid: number, ended: AbortSignal): Promise<DatabaseView> {
-    const { clock, findDatabases, log } = this.#options;
-    for (const endMs = clock.monotonic() + limitMs; clock.monotonic() < endMs; await clock.sleep(trialPauseMs)) {
-      const found = await findDatabases?.({ address: trialAddress, pid, searched: [] }).catch(() => undefined);
-      const watched = this.#watched.get(name);
-      if (!watched) return notStarted;
-
-      // An app may listen before it opens its database, and no call reaches a trial.
-      const work = withView(watched.work, { ...(found ?? notStarted), listens: false });
-      // Not `isServing`: no report may name a database that ends with the trial.
-      if (found && replacesDatabase(work)) return { ...notStarted, inUse: found.inUse, isLate: true };
-      if (ended.aborted || !isClosed(work)) return notStarted;
-    }
-    log.warn({ instance: name, limitMs }, 'the trial of an app has opened no database in time; the app starts');
-    this.#timedOut.set(name, unit.id);
-    return notStarted;
+    if (view && watched && watched.run === undefined) watched.view = { ...view, tried: runKey(trial.unit) };
   }
 
   close(): void {
@@ -147,7 +113,10 @@ export class DatabaseWatch implements Part {
     if (!unit.known) return undefined;
     if (unit.value?.state !== 'running') {
       this.#drop(name);
-      this.#watched.set(name, { work, view: stoppedViewOf(work, unit.value, before?.view) });
+      this.#watched.set(name, {
+        work,
+        view: stoppedViewOf(work, unit.value, before?.view, this.#options.clock.monotonic()),
+      });
       return undefined;
     }
 

@@ -2,12 +2,16 @@
 // Guarantees: sees only what the app sees, follows none of its symlinks, and returns no content of a file.
 import { constants } from 'node:fs';
 import { lstat, open, statfs } from 'node:fs/promises';
-import type { FindDatabases } from '#agent/core/interfaces.ts';
-import { withRegularFile } from '#agent/grants/host-paths.ts';
+import { dirname, join } from 'node:path';
+import type { FindDatabases, FindStoredDatabases } from '#agent/core/interfaces.ts';
+import { withHostPath, withRegularFile } from '#agent/grants/host-paths.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { reachablePorts } from '#plan/apps/health/probing.ts';
 import { isInUse, serverFiles } from '#plan/backups/dumps.ts';
 import type { FoundDatabase } from '#plan/core/node/snapshot.ts';
+import { anyCopy } from '#plan/volumes/copy-ids.ts';
+import { withoutVarRun } from '#plan/volumes/new-database.ts';
+import type { VolumeStore } from '#platform/ports.ts';
 import { entriesOf, namesAmong } from '#platform/system/files.ts';
 import {
   type KernelProcess,
@@ -16,6 +20,7 @@ import {
   listenersOf,
   openFilesOf,
   startedAtMs,
+  unixListenersOf,
   withDescendants,
   workingDirectoryOf,
 } from '#platform/system/procfs.ts';
@@ -25,7 +30,7 @@ const serverTitle = /postgres|postmaster|mysqld|mariadbd|mongod/;
 /** Of a standby of PostgreSQL, also before version 12, and of a member of a Galera cluster. */
 const standbyFiles = ['standby.signal', 'recovery.conf', 'grastate.dat'];
 /** PostgreSQL 18 keeps its data two directories below the volume. */
-const limits = { processes: 128, servers: 16, levels: 3, directories: 1000, pathDepth: 64, bytes: 256 };
+const limits = { processes: 128, servers: 16, sockets: 16, levels: 3, directories: 1000, pathDepth: 64, bytes: 256 };
 
 interface IdentityFile {
   kind: string;
@@ -104,14 +109,25 @@ function dataDirectoryOf({ pid, title }: KernelProcess): string | undefined {
     ?.slice(0, -lock.length);
 }
 
-/** Returns the databases near the top of these directories of a process, except those that a server has open. */
-async function idleDatabases(pid: number, directories: readonly string[]): Promise<Identified[]> {
-  const found: Identified[] = [];
+/** Returns the directories of the Unix sockets of a server, as `FoundDatabase` has them. */
+function socketDirectoriesOf({ pid }: KernelProcess, workingDirectory: string): Promise<string[]> {
+  const sockets = unixListenersOf(pid).slice(0, limits.sockets);
+  return Promise.all(
+    sockets.map(async (socket) => {
+      const directory = withoutVarRun(dirname(socket.startsWith('/') ? socket : join(workingDirectory, socket)));
+      return (await below(`/proc/${pid}/root`, directory, () => Promise.resolve(directory))) ?? 'unknown';
+    }),
+  );
+}
+
+/** Returns the databases near the top of these directories below `root`. `isOpen`: a server runs there, or has crashed. */
+async function databasesBelow(root: string, directories: readonly string[]) {
+  const found: (Identified & { isOpen: boolean })[] = [];
   const queue = directories.map((path) => ({ path, level: 0 }));
   for (const { level, path } of queue)
-    await below(`/proc/${pid}/root`, path, async (held) => {
+    await below(root, path, async (held) => {
       const database = await databaseIn(held, path);
-      if (database && !isInUse(await namesAmong(held, serverFiles))) found.push(database);
+      if (database) found.push({ ...database, isOpen: isInUse(await namesAmong(held, serverFiles)) });
       if (level === limits.levels) return;
       for await (const entry of entriesOf(`${held}/`)) {
         if (queue.length >= limits.directories) return;
@@ -119,6 +135,21 @@ async function idleDatabases(pid: number, directories: readonly string[]): Promi
       }
     });
   return found;
+}
+
+/** `named`: the volumes of the node's engine. */
+export function storedDatabaseFinder(named: VolumeStore | undefined): FindStoredDatabases {
+  return async ({ path, seenAt, source }) => {
+    const search = async (root: string): Promise<FoundDatabase[]> =>
+      (await databasesBelow(root, [path])).map((found) => ({ ...found, path: seenAt + found.path.slice(path.length) }));
+    if (source.startsWith('/'))
+      return withHostPath({ kind: 'read', path: source, field: 'volumes' }, undefined, ({ held }) => search(held));
+
+    // The directory of a volume with a driver is empty while Docker has not mounted it.
+    if ((await named?.identityOf?.(source, false)) === anyCopy) return undefined;
+    const directory = (await named?.list(new Set([source])))?.find(({ name }) => name === source)?.path;
+    return directory === undefined ? undefined : search(directory);
+  };
 }
 
 function listensForCallers(pid: number, address: string | undefined): boolean {
@@ -140,13 +171,13 @@ export const findDatabases: FindDatabases = async ({ address, pid, searched }) =
     const path = dataDirectoryOf(server);
     if (path === undefined || byPath.has(path)) continue;
     const database = await below(`/proc/${server.pid}/root`, path, (held) => databaseIn(held, path));
-    if (database) byPath.set(path, database);
+    if (database) byPath.set(path, { ...database, socketDirectories: await socketDirectoriesOf(server, path) });
     isMainProcess ||= database !== undefined && server.pid === pid;
   }
 
   const inUse = [...byPath.values()];
   const isNew = ({ createdMs }: Identified): boolean => createdMs >= startedAtMs(main.startTime);
-  const idle = inUse.length > 0 && inUse.every(isNew) ? await idleDatabases(pid, searched) : [];
-  const older = idle.filter((database) => !isNew(database) && !byPath.has(database.path));
+  const stored = inUse.length > 0 && inUse.every(isNew) ? await databasesBelow(`/proc/${pid}/root`, searched) : [];
+  const older = stored.filter((database) => !database.isOpen && !isNew(database) && !byPath.has(database.path));
   return { inUse, older, listens, isServing: inUse.length > 0 && (listens || isMainProcess) };
 };

@@ -78,6 +78,7 @@ export { pushImage } from '#ops/images/push.ts';
 export { bindVolume } from '#ops/volumes/bind.ts';
 export { cancelMove, chooseVolume, copyVolume, listMoves, moveVolume, waitMove } from '#ops/moves/moves.ts';
 export { startEmpty } from '#ops/volumes/start-empty.ts';
+export { startUnchecked } from '#ops/volumes/start-unchecked.ts';
 export { releaseVolumes } from '#ops/volumes/release.ts';
 export { deleteVolume } from '#ops/volumes/delete.ts';
 export { listPreviousData, listVolumes, showVolume } from '#ops/volumes/read.ts';

@@ -182,7 +182,7 @@ export interface Engine {
    * Runs the trial of the stopped unit `id` until `observe` has ended, and removes it. `spec` has `isTrial`. Throws if a
    * mount can have no private layer. Only with `isContainer`.
    */
-  runTrial?(id: string, spec: UnitSpec, observe: (pid: number, exited: AbortSignal) => Promise<void>): Promise<void>;
+  runTrial?(id: string, spec: UnitSpec, observe: (trial: RunningTrial) => Promise<void>): Promise<void>;
   /** Checks whether a running container, even of another program, has a volume that this stopped one can write to. */
   sharesVolumes?(id: string): Promise<boolean>;
   /** Only with `hasImage`. */
@@ -191,6 +191,13 @@ export interface Engine {
   readonly networks?: NetworkStore;
   /** Only if the driver supports the field `volumes`. */
   readonly volumes?: VolumeStore;
+}
+
+export interface RunningTrial {
+  pid: number;
+  exited: AbortSignal;
+  /** Returns the end of its output so far. */
+  output(): string;
 }
 
 /** An engine with images, networks and volumes. */

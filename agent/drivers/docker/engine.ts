@@ -16,7 +16,7 @@ import { isAtLeast } from '#plan/apps/instances/engine-api.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import type { BesideResult, FileMount, UnitNetwork } from '#plan/core/unit.ts';
-import type { Clock, ContainerEngine, Log, Output, Unit, UnitSpec } from '#platform/ports.ts';
+import type { Clock, ContainerEngine, Log, Output, RunningTrial, Unit, UnitSpec } from '#platform/ports.ts';
 import { apiVersionOf, dockerClient, type EngineSocket, forgetApiVersion } from './client.ts';
 import { DataRoot } from './data-root.ts';
 import {
@@ -625,11 +625,7 @@ export class DockerEngine implements ContainerEngine {
     return this.oneShots.runBeside(spec, signal);
   }
 
-  async runTrial(
-    id: string,
-    spec: UnitSpec,
-    observe: (pid: number, exited: AbortSignal) => Promise<void>,
-  ): Promise<void> {
+  async runTrial(id: string, spec: UnitSpec, observe: (trial: RunningTrial) => Promise<void>): Promise<void> {
     const app = await this.#inspect(id);
     if (app) await this.oneShots.runTrial(await withoutDeleted(spec, app.Config.Labels), observe);
   }

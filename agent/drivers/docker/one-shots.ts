@@ -1,7 +1,7 @@
 // Containers that run once: dumps, loads and hooks of an order, builds, trials, and commands beside an app.
 // Guarantees: except with `runAs`, each passes the checks of an app's container. Docker keeps none of its output. It is
 // removed with its unnamed volumes.
-import { type Duplex, finished } from 'node:stream';
+import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
 import type { OneShots, OneShotStreams } from '#agent/core/driver.ts';
 import { outputStreams } from '#api/debug-protocol.ts';
@@ -9,7 +9,7 @@ import { networkFiles } from '#model/apps/joins.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BesideResult } from '#plan/core/unit.ts';
-import type { UnitSpec } from '#platform/ports.ts';
+import type { RunningTrial, UnitSpec } from '#platform/ports.ts';
 import { imageVolumesOf, labelNames, orderOf } from './container-spec.ts';
 import { engineError, failedTo, statusOf } from '#agent/drivers/docker/api/errors.ts';
 import { connectedRun } from './exec.ts';
@@ -83,7 +83,7 @@ export class DockerOneShots implements OneShots {
     }
   }
 
-  async runTrial(spec: UnitSpec, observe: (pid: number, exited: AbortSignal) => Promise<void>): Promise<void> {
+  async runTrial(spec: UnitSpec, observe: (trial: RunningTrial) => Promise<void>): Promise<void> {
     const remove = (): Promise<void> => this.#remove((order) => order === spec.order);
     const exited = new AbortController();
     let socket: Duplex | undefined;
@@ -92,8 +92,16 @@ export class DockerOneShots implements OneShots {
     try {
       const started = await this.#start(spec, this.#options);
       ({ socket } = started);
-      finished(socket.resume(), { writable: false }, () => exited.abort());
-      await observe((await started.container.inspect()).State.Pid, exited.signal);
+      let printed = Buffer.alloc(0);
+      const end = (): void => exited.abort();
+      connectedRun(socket, started.container, false)
+        .output((_stream, bytes) => {
+          printed = Buffer.concat([printed, bytes]).subarray(-keptErrorBytes);
+          return Promise.resolve();
+        })
+        .then(end, end);
+      const { Pid: pid } = (await started.container.inspect()).State;
+      await observe({ pid, exited: exited.signal, output: () => printed.toString() });
     } catch (thrown) {
       throw engineError(thrown, `run a trial of ${spec.labels.service}`);
     } finally {

@@ -134,7 +134,7 @@ export class SimulatedDocker {
       remove: (id) => pass('remove', () => this.#remove(this.#mine(id, identity))),
       runTrial: (_id, spec, observe) => {
         this.trials.push(spec);
-        return observe(trialPid, new AbortController().signal);
+        return observe({ pid: trialPid, exited: new AbortController().signal, output: () => '' });
       },
       networks: {
         ensure: (service, hasIpv6, range) =>

@@ -212,14 +212,75 @@ test('a new MariaDB gets no write through a socket in a bind mount, and the prev
   assert.equal(await writtenDatabases(), 1);
 });
 
-test('with a mount that can have no overlay, a database starts without a trial, and a new one is stopped', async () => {
-  await must('mkdir -p /srv/mounted/below; mount -t tmpfs tmpfs /srv/mounted/below');
+/** Applies a service, and checks that its start is refused for this cause. */
+async function assertUnchecked(service: Manifest, cause: RegExp): Promise<void> {
+  await cluster.first.write('/tmp/service.json', JSON.stringify({ kind: 'Service', ...service }));
+  const { code, stderr, stdout } = await cluster.first.run(
+    `photoncloud-ctl apply -f /tmp/service.json --allow-host-access ${wait}`,
+  );
+  assert.notEqual(code, 0);
+  assert.match(stdout + stderr, cause);
+  assert.match(stdout + stderr, /volume start-unchecked/);
+}
+
+test('with a mount that can have no overlay, only the previous revision starts without a decision', async () => {
+  await must('mkdir -m 777 /srv/mounted /srv/mounted/below; mount -t tmpfs tmpfs /srv/mounted/below');
   const server = (directory: string) =>
-    serverOf('mounted', directory, {}, [{ source: '/srv/mounted', target: '/mounted' }]);
+    serverOf('mounted', directory, withSocketIn('/mounted'), [{ source: '/srv/mounted', target: '/mounted' }]);
   await apply(server('old'), wait);
   await recorded('mounted/0');
+  await startCaller('--network none --volume /srv/mounted:/sockets', [writeTo('/sockets')]);
+  await assertUnchecked(server('new'), /showed no database: .*\/srv\/mounted/);
+  assert.equal(await must('ls /var/lib/docker/volumes/mounted-data/_data'), 'old');
+
+  await must(`photoncloud-ctl rollout undo mounted ${wait}`);
+  await must(`docker kill ${containerOf('mounted')}`);
+  await awaitFurtherWrites();
+
+  const container = await must(`echo ${containerOf('mounted')}`);
+  await must(`docker exec ${container} mv ${data}/old ${data}/moved; docker kill ${container}`);
+  await waitFor('the hold', async () =>
+    (await cluster.first.run('photoncloud-ctl problems')).stdout.includes('volume start-unchecked mounted/0'),
+  );
+  assert.equal(await must('ls /var/lib/docker/volumes/mounted-data/_data'), 'moved');
+  assert.equal(await writtenDatabases(), 1);
+});
+
+test('a database without a socket in its bind mounts is updated, even if they can have no overlay', async () => {
+  await must('mkdir -p /srv/media/below; mount -t tmpfs tmpfs /srv/media/below');
+  const server = (hostname: string) => serverOf('media', 'db', { hostname }, [{ source: '/srv/media', target: '/m' }]);
+  await apply(server('first'), wait);
+  await recorded('media/0');
+  await apply(server('second'), wait);
+});
+
+test('if the entrypoint needs the network, an update waits for one decision, and a new database is still stopped', async () => {
+  const command = ['sh', '-ec', 'grep -q eth0 /proc/net/dev || { echo no network; exit 1; }; exec "$@"', 'sh'];
+  const args = ['docker-entrypoint.sh', 'postgres'];
+  const run = { command, args, external_networks: [{ name: 'proxy', aliases: ['online'] }] };
+  const server = (directory: string, hostname: string) => serverOf('online', directory, { ...run, hostname });
+  await apply(server('old', 'first'), wait);
+  await recorded('online/0');
+  await startCaller('--network proxy', [writeTo('online')]);
+  await assertUnchecked(server('old', 'second'), /it exited; last output: no network/);
+
+  await must('photoncloud-ctl volume start-unchecked online');
+  await awaitFurtherWrites();
+  await apply(server('old', 'third'), wait);
+  await apply(server('new', 'third'));
+  await untilHeld('online');
+});
+
+test('a server that ignores imported data creates no database', async () => {
+  const mount = { source: '/srv/imported', target: data };
+  await must('mkdir -m 777 /srv/imported');
+  await must(`docker run --rm --user postgres --volume /srv/imported:/data ${postgres(15)} initdb /data/old`);
+  const server = (directory: string) => serverOf('imported', directory, { ...withSocketIn(data), volumes: [mount] });
   await apply(server('new'));
-  await untilHeld('mounted');
+  await untilHeld('imported');
+  assert.equal(await must('ls /srv/imported'), 'old');
+
+  await recorded('imported/0');
   await apply(server('old'), wait);
 });
 

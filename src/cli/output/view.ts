@@ -8,7 +8,7 @@ import type { ListedRecord } from '#ops/records/get.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
 import type { ClusterStatus } from '#plan/explain/status/status.ts';
 import { missingCopies } from '#plan/volumes/copies.ts';
-import { hasNewDatabase } from '#plan/volumes/database-ids.ts';
+import { isHeldForDatabase } from '#plan/volumes/database-ids.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Terminal } from '#platform/terminal.ts';
 import { type TableRecord, recordTable, type View } from './columns.ts';
@@ -22,7 +22,7 @@ const shownKinds: Partial<Record<Kind, Kind[]>> = {
 };
 
 const awaitsDecision = (instance: RecordByKind['instance']): boolean =>
-  desiredOf(instance) === 'running' && (hasNewDatabase(instance) || missingCopies(instance).length > 0);
+  desiredOf(instance) === 'running' && (isHeldForDatabase(instance) || missingCopies(instance).length > 0);
 
 /** Returns the view that these records give; those of other kinds are ignored. */
 export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): View {

@@ -1,5 +1,5 @@
-// volume list|show|bind|release|start-empty|delete: shows where data is and what uses it, lets instances start without
-// it, or deletes it.
+// volume list|show|bind|release|start-empty|start-unchecked|delete: shows where data is and what uses it, lets
+// instances start without it, or deletes it.
 import type { Command } from '@commander-js/extra-typings';
 import { changingFilesNote } from '#model/backups/words.ts';
 import { bytesText } from '#model/core/bytes.ts';
@@ -65,6 +65,12 @@ export function addVolumeCommands(program: Command): void {
             `The last backup of the previous data is ${last}. Until it expires: photoncloud-ctl backup restore ${slots} ${last}\n`,
           );
       },
+    );
+  });
+  volume.command('start-unchecked <slots>').run(async (context, slots) => {
+    const allowed = await context.ops.startUnchecked({ slots });
+    printText(context, allowed, () =>
+      allowed.slots.map((slot) => `${slot} may now start even if its trial shows no database\n`).join(''),
     );
   });
   volume

@@ -121,6 +121,7 @@ const rows: readonly Row[] = [
   ['volume move * --cancel', 'cancel the move of $1', (name) => run('cancelMove', { name }, 'the data stays where it was')],
   ['volume release *', 'start $1 without its data', (slot) => run('releaseVolumes', { slots: [slot] }, 'its next instance may start on any node, with empty volumes')],
   ['volume start-empty *', 'start $1 empty', (slots) => run('startEmpty', { slots }, 'the app starts without its missing data')],
+  ['volume start-unchecked *', 'start $1 without a check', (slots) => run('startUnchecked', { slots }, 'a new database may get calls before the node stops it')],
   ['volume bind * * --machine-is-off', 'bind $1 to $2', (slot, node) => run('bindVolume', { slot, node, machineIsOff: true }, `it starts only on this node, with the data there. ${offNote}`)],
   ['volume bind * *', 'bind $1 to $2', (slot, node) => run('bindVolume', { slot, node }, 'it starts only on this node, with the data there')],
   ['volume choose * --node *', 'continue with the copy on $2', (name, node) => run('chooseVolume', { name, node, confirm: true }, 'the app loses what it has written to the current copy since')],

@@ -1297,6 +1297,18 @@ export interface KnownDatabase {
    * Set if it last started as a standby, or as a member of a Galera cluster.
    */
   standby?: boolean;
+  /**
+   * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+   */
+  revision?: string;
+  /**
+   * Set if its server last had a Unix socket in a volume or a bind mount.
+   */
+  socket?: boolean;
+  /**
+   * Set by `volume start-unchecked`: the app also starts if its trial shows no database.
+   */
+  start_unchecked?: boolean;
 }
 /**
  * What it runs. With `spec_id`, the store omits it; `photoncloud-ctl get` shows that of the RunSpec.

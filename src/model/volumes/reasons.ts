@@ -159,6 +159,15 @@ export const volumeReasons = {
       `return to the previous database: photoncloud-ctl rollout undo ${service}, or deploy the previous image, mounts and settings. To continue without the previous data instead: photoncloud-ctl volume start-empty ${slot}`,
     'critical',
   ),
+  /** `problem`: why the trial has shown no database. `output`: its last line. */
+  database_unchecked: row(
+    { slot: 'text', problem: 'text', output: 'text?' },
+    ({ output, problem }) =>
+      `it was not started: it could open a new database, and get calls through a socket or a shared network. Its trial without a network showed no database: ${problem}${output === undefined ? '' : `; last output: ${output}`}`,
+    ({ service }, { slot }) =>
+      `correct the service, or return to the previous revision: photoncloud-ctl rollout undo ${service}. If a trial cannot work for this service, allow its starts without one: photoncloud-ctl volume start-unchecked ${slot}`,
+    'critical',
+  ),
   /** `volume`: its name or path. */
   copy_diverged: row(
     { volume: 'text', node: 'text' },

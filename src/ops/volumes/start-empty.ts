@@ -19,7 +19,7 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { withMissingPaths } from '#plan/install/recovery/total-loss.ts';
 import { copiesOf, uncheckedCopy } from '#plan/volumes/copy-ids.ts';
 import { isOnlyRead, missingCopies, startingWithout } from '#plan/volumes/copies.ts';
-import { acceptingNextDatabase, hasNewDatabase } from '#plan/volumes/database-ids.ts';
+import { acceptingNextDatabase, isHeldForDatabase } from '#plan/volumes/database-ids.ts';
 import { backupOf } from '#plan/moves/restore-request.ts';
 
 /** The volumes that are no longer expected on a node. */
@@ -46,7 +46,7 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
   const instances = [...(tables.instances.get(service)?.values() ?? [])].map(({ record }) => record);
   const waiting = instances.filter(
     (one) =>
-      (slot === undefined || String(one.slot) === slot) && (missingCopies(one).length > 0 || hasNewDatabase(one)),
+      (slot === undefined || String(one.slot) === slot) && (missingCopies(one).length > 0 || isHeldForDatabase(one)),
   );
   const [first] = waiting;
   const backups = tables.backups.get(service)?.values() ?? [];
@@ -64,7 +64,7 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
     throw new PhotonError('invalid_argument', `several slots of ${service} lack their data`, {
       expected: `SERVICE/SLOT, such as ${service}/${first.slot}`,
     });
-  if (hasNewDatabase(first)) return acceptNewDatabase(context, tables, first);
+  if (isHeldForDatabase(first)) return acceptNewDatabase(context, tables, first);
   const { instance_id: id, node_id: node } = first;
   const assignment = tables.assignments.get(service)?.get(keyOf(context.clusterId, 'assignment', node, service, id));
   const volumes = missingCopies(first).filter((source) => copiesOf(assignment?.record).has(source));

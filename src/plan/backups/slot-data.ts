@@ -12,7 +12,7 @@ import { hostAccessOf } from '#plan/grants/host-access.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { grantWait, startWait } from '#plan/apps/services/grants.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { hasNewDatabase } from '#plan/volumes/database-ids.ts';
+import { isHeldForDatabase } from '#plan/volumes/database-ids.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
 import { orderAppOf, type OrderApp } from './dumps.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
@@ -133,7 +133,7 @@ export function approachOf(
     [before, after, dump].some((command) => command?.length) || (isDump && kindOfImage(assignment.run) !== undefined);
   const instance = context.snapshot.tables.instances.get(service.name)?.get(assignment.instance_id)?.record;
   // Its backup would be the newest one, and displace those of the previous database.
-  if (task === 'backup' && hasNewDatabase(instance)) return { problem: 'it has started on a new database' };
+  if (task === 'backup' && isHeldForDatabase(instance)) return { problem: 'it may have started on a new database' };
   const { state = 'starting' } = instance ?? {};
   const isUsable = needsApp ? state === 'ready' : state !== 'starting';
   if (task === 'backup' && (!isUsable || assignment.desired !== 'running'))

@@ -20,6 +20,17 @@ export function acceptsNextDatabase({ databases = [] }: Pick<Volume, 'databases'
   return databases.some(({ id, volume }) => id === anyDatabase && volume === undefined);
 }
 
+/** Checks whether a slot also starts if its trial shows no database. */
+export function startsUnchecked({ databases = [] }: Pick<Volume, 'databases'>): boolean {
+  return databases.some((database) => database.start_unchecked);
+}
+
+/** Returns the record of a slot that also starts if its trial shows no database. */
+export function startingUnchecked(record: Volume): Volume {
+  const databases = (record.databases ?? []).map((database) => ({ ...database, start_unchecked: true }));
+  return withDatabases(record, databases);
+}
+
 export function withDatabases<R extends Assignment | Volume>(record: R, databases: readonly KnownDatabase[]): R {
   const { databases: _databases, ...rest } = record;
   return { ...rest, ...(databases.length > 0 && { databases }) } as R;
@@ -61,25 +72,30 @@ export function withReportedDatabases<R extends Assignment | Volume>(
   // An instance from before a decision must not use it up.
   const isUsedUp = (database: KnownDatabase): boolean =>
     database.id === anyDatabase && (assignment.databases ?? []).some((assigned) => sameJson(assigned, database));
-  const seen = reported.filter(({ id }) => id !== anyDatabase);
+  const decided = startsUnchecked(record) && { start_unchecked: true };
+  const seen = reported
+    .filter(({ id }) => id !== anyDatabase)
+    .map(({ start_unchecked: _onlyByUsers, ...database }) => ({ ...database, ...decided }));
   const others = (record.databases ?? []).filter(
     (database) => !isUsedUp(database) && !seen.some(({ id }) => id === database.id),
   );
   return withDatabases(record, [...others, ...seen].slice(-mostDatabases));
 }
 
-/** Checks whether an agent holds an instance because of a new database. */
-export function hasNewDatabase(instance: Pick<ServiceInstance, 'reason_code'> | undefined): boolean {
-  return instance?.reason_code === 'database_new';
+/** Checks whether an agent holds an instance, because it opens a new database or might do so. */
+export function isHeldForDatabase(instance: Pick<ServiceInstance, 'reason_code'> | undefined): boolean {
+  return instance?.reason_code === 'database_new' || instance?.reason_code === 'database_unchecked';
 }
 
-/** Checks whether an instance is still held, although its slot has accepted a new database since, or expects none. */
+/** Checks whether an instance is still held, although a user has decided since, or its slot expects no database. */
 export function awaitsMadeDecision(
   tables: Tables,
   instance: ServiceInstance,
   assignment: Assignment | undefined,
 ): boolean {
-  if (!hasNewDatabase(instance) || !assignment?.databases || acceptsNextDatabase(assignment)) return false;
+  if (!isHeldForDatabase(instance) || !assignment?.databases || acceptsNextDatabase(assignment)) return false;
   const record = recordOf(tables, assignment);
-  return record !== undefined && (!record.databases || acceptsNextDatabase(record));
+  if (!record) return false;
+  const isAllowed = instance.reason_code === 'database_unchecked' && startsUnchecked(record);
+  return isAllowed || !record.databases || acceptsNextDatabase(record);
 }

@@ -3,7 +3,7 @@
 // database, or listens without any. No app is stopped while its entrypoint still creates or converts a database.
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, KnownDatabase } from '#model/core/generated.ts';
-import { normalizePath } from '#model/core/path.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { dataVolumes, replicatedVolumeOf, runOfSlot, volumeOfSlot } from '#model/volumes/mounts.ts';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
@@ -21,27 +21,64 @@ export function mayUseDatabase({ databases, job, run }: Assignment): boolean {
   return databases !== undefined || dataVolumes(run).length > 0 || run.image_volumes !== undefined;
 }
 
-/** Returns the volume with a path of the app; undefined if the path is in the container's own files. */
-function volumeWith({ assignment: { run, slot }, unit }: Work, path: string): string | undefined {
+/** A directory in a volume. `source`: the name or path of the volume. `path`: from its top. */
+export interface VolumePlace {
+  source: string;
+  path: string;
+}
+
+/** Returns where a path of the app is; undefined if it is in the container's own files. */
+function placeOf({ assignment: { run, slot }, unit }: Work, path: string): VolumePlace | undefined {
   const imageVolumes = (unit.known && unit.value?.imageVolumes) || [];
   for (let parent = path; parent !== ''; parent = parent.slice(0, Math.max(0, parent.lastIndexOf('/')))) {
     const mount = dataVolumes(runOfSlot(run, slot)).find(({ target }) => normalizePath(target) === parent);
-    if (mount) return mount.source;
-    const ofImage = volumeOfSlot(volumeAt(run?.image_volumes ?? '', parent), slot);
-    if (imageVolumes.includes(ofImage)) return ofImage;
+    const source = mount?.source ?? volumeOfSlot(volumeAt(run?.image_volumes ?? '', parent), slot);
+    if (mount || imageVolumes.includes(source)) return { source, path: path.slice(parent.length) };
   }
   return undefined;
 }
+
+const volumeWith = (work: Work, path: string): string | undefined => placeOf(work, path)?.source;
+
+/**
+ * Returns where a stopped app should have its database: at the path of the last recorded one, or without a record
+ * anywhere in its volumes. `seenAt`: the path for the app. Returns undefined if the recorded path is incomplete.
+ */
+export function databasePlacesOf(work: Work): (VolumePlace & { seenAt: string })[] | undefined {
+  const { databases, run } = work.assignment;
+  const recorded = databases?.findLast(({ id }) => id !== anyDatabase)?.path;
+  if (databases && (!recorded?.startsWith('/') || recorded.includes('?'))) return undefined;
+
+  const paths = recorded === undefined ? dataVolumes(run).map(({ target }) => normalizePath(target)) : [recorded];
+  return paths.flatMap((seenAt) => {
+    const place = placeOf(work, seenAt);
+    return place ? { ...place, seenAt } : [];
+  });
+}
+
+/** Checks whether a server has a Unix socket that other containers or the machine may see. */
+function hasSharedSocket({ assignment }: Work, { socketDirectories = [] }: FoundDatabase): boolean {
+  const mounts = (assignment.run?.volumes ?? []).filter(({ read_only: isReadOnly }) => !isReadOnly);
+  const targets = mounts.map(({ target }) => withoutVarRun(normalizePath(target)));
+  return socketDirectories.some(
+    (directory) => directory === 'unknown' || targets.some((target) => isWithin(withoutVarRun(directory), target)),
+  );
+}
+
+/** In most images, `/var/run` is a symlink to `/run`. */
+export const withoutVarRun = (path: string): string => path.replace(/^\/var\/run(?=\/|$)/, '/run');
 
 /** An app chooses the path, and users read it beside commands. */
 const shownPath = (path: string): string => path.replaceAll(/[^\w./-]/g, '?').slice(-200);
 
 /** Returns those of the databases that last: on a disk, and in a volume. */
 function inVolumes(work: Work, databases: readonly FoundDatabase[]): KnownDatabase[] {
-  return databases.slice(0, mostDatabases).flatMap(({ id, isInMemory, isStandby, path }) => {
+  return databases.slice(0, mostDatabases).flatMap((database) => {
+    const { id, isInMemory, isStandby, path } = database;
     const volume = volumeWith(work, path);
     if (volume === undefined || isInMemory) return [];
-    return { id, volume, path: shownPath(path), ...(isStandby && { standby: true }) };
+    const socket = hasSharedSocket(work, database);
+    return { id, volume, path: shownPath(path), ...(isStandby && { standby: true }), ...(socket && { socket }) };
   });
 }
 
@@ -102,6 +139,13 @@ export function whyHeld(work: Work): Reason | undefined {
   });
 }
 
+/** Returns why a stopped app does not start, although no new database was seen. */
+export function whyUnchecked({ assignment: { service, slot = 0 }, memory }: Work): Reason | undefined {
+  const { output, problem } = memory.databases?.unchecked ?? {};
+  if (problem === undefined) return undefined;
+  return reasonOf('database_unchecked', { slot: `${service}/${slot}`, problem, output });
+}
+
 /** Returns why the agent stops a running app. Otherwise it would work on its new database, and call others. */
 export function whyStoppedForDatabase(work: Work): Reason | undefined {
   return work.memory.databases?.isServing ? whyHeld(work) : undefined;
@@ -139,20 +183,22 @@ export function replacesDatabase(work: Work): boolean {
   return !replaced.standby || work.memory.databases?.isServing === true;
 }
 
-/**
- * Checks whether the agent tries a container before each start. The slot needs a record: in the layer of a trial, the
- * files of a database no longer show that they are older.
- */
+/** Checks whether the agent tries a container before each start. A database server needs no record for that. */
 export function hasTrials(work: Work): boolean {
   const { databases, run } = work.assignment;
-  if (!work.memory.databases || !databases || !run) return false;
-  return abilitiesOf(run).isContainer && !acceptsAny(work);
+  if (!work.memory.databases || !run || !abilitiesOf(run).isContainer || acceptsAny(work)) return false;
+  return databases !== undefined || holdsDatabase({ run });
 }
 
 /** Returns the databases to record for the slot; undefined if the agent knows none yet. */
 export function databasesToReport(work: Work): KnownDatabase[] | undefined {
-  const { inUse = [], isServing, older = [] } = work.memory.databases ?? {};
-  if (!isServing) return undefined;
-  const found = inVolumes(work, newDatabaseOf(work) ? older : inUse);
+  const { inUse = [], isServing, older = [], tried } = work.memory.databases ?? {};
+  if (!isServing && tried === undefined) return undefined;
+
+  const { revision } = work.assignment;
+  const found =
+    isServing && !newDatabaseOf(work)
+      ? inVolumes(work, inUse).map((database) => ({ ...database, ...(revision !== undefined && { revision }) }))
+      : inVolumes(work, older);
   return found.length > 0 ? found : undefined;
 }

@@ -235,7 +235,7 @@ interface Reported {
 export function reportedDataWrites(tables: ClusterTables, reported: Reported, nowMs: number): RecordWrite[] {
   const { after, assignment } = reported;
   const { job, node_id: node, service, slot } = assignment.record;
-  if (job || slot === undefined || (!after.copies && !after.written_volumes)) return [];
+  if (job || slot === undefined || (!after.copies && !after.written_volumes && !after.databases)) return [];
   const key = keyOf(tables.clusterId, 'volume', service, String(slot));
   const found = tables.volumes.get(service)?.get(String(slot));
   const own = tables.invalid.has(key) ? undefined : withImageVolumes(tables, reported, found?.record, nowMs);

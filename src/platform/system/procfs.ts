@@ -174,6 +174,9 @@ interface KernelSocket {
 }
 const states = { established: '01', listening: '0A' } as const;
 
+/** `__SO_ACCEPTCON`, in the table of Unix sockets. */
+const listensFlag = '00010000';
+
 const readWhole = (file: string): string => readFileSync(file, 'utf8');
 
 /** Sockets of all users in the network namespace of a process. */
@@ -341,6 +344,18 @@ function listenersOfAll(pids: readonly number[]): KernelListener[] {
   const isOnlyV6 = ({ address, port }: KernelListener): boolean =>
     address === '::' && others.some((one) => one.port === port && !one.address.includes(':'));
   return own.map((one) => (isOnlyV6(one) ? { ...one, address: '::1' } : one));
+}
+
+/** The paths at which a process listens with a Unix socket, as it has given them. */
+export function unixListenersOf(pid: number): string[] {
+  const sockets = new Set(socketsOf(pid));
+  if (sockets.size === 0) return [];
+  const rows = (unlessThrown(() => readBeginning(`/proc/${pid}/net/unix`)) ?? '').split('\n').slice(1);
+  return rows.flatMap((row) => {
+    const [, , , flags, , , inode, ...path] = row.trim().split(/ +/);
+    const isAbstract = path[0]?.startsWith('@') ?? true;
+    return flags === listensFlag && sockets.has(`socket:[${inode}]`) && !isAbstract ? path.join(' ') : [];
+  });
 }
 
 function socketsOf(pid: number): string[] {

@@ -81,6 +81,13 @@ export const dataTexts: CommandTexts = {
     examples: { 'Accept the loss of a volume': 'volume start-empty shop-db' },
     guides: ['recover-volumes'],
   },
+  'volume start-unchecked': {
+    summary: 'start a database although its trial fails',
+    text: 'Let a service start from now on, even if the trial before its start does not show which database it opens. The node still stops a new database, but a call through a socket or a shared network may reach that first.',
+    args: { slots: 'SERVICE or SERVICE/SLOT' },
+    examples: { 'Allow a database whose entrypoint needs the network': 'volume start-unchecked shop-db' },
+    guides: ['volumes'],
+  },
   backup: {
     summary: 'back up and restore volumes and databases',
     text: 'Add a target once: the volumes of all services are then backed up at once, and daily. `explain backup-schedule` shows how to change the time and the retention. For the configuration of the cluster, see `cluster backup`.',

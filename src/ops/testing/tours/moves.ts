@@ -49,6 +49,7 @@ export const tour: Tour = async (ops, context) => {
   assert.equal((await settle(context, collect(ops.waitMove(context, { move: id })))).result.outcome, 'done');
 
   await assert.rejects(ops.startEmpty(context, { slots: 'db' }), /no instance of db reports missing data/);
+  await assert.rejects(ops.startUnchecked(context, { slots: 'db' }), /no node has seen a database of db/);
   await assert.rejects(ops.startEmpty(context, { slots: '/srv/a' }), /no restore of the cluster waits for \/srv\/a/);
   const [ids, copies] = [
     { service: 'mail', instance_id: 'mail-0', node_id: 'n3', slot: 0 },

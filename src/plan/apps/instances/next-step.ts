@@ -44,9 +44,9 @@ import { frozenReason, shutdownCause } from './outage.ts';
 import { containerNetworkOf, controlAddress, needsMesh, portOf } from '#plan/network/addresses/service-addresses.ts';
 import { instanceKey, type NodeAction, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { needsUser, processUserOf } from '#plan/grants/process-users.ts';
-import { whyHeld } from '#plan/volumes/new-database.ts';
+import { whyHeld, whyUnchecked } from '#plan/volumes/new-database.ts';
 import { driverOff } from './local-instances.ts';
-import { isExposed, isTrialDue, trialLimitMs, trialSpecOf } from './trial.ts';
+import { exposureOf, isTrialDue, trialSpecOf } from './trial.ts';
 
 /**
  * Failed starts before a broken unit is replaced. A new unit could fail for the same reason, so this must not happen
@@ -188,8 +188,8 @@ function stepsTowardsRunning(at: Position): Steps {
       if (remainingMs <= trialAheadMs && isTrialDue(work, unit)) return trialSteps(at, unit);
       if (why !== undefined && remainingMs > 0)
         return blocked(reasonOf('crashed', { problem: why, failures: crash?.failures }), remainingMs);
-      const unconfined = filterGate(snapshot, work.assignment) ?? closingGate(snapshot, work);
-      if (unconfined) return blocked(unconfined);
+      const gate = whyUnchecked(work) ?? filterGate(snapshot, work.assignment) ?? closingGate(snapshot, work);
+      if (gate) return blocked(gate);
       const reason =
         work.memory.halted === undefined
           ? (why ?? 'it has exited')
@@ -204,7 +204,7 @@ function stepsTowardsRunning(at: Position): Steps {
 
 function firstStart(at: Position, unit: Unit, reason: string): Steps {
   if (isTrialDue(at.work, unit)) return trialSteps(at, unit);
-  const gate = startGate(at);
+  const gate = whyUnchecked(at.work) ?? startGate(at);
   return gate
     ? at.blocked(gate)
     : { actions: [{ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: false, reason }], blocked: [] };
@@ -218,8 +218,7 @@ function trialSteps(at: Position, unit: Unit): Steps {
     kind: 'try_unit',
     unit,
     spec: trialSpecOf(unitSpecOf(snapshot, work, undefined)),
-    isExposed: isExposed(snapshot, work.assignment),
-    limitMs: trialLimitMs(work.assignment),
+    exposure: exposureOf(snapshot, work.assignment),
     reason: 'it could open a new database',
   };
   return { actions: [trial], blocked: [] };

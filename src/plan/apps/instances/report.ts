@@ -63,7 +63,7 @@ import { localCallsProblem } from '#plan/network/firewall/local-path.ts';
 import { filterFailureOf, filterGate, filterProblem } from '#plan/network/firewall/updates.ts';
 import { trustedHere } from '#plan/certificates/trust-bundle.ts';
 import { divergedCopies, reportedMarks } from '#plan/volumes/marks.ts';
-import { isClosed, whyHeld } from '#plan/volumes/new-database.ts';
+import { isClosed, whyHeld, whyUnchecked } from '#plan/volumes/new-database.ts';
 import { secondWriterProblems } from '#plan/volumes/refuse-start.ts';
 import { caddyAddressesOf } from '#model/ingress/routes.ts';
 
@@ -97,7 +97,7 @@ export function instanceVerdictOf(
   }
   const { endedWith, watch } = work.memory;
   if (record.state === 'draining' || watch === 'undecided') return kept;
-  const held = whyHeld(work);
+  const held = whyHeld(work) ?? whyUnchecked(work);
   if (held) return unhealthy(held);
   // A compose file that declares a port describes a server. As completed, it would replace a working one.
   const isServer = work.assignment.mesh.every_port === true && listens(work.assignment);

@@ -6,9 +6,10 @@ import type { Assignment } from '#model/core/generated.ts';
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
-import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import type { Exposure, FoundDatabase, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { Unit, UnitSpec } from '#plan/core/unit.ts';
 import { holdsDatabase } from '#plan/volumes/database-detection.ts';
+import { anyDatabase, startsUnchecked } from '#plan/volumes/database-ids.ts';
 import { hasFurtherAddresses, hasTrials } from '#plan/volumes/new-database.ts';
 
 /** The options that a trial has too. The others need a network, or connect it with other programs or the machine. */
@@ -18,8 +19,11 @@ const keptOptions: ReadonlySet<string> = new Set(
   ),
 );
 
-/** How long a trial may take to open a database. Its entrypoint may wait for the network, and the app is down meanwhile. */
-const limitsMs = { server: 30_000, other: 10_000 };
+/**
+ * How long a trial may take to open a database. Its entrypoint may wait for the network, and the app is down meanwhile.
+ * `required`: if the app does not start without the result.
+ */
+const limitsMs = { server: 30_000, other: 10_000, required: 120_000 };
 
 /** Checks whether the next start of a stopped unit must wait for a trial. */
 export function isTrialDue(work: LocalInstance, unit: Unit | undefined): boolean {
@@ -28,23 +32,44 @@ export function isTrialDue(work: LocalInstance, unit: Unit | undefined): boolean
 
 const mountsOf = ({ run, slot }: Assignment) => runOfSlot(run, slot)?.volumes ?? [];
 
-/** Checks whether calls could reach an app on a path that the node's firewall does not close before its start. */
-export function isExposed({ assignments }: NodeSnapshot, own: Assignment): boolean {
+/** Returns how calls could reach an app on a path that the node's firewall does not close before its start. */
+export function exposureOf({ assignments }: NodeSnapshot, own: Assignment): Exposure | undefined {
   const { ipc, join, network } = own.run ?? {};
-  if (network === 'host' || ipc === 'host' || join || hasFurtherAddresses(own)) return true;
+  if (network === 'host' || ipc === 'host' || join || hasFurtherAddresses(own)) return 'shared';
 
   const written = mountsOf(own).flatMap(({ read_only: isReadOnly, source }) => (isReadOnly ? [] : source));
-  // Any process of the machine may use a socket there.
-  if (written.some((source) => source.startsWith('/'))) return true;
-
   const others = assignments.filter(({ service, slot }) => service !== own.service || slot !== own.slot);
-  return others.some(
+  const isShared = others.some(
     (other) =>
       other.run?.join?.service === own.service || mountsOf(other).some(({ source }) => written.includes(source)),
   );
+  if (isShared) return 'shared';
+  return written.some((source) => source.startsWith('/')) ? 'bind_mount' : undefined;
 }
 
-export function trialLimitMs({ run }: Assignment): number {
+/**
+ * Checks whether an app must stay stopped if its trial shows no database. It may start if its database has had no
+ * caller past the firewall, or if nothing has changed: a crash or a reboot must not leave it down.
+ * `stored`: the databases at the place of the slot's last one; undefined if the agent cannot look there.
+ */
+export function isTrialRequired(
+  { databases = [], revision }: Assignment,
+  { exposure, stored, unit }: { exposure: Exposure; stored: readonly FoundDatabase[] | undefined; unit: Unit },
+): boolean {
+  if (startsUnchecked({ databases })) return false;
+  if (exposure === 'bind_mount' && !databases.some(({ socket }) => socket)) return false;
+
+  const hasRun = unit.state === 'exited' || databases.some((database) => database.revision === revision);
+  if (!hasRun) return true;
+
+  const last = databases.findLast(({ id }) => id !== anyDatabase);
+  // A standby without its directory clones its primary.
+  if (!last || last.standby || !stored) return false;
+  return !stored.some((found) => databases.some(({ id }) => id === found.id || id === anyDatabase));
+}
+
+export function trialLimitMs({ run }: Assignment, isRequired: boolean): number {
+  if (isRequired) return limitsMs.required;
   return run && holdsDatabase({ run }) ? limitsMs.server : limitsMs.other;
 }
 

@@ -145,7 +145,7 @@ function classifyPlace(managed: ManagedService, view: InstanceView, node: Node):
   if (awaitsAbandonedCopy(managed.context.snapshot.tables, view.record, view.assignment?.record))
     return { state: 'unstartable', cause: 'it waits for data that no record expects' };
   if (awaitsMadeDecision(managed.context.snapshot.tables, view.record, view.assignment?.record))
-    return { state: 'unstartable', cause: 'its slot accepts a new database now' };
+    return { state: 'unstartable', cause: 'a user has decided about its database' };
   if (managed.slotNodes) {
     const own = managed.slotNodes.get(view.record.slot ?? -1) ?? id;
     return own === id ? current : { state: 'misplaced', cause: `its slot belongs to node ${own}` };

@@ -94,7 +94,7 @@ export function progressOf(target: Target, observed: Observed): Progress {
       ...(update && { advice: adviceOn(update.type, {}, update.details) }),
     };
   }
-  const lasting = ['not_restarted', 'post_start_failed', 'database_new'];
+  const lasting = ['not_restarted', 'post_start_failed', 'database_new', 'database_unchecked'];
   const ended = instances.find((one) => lasting.includes(one.reason_code ?? '') && !isOther(one, status));
   if (ended) return failedProgressOf(ended, counts);
   if (rollout?.canary && observed.replicas !== 0) {

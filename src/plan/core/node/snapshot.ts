@@ -187,6 +187,8 @@ export interface FoundDatabase {
   isStandby: boolean;
   /** Whether it is on a tmpfs, and so ends with its container or its machine. */
   isInMemory: boolean;
+  /** The directories in which its server has a Unix socket; `unknown` for one that only a symlink names. */
+  socketDirectories?: readonly string[];
 }
 
 /** The databases of one run of an app. */
@@ -205,6 +207,20 @@ export interface DatabaseView {
   decisions?: readonly KnownDatabase[];
   /** The `runKey` of the stopped unit whose next start has had its trial. */
   tried?: string | undefined;
+  /** Set if the app must not start, because its trial has shown no database. */
+  unchecked?: FailedTrial & { retryAtMs: number };
+}
+
+/**
+ * How calls could reach an app past the node's firewall. `shared`: it shares a network or a mount with other
+ * containers, or the machine's network. `bind_mount`: only through a socket in a directory of the machine.
+ */
+export type Exposure = 'shared' | 'bind_mount';
+
+/** Why a trial has shown no database. `output`: its last line. */
+export interface FailedTrial {
+  problem: string;
+  output?: string | undefined;
 }
 
 /** A certificate on this node's disk. */
@@ -484,8 +500,8 @@ export type NodeAction =
   /** `name`: `service/instance`. */
   | (Action<'remove_secrets'> & { name: string })
   | (InstanceAct<'create_unit'> & { spec: UnitSpec; copies?: CopyIds })
-  /** `unit`: the stopped one of which `spec` is a copy. Without `isExposed`, only if another container has its volumes. */
-  | (InstanceAct<'try_unit'> & { unit: Unit; spec: UnitSpec; isExposed: boolean; limitMs: number; copies?: CopyIds })
+  /** `unit`: the stopped one of which `spec` is a copy. Without `exposure`, only if another container has its volumes. */
+  | (InstanceAct<'try_unit'> & { unit: Unit; spec: UnitSpec; exposure: Exposure | undefined; copies?: CopyIds })
   /** Without `unit`: the unit of the preceding `create_unit`. */
   | (InstanceAct<'start_unit'> & { unit?: string; restart: boolean; copies?: CopyIds })
   /** Only starts the call. `hooks` of later snapshots has the result. */

@@ -74,6 +74,7 @@ const criticalDespiteReplicas: ReadonlySet<string> = new Set<ReasonCode>([
   'data_on_deleted_node',
   'database_missing',
   'database_new',
+  'database_unchecked',
   'no_writable_primary',
   'subset_empty',
   'two_primaries',

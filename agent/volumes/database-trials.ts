@@ -3,7 +3,7 @@
 // end keeps the app stopped.
 import type { FindDatabases, FindStoredDatabases } from '#agent/core/interfaces.ts';
 import { lastOutputLine } from '#plan/apps/health/last-output.ts';
-import { isTrialRequired, trialLimitMs } from '#plan/apps/instances/trial.ts';
+import { isTrialRequired, missingDatabaseOf, trialLimitMs } from '#plan/apps/instances/trial.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { DatabaseView, FailedTrial, FoundDatabase, NodeAction } from '#plan/core/node/snapshot.ts';
 import { databasePlacesOf, isClosed, replacesDatabase } from '#plan/volumes/new-database.ts';
@@ -61,13 +61,12 @@ export class DatabaseTrials {
     const { clock, log } = this.#options;
     const { assignment, name } = work;
     const { unit } = trial;
-    const isShared = trial.exposure === 'shared' || (await engine.sharesVolumes?.(unit.id));
-    const exposure = isShared ? 'shared' : trial.exposure;
+    const exposure = trial.exposure ?? ((await engine.sharesVolumes?.(unit.id)) ? 'mount' : undefined);
     if (exposure === undefined) return notStarted;
 
     const stored = await this.#findStored(work);
-    // Without a record, the slot's databases are those that its volumes have now.
-    const older = assignment.databases ? [] : (stored ?? []);
+    // Without a record, the slot's databases are those that its volumes have now, and that no other server uses.
+    const older = assignment.databases ? [] : (stored ?? []).filter(({ isOpen }) => !isOpen);
     if (!assignment.databases && older.length === 0) return notStarted;
 
     const isRequired = isTrialRequired(assignment, { exposure, stored, unit });
@@ -87,7 +86,8 @@ export class DatabaseTrials {
     if (result.isTimeout) this.#timedOut.set(name, unit.id);
     if (!isRequired) return notStarted;
     const pauseMs = Math.max(retry.minMs, (clock.monotonic() - beganMs) * retry.factor);
-    return { ...notStarted, older, unchecked: { ...result.failed, retryAtMs: clock.monotonic() + pauseMs } };
+    const missing = missingDatabaseOf(assignment, stored);
+    return { ...notStarted, older, unchecked: { ...result.failed, missing, retryAtMs: clock.monotonic() + pauseMs } };
   }
 
   /** Returns the databases where the app should have one; undefined if the agent can search none of the places. */

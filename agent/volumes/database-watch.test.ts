@@ -209,6 +209,22 @@ const withoutResult: Record<string, [Partial<Assignment>, FoundDatabase[], unkno
   'an app whose database has vanished': [{}, [], unchecked],
   'an app whose database was replaced': [{}, [{ ...fresh, path: old.path }], unchecked],
   'a server with imported data': [server, [old], unchecked],
+  'a server beside the open database of another one': [server, [{ ...old, isOpen: true }], ready],
+  'a backup tool with the volume of a server': [
+    { ...server, run: { ...run, ipv6: true, volumes: [{ source: 'data', target: '/var/lib/mysql' }] } },
+    [old],
+    ready,
+  ],
+  'a revision whose own database has vanished': [
+    { databases: [recorded, { ...recorded, ...changed, id: fresh.id }] },
+    [fresh],
+    unchecked,
+  ],
+  'an older revision after a restore': [
+    { ...changed, databases: [recorded, { id: 'any', volume: 'data' }] },
+    [fresh],
+    ready,
+  ],
   'a server without data': [server, [], ready],
   'a standby without its directory': [{ databases: [{ ...recorded, standby: true }] }, [], ready],
   'a new revision after a decision': [{ ...changed, databases: [{ ...recorded, start_unchecked: true }] }, [], ready],
@@ -221,8 +237,8 @@ for (const [name, [change, stored, expected]] of Object.entries(withoutResult))
       assert.deepEqual(await stateOf(bed), expected);
     }));
 
-test('a trial is required for a bind mount only if the database has had a socket in a mount', () => {
-  const facts = { exposure: 'bind_mount' as const, stored: [old], unit: { state: 'created' } as Unit };
+test('a trial is required for a shared mount only if the database has had a socket in one', () => {
+  const facts = { exposure: 'mount' as const, stored: [old], unit: { state: 'created' } as Unit };
   const isRequired = (socket: boolean): boolean =>
     isTrialRequired({ ...onBindMount, databases: [{ ...recorded, socket }] } as Assignment, facts);
   assert.deepEqual([isRequired(false), isRequired(true)], [false, true]);

@@ -120,9 +120,9 @@ function socketDirectoriesOf({ pid }: KernelProcess, workingDirectory: string): 
   );
 }
 
-/** Returns the databases near the top of these directories below `root`. `isOpen`: a server runs there, or has crashed. */
-async function databasesBelow(root: string, directories: readonly string[]) {
-  const found: (Identified & { isOpen: boolean })[] = [];
+/** Returns the databases near the top of these directories below `root`. */
+async function databasesBelow(root: string, directories: readonly string[]): Promise<Identified[]> {
+  const found: Identified[] = [];
   const queue = directories.map((path) => ({ path, level: 0 }));
   for (const { level, path } of queue)
     await below(root, path, async (held) => {

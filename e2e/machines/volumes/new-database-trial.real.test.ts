@@ -240,7 +240,7 @@ test('with a mount that can have no overlay, only the previous revision starts w
   const container = await must(`echo ${containerOf('mounted')}`);
   await must(`docker exec ${container} mv ${data}/old ${data}/moved; docker kill ${container}`);
   await waitFor('the hold', async () =>
-    (await cluster.first.run('photoncloud-ctl problems')).stdout.includes('volume start-unchecked mounted/0'),
+    (await cluster.first.run('photoncloud-ctl problems')).stdout.includes('its database is no longer in'),
   );
   assert.equal(await must('ls /var/lib/docker/volumes/mounted-data/_data'), 'moved');
   assert.equal(await writtenDatabases(), 1);
@@ -269,6 +269,15 @@ test('if the entrypoint needs the network, an update waits for one decision, and
   await apply(server('old', 'third'), wait);
   await apply(server('new', 'third'));
   await untilHeld('online');
+});
+
+test('a server that listens at one address of its machine is updated without a decision', async () => {
+  const address = await must("ip -4 -o address show docker0 | sed -E 's|.*inet ([0-9.]+)/.*|\\1|'");
+  const server = (port: number) =>
+    serverOf('bound', 'db', { network: 'host', args: ['postgres', `--listen_addresses=${address}`, `--port=${port}`] });
+  await apply(server(5440), wait);
+  await recorded('bound/0');
+  await apply(server(5441), wait);
 });
 
 test('a server that ignores imported data creates no database', async () => {

@@ -61,7 +61,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
       await access.revoke(client);
       // For the message. Once the certificates are revoked, a controller deletes these logins too.
       const ended = await loginsBeyond(admin, user, undefined);
-      await retryOnConflict(() => revokeCertificates(admin, user, storeCa.lastExpiry()));
+      await revokeCertificates(admin, user, storeCa.lastExpiry());
       await retryOnConflict(async () => {
         for (const login of await loginsBeyond(admin, user, undefined))
           await commitAudited(admin, { writes: [deletionOf(login)] }, []);
@@ -152,11 +152,15 @@ async function revokeCertificates(context: DirectContext, user: string, lastMs: 
   };
   await commitAudited(context, { writes: [ofName] }, [{ action: 'access_revoked', subject: `person/${user}` }]);
 
-  for (const { key, modRevision, record } of await certificatesOf(context, user)) {
-    const revoked = isExpired(record, clock.now()) ? [] : [revocationOf(record.fingerprint_sha256, record.expires_at)];
-    const writes = [{ key, expect: modRevision }, ...(await revocationWrites(context, revoked))];
-    await commitAudited(context, { writes }, []);
-  }
+  await retryOnConflict(async () => {
+    for (const { key, modRevision, record } of await certificatesOf(context, user)) {
+      const revoked = isExpired(record, clock.now())
+        ? []
+        : [revocationOf(record.fingerprint_sha256, record.expires_at)];
+      const writes = [{ key, expect: modRevision }, ...(await revocationWrites(context, revoked))];
+      await commitAudited(context, { writes }, []);
+    }
+  });
 }
 
 /** Throws `conflict` if this name is revoked. etcd knows a user only by the name. */

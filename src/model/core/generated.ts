@@ -1302,7 +1302,7 @@ export interface KnownDatabase {
    */
   revision?: string;
   /**
-   * Set if its server last had a Unix socket in a volume or a bind mount.
+   * Set if its server has had a Unix socket in a volume or a bind mount.
    */
   socket?: boolean;
   /**

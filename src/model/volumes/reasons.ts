@@ -159,13 +159,18 @@ export const volumeReasons = {
       `return to the previous database: photoncloud-ctl rollout undo ${service}, or deploy the previous image, mounts and settings. To continue without the previous data instead: photoncloud-ctl volume start-empty ${slot}`,
     'critical',
   ),
-  /** `problem`: why the trial has shown no database. `output`: its last line. */
+  /** `problem`: why the trial has shown no database. `output`: its last line. `missing`: where the database is gone. */
   database_unchecked: row(
-    { slot: 'text', problem: 'text', output: 'text?' },
-    ({ output, problem }) =>
-      `it was not started: it could open a new database, and get calls through a socket or a shared network. Its trial without a network showed no database: ${problem}${output === undefined ? '' : `; last output: ${output}`}`,
-    ({ service }, { slot }) =>
-      `correct the service, or return to the previous revision: photoncloud-ctl rollout undo ${service}. If a trial cannot work for this service, allow its starts without one: photoncloud-ctl volume start-unchecked ${slot}`,
+    { slot: 'text', problem: 'text', output: 'text?', missing: 'text?' },
+    ({ missing, output, problem }) => {
+      const cause = missing === undefined ? 'it was changed' : `its database is no longer in ${missing}`;
+      const printed = output === undefined ? '' : `; last output: ${output}`;
+      return `${cause}, so it could open a new database, and get calls past the firewall. It was not started, because its trial without a network showed no database: ${problem}${printed}`;
+    },
+    (_, { missing, slot }) =>
+      missing === undefined
+        ? `correct the service, or deploy its previous settings. If a trial cannot work for it, allow its starts without one: photoncloud-ctl volume start-unchecked ${slot}`
+        : `put the database or its mount back, or restore it: photoncloud-ctl backup restore ${slot}. To continue without the previous data instead: photoncloud-ctl volume start-empty ${slot}`,
     'critical',
   ),
   /** `volume`: its name or path. */

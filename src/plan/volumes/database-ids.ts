@@ -1,7 +1,6 @@
 // Records which databases a slot has used, and passes them to its assignments (ADR 51). Pure.
 // Guarantees: a report changes only the databases of its own slot. The last one in use is the last of the list.
 import type { Assignment, KnownDatabase, ServiceInstance, Volume } from '#model/core/generated.ts';
-import { sameJson } from '#model/core/json.ts';
 import type { Entry } from '#model/store/entry.ts';
 
 /** The planner of a node uses this module too, and must not depend on the tables of the cluster. */
@@ -18,6 +17,12 @@ export const mostDatabases = 16;
 /** Checks whether a slot accepts a new database, wherever that is. */
 export function acceptsNextDatabase({ databases = [] }: Pick<Volume, 'databases'>): boolean {
   return databases.some(({ id, volume }) => id === anyDatabase && volume === undefined);
+}
+
+/** Returns the database that the revision of an assignment has used, or else the last one of its slot. */
+export function databaseOfRevision({ databases = [], revision }: Assignment): KnownDatabase | undefined {
+  const known = databases.filter(({ id }) => id !== anyDatabase);
+  return known.findLast((database) => database.revision === revision) ?? known.at(-1);
 }
 
 /** Checks whether a slot also starts if its trial shows no database. */
@@ -71,11 +76,16 @@ export function withReportedDatabases<R extends Assignment | Volume>(
   if (!reported || assignment.desired !== 'running') return record;
   // An instance from before a decision must not use it up.
   const isUsedUp = (database: KnownDatabase): boolean =>
-    database.id === anyDatabase && (assignment.databases ?? []).some((assigned) => sameJson(assigned, database));
+    database.id === anyDatabase &&
+    (assignment.databases ?? []).some(({ id, volume }) => id === anyDatabase && volume === database.volume);
   const decided = startsUnchecked(record) && { start_unchecked: true };
   const seen = reported
     .filter(({ id }) => id !== anyDatabase)
-    .map(({ start_unchecked: _onlyByUsers, ...database }) => ({ ...database, ...decided }));
+    .map(({ start_unchecked: _onlyByUsers, ...database }) => {
+      // A server is reported before it listens.
+      const hadSocket = record.databases?.some(({ id, socket }) => id === database.id && socket);
+      return { ...database, ...(hadSocket && { socket: true }), ...decided };
+    });
   const others = (record.databases ?? []).filter(
     (database) => !isUsedUp(database) && !seen.some(({ id }) => id === database.id),
   );
@@ -96,6 +106,7 @@ export function awaitsMadeDecision(
   if (!isHeldForDatabase(instance) || !assignment?.databases || acceptsNextDatabase(assignment)) return false;
   const record = recordOf(tables, assignment);
   if (!record) return false;
-  const isAllowed = instance.reason_code === 'database_unchecked' && startsUnchecked(record);
+  const isAllowed =
+    instance.reason_code === 'database_unchecked' && startsUnchecked(record) && !startsUnchecked(assignment);
   return isAllowed || !record.databases || acceptsNextDatabase(record);
 }

@@ -10,8 +10,8 @@ import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { FoundDatabase } from '#plan/core/node/snapshot.ts';
 import { copiesOf, databaseSuffix } from './copy-ids.ts';
-import { holdsDatabase } from './database-detection.ts';
-import { acceptsNextDatabase, anyDatabase, mostDatabases } from './database-ids.ts';
+import { holdsDatabase, runsDatabase } from './database-detection.ts';
+import { acceptsNextDatabase, anyDatabase, databaseOfRevision, mostDatabases } from './database-ids.ts';
 
 type Work = Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>;
 
@@ -41,12 +41,12 @@ function placeOf({ assignment: { run, slot }, unit }: Work, path: string): Volum
 const volumeWith = (work: Work, path: string): string | undefined => placeOf(work, path)?.source;
 
 /**
- * Returns where a stopped app should have its database: at the path of the last recorded one, or without a record
+ * Returns where a stopped app should have its database: at the path that its revision has used, or without a record
  * anywhere in its volumes. `seenAt`: the path for the app. Returns undefined if the recorded path is incomplete.
  */
 export function databasePlacesOf(work: Work): (VolumePlace & { seenAt: string })[] | undefined {
   const { databases, run } = work.assignment;
-  const recorded = databases?.findLast(({ id }) => id !== anyDatabase)?.path;
+  const recorded = databaseOfRevision(work.assignment)?.path;
   if (databases && (!recorded?.startsWith('/') || recorded.includes('?'))) return undefined;
 
   const paths = recorded === undefined ? dataVolumes(run).map(({ target }) => normalizePath(target)) : [recorded];
@@ -141,9 +141,9 @@ export function whyHeld(work: Work): Reason | undefined {
 
 /** Returns why a stopped app does not start, although no new database was seen. */
 export function whyUnchecked({ assignment: { service, slot = 0 }, memory }: Work): Reason | undefined {
-  const { output, problem } = memory.databases?.unchecked ?? {};
+  const { missing, output, problem } = memory.databases?.unchecked ?? {};
   if (problem === undefined) return undefined;
-  return reasonOf('database_unchecked', { slot: `${service}/${slot}`, problem, output });
+  return reasonOf('database_unchecked', { slot: `${service}/${slot}`, problem, output, missing });
 }
 
 /** Returns why the agent stops a running app. Otherwise it would work on its new database, and call others. */
@@ -187,7 +187,7 @@ export function replacesDatabase(work: Work): boolean {
 export function hasTrials(work: Work): boolean {
   const { databases, run } = work.assignment;
   if (!work.memory.databases || !run || !abilitiesOf(run).isContainer || acceptsAny(work)) return false;
-  return databases !== undefined || holdsDatabase({ run });
+  return databases !== undefined || runsDatabase(run);
 }
 
 /** Returns the databases to record for the slot; undefined if the agent knows none yet. */

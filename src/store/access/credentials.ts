@@ -229,21 +229,20 @@ export class Credentials {
    */
   async savePassword(record: Credential, expect: number, keptSession: string): Promise<void> {
     const key = keyOf(this.#options.clusterId, 'credential', 'password', record.id);
-    const others = (await this.list('session')).filter(
-      (one) => one.record.user === record.user && one.record.id !== keptSession,
-    );
-    const writes = [{ key, expect, value: encodeRecord(record) }, ...others.map(deletionOf)];
-    const outcome = await this.#commit(
-      writes,
-      record,
-      'created',
-      record.user,
-      record.password?.totp ? 'with TOTP' : 'without TOTP',
-    );
-    if (outcome.status !== 'done')
-      throw new PhotonError('conflict', 'could not save the password: a login has changed the records', {
-        next: 'Try again',
-      });
+    const reason = record.password?.totp ? 'with TOTP' : 'without TOTP';
+    for (let attempt = 0; attempt < attempts; attempt++) {
+      const others = (await this.list('session')).filter(
+        (session) => session.record.user === record.user && session.record.id !== keptSession,
+      );
+      const writes = [{ key, expect, value: encodeRecord(record) }, ...others.map(deletionOf)];
+      const outcome = await this.#commit(writes, record, 'created', record.user, reason);
+      if (outcome.status === 'done') return;
+      // Otherwise only a session has changed, or the controller has deleted one that had ended.
+      if (((await this.find('password', record.id))?.modRevision ?? 0) !== expect) break;
+    }
+    throw new PhotonError('conflict', 'could not save the password: a login has changed the records', {
+      next: 'Try again',
+    });
   }
 
   /**

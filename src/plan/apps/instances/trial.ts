@@ -9,7 +9,7 @@ import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { Exposure, FoundDatabase, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { Unit, UnitSpec } from '#plan/core/unit.ts';
 import { holdsDatabase } from '#plan/volumes/database-detection.ts';
-import { anyDatabase, startsUnchecked } from '#plan/volumes/database-ids.ts';
+import { anyDatabase, databaseOfRevision, startsUnchecked } from '#plan/volumes/database-ids.ts';
 import { hasFurtherAddresses, hasTrials } from '#plan/volumes/new-database.ts';
 
 /** The options that a trial has too. The others need a network, or connect it with other programs or the machine. */
@@ -35,37 +35,45 @@ const mountsOf = ({ run, slot }: Assignment) => runOfSlot(run, slot)?.volumes ??
 /** Returns how calls could reach an app on a path that the node's firewall does not close before its start. */
 export function exposureOf({ assignments }: NodeSnapshot, own: Assignment): Exposure | undefined {
   const { ipc, join, network } = own.run ?? {};
-  if (network === 'host' || ipc === 'host' || join || hasFurtherAddresses(own)) return 'shared';
+  if (network === 'host' || ipc === 'host' || join || hasFurtherAddresses(own)) return 'network';
+
+  const others = assignments.filter(({ service, slot }) => service !== own.service || slot !== own.slot);
+  if (others.some(({ run }) => run?.join?.service === own.service)) return 'network';
 
   const written = mountsOf(own).flatMap(({ read_only: isReadOnly, source }) => (isReadOnly ? [] : source));
-  const others = assignments.filter(({ service, slot }) => service !== own.service || slot !== own.slot);
-  const isShared = others.some(
-    (other) =>
-      other.run?.join?.service === own.service || mountsOf(other).some(({ source }) => written.includes(source)),
-  );
-  if (isShared) return 'shared';
-  return written.some((source) => source.startsWith('/')) ? 'bind_mount' : undefined;
+  const isShared = others.some((other) => mountsOf(other).some(({ source }) => written.includes(source)));
+  return isShared || written.some((source) => source.startsWith('/')) ? 'mount' : undefined;
+}
+
+/** The databases at the place where an app should have its own; undefined if the agent cannot look there. */
+type Stored = readonly FoundDatabase[] | undefined;
+
+/** Returns the path of the database that an app should open, if it is known to be gone from there. */
+export function missingDatabaseOf(assignment: Assignment, stored: Stored): string | undefined {
+  const own = databaseOfRevision(assignment);
+  // A standby without its directory clones its primary.
+  if (!own || own.standby || !stored || isRestored(assignment, stored)) return undefined;
+  return stored.some(({ id }) => id === own.id) ? undefined : own.path;
+}
+
+function isRestored({ databases = [] }: Assignment, stored: Stored): boolean {
+  return databases.some(({ id }) => id === anyDatabase) && stored?.length !== 0;
 }
 
 /**
- * Checks whether an app must stay stopped if its trial shows no database. It may start if its database has had no
- * caller past the firewall, or if nothing has changed: a crash or a reboot must not leave it down.
- * `stored`: the databases at the place of the slot's last one; undefined if the agent cannot look there.
+ * Checks whether an app must stay stopped if its trial shows no database. It may start if no caller can have passed the
+ * firewall so far, after a restore, or if nothing has changed: a crash or a reboot must not leave it down.
  */
 export function isTrialRequired(
-  { databases = [], revision }: Assignment,
-  { exposure, stored, unit }: { exposure: Exposure; stored: readonly FoundDatabase[] | undefined; unit: Unit },
+  assignment: Assignment,
+  { exposure, stored, unit }: { exposure: Exposure; stored: Stored; unit: Unit },
 ): boolean {
-  if (startsUnchecked({ databases })) return false;
-  if (exposure === 'bind_mount' && !databases.some(({ socket }) => socket)) return false;
+  const { databases, revision } = assignment;
+  if (startsUnchecked(assignment) || isRestored(assignment, stored)) return false;
+  if (exposure === 'mount' && !databases?.some(({ socket }) => socket)) return false;
 
-  const hasRun = unit.state === 'exited' || databases.some((database) => database.revision === revision);
-  if (!hasRun) return true;
-
-  const last = databases.findLast(({ id }) => id !== anyDatabase);
-  // A standby without its directory clones its primary.
-  if (!last || last.standby || !stored) return false;
-  return !stored.some((found) => databases.some(({ id }) => id === found.id || id === anyDatabase));
+  const hasRun = unit.state === 'exited' || databases?.some((database) => database.revision === revision);
+  return !hasRun || missingDatabaseOf(assignment, stored) !== undefined;
 }
 
 export function trialLimitMs({ run }: Assignment, isRequired: boolean): number {
@@ -95,6 +103,12 @@ export function trialSpecOf(app: UnitSpec): UnitSpec {
     isTrial: true,
     // A directory that has vanished may have had data, and the app must not find an empty one.
     volumes: app.volumes.map((volume) => ({ ...volume, mustExist: true })),
-    container: { ...Object.fromEntries(options), network: 'none', attached: true },
+    container: {
+      ...Object.fromEntries(options),
+      network: 'none',
+      attached: true,
+      // A server may listen at an address that only the app has.
+      sysctls: { 'net.ipv4.ip_nonlocal_bind': '1' },
+    },
   };
 }

@@ -189,6 +189,8 @@ export interface FoundDatabase {
   isInMemory: boolean;
   /** The directories in which its server has a Unix socket; `unknown` for one that only a symlink names. */
   socketDirectories?: readonly string[];
+  /** Of one that was found on the disk: a server runs there, or has crashed. */
+  isOpen?: boolean;
 }
 
 /** The databases of one run of an app. */
@@ -212,15 +214,16 @@ export interface DatabaseView {
 }
 
 /**
- * How calls could reach an app past the node's firewall. `shared`: it shares a network or a mount with other
- * containers, or the machine's network. `bind_mount`: only through a socket in a directory of the machine.
+ * How calls could reach an app past the node's firewall: by a `network` that it shares, or by a socket in a `mount` that
+ * another container or the machine has too.
  */
-export type Exposure = 'shared' | 'bind_mount';
+export type Exposure = 'network' | 'mount';
 
-/** Why a trial has shown no database. `output`: its last line. */
+/** Why a trial has shown no database. `output`: its last line. `missing`: the path at which the database is gone. */
 export interface FailedTrial {
   problem: string;
   output?: string | undefined;
+  missing?: string | undefined;
 }
 
 /** A certificate on this node's disk. */

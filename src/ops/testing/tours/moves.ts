@@ -94,6 +94,16 @@ export const tour: Tour = async (ops, context) => {
     service: 'mail',
     sources: ['mails'],
   });
+  await putAs(context, keyOf('demo', 'volume', 'index', '0'), {
+    ...record,
+    service: 'index',
+    databases: [{ id: 'mongo.1' }],
+  });
+  assert.deepEqual(await ops.startUnchecked(context, { slots: 'index' }), { slots: ['index/0'] });
+  assert.match(
+    (await context.store.get(keyOf('demo', 'volume', 'index', '0'))).kv?.value ?? '',
+    /"start_unchecked":true/,
+  );
   assert.deepEqual(await ops.startEmpty(context, { slots: 'mail' }), {
     node_id: 'n3',
     volumes: ['mails', '/srv/lists'],

@@ -238,7 +238,7 @@ function withOffer(
 ): ResticDamaged {
   const next = order.skips_damaged
     ? 'The repository needs a repair first, which the controller starts within an hour. Then run the command again'
-    : `Restore another backup, or only the undamaged files of this one: ${restoreCommand(slot)} ${id} --skip-damaged`;
+    : `Restore another backup, or only the undamaged files of this one, into a new volume: ${restoreCommand(slot)} ${id} --skip-damaged --as NAME`;
   return new ResticDamaged(code, message, { next });
 }
 

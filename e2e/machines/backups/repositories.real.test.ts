@@ -44,7 +44,8 @@ test('after a flipped byte, the backup shows as failed, its other files restore,
   await first.must(`pack=$(find ${root}/*/_/notes/0/data -type f -size +200k)
     dd if=$pack bs=1 skip=100000 count=1 status=none | tr '\\000-\\377' '\\001-\\377\\000' | dd of=$pack bs=1 seek=100000 conv=notrunc status=none`);
 
-  assert.match(await on.fails(['backup', 'restore', 'notes', '--as', 'whole']), /it is damaged.*--skip-damaged/s);
+  const refusal = await on.fails(['backup', 'restore', 'notes', '--as', 'whole']);
+  assert.match(refusal, /it is damaged.*--skip-damaged --as NAME/s, 'the advice must not replace the data in use');
   assert.match(await on.ctl(['backup', 'list', 'notes']), new RegExp(`${id} .* failed`));
   assert.match(await on.fails(['backup', 'restore', 'notes', id, '--as', 'rest', '--skip-damaged']), /1 damaged path/);
   assert.equal(

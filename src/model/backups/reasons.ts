@@ -106,7 +106,7 @@ export const backupReasons = {
   data_verify_failed: failed(
     'verify the backup of',
     (slot) =>
-      `do not rely on this backup. Fix the cause; if the repository is damaged, the controller starts a repair. Then run: photoncloud-ctl backup run ${slot}`,
+      `do not rely on this backup. Fix the cause; if the repository is damaged, the controller starts a repair. This warning stays until a check passes. Unless you have a newer backup, run: photoncloud-ctl backup run ${slot}`,
   ),
   data_verify_inconclusive: failed(
     'finish the verification of',
@@ -122,9 +122,9 @@ export const backupReasons = {
   backups_damaged: row(
     { slot: 'text', number: 'number', ids: 'texts' },
     ({ ids, number, slot }) =>
-      `${slot} has ${count(number, 'damaged backup')} (${ids.join(', ')}${number > ids.length ? ', …' : ''}), so restic frees no space in its repository`,
+      `${slot} has ${count(number, 'damaged backup')} (${ids.join(', ')}${number > ids.length ? ', …' : ''}), which cannot be restored completely`,
     (_, { slot }) =>
-      `the next backup repairs them if the volume still has the lost data. To get the undamaged files of a volume: ${restoreCommand(slot)} ID --skip-damaged --as NAME. To delete them: photoncloud-ctl backup delete ${slot} --damaged`,
+      `make a new backup, which also repairs them if the volume still has the lost data: photoncloud-ctl backup run ${slot}. To get the undamaged files of a volume: ${restoreCommand(slot)} ID --skip-damaged --as NAME. The repository frees no space while it has them. To delete them: photoncloud-ctl backup delete ${slot} --damaged`,
   ),
   backups_shared: row(
     { slot: 'text', repository: 'text', days: 'number' },
@@ -213,7 +213,7 @@ export const backupReasons = {
     (_, { problem, volume }) =>
       problem === undefined
         ? 'nothing'
-        : `fix the cause and restore the same backup again, or get the missing data from another one. To list the backups: photoncloud-ctl backup list ${volume}`,
+        : `get the missing data from another backup. If this one is not damaged, you can also fix the cause and restore it again. To list the backups: photoncloud-ctl backup list ${volume}`,
   ),
   // Events.
   data_backed_up: fact(

@@ -188,6 +188,20 @@ test('each crash is reported with the time of the next start', () => {
   ]);
 });
 
+test('the stop of a new database is reported as no crash, and without a next start', () => {
+  const snapshot = running(assignment('db-0'));
+  const [work = assert.fail()] = localInstancesOf(snapshot);
+  const reason = reasonOf('database_new', { slot: 'db/0', path: '/data' });
+  const crash = { unit: 'u0', failures: 1, failedAt: 0, retryAt: 0, reason };
+
+  const [note] = valid(crashNote({ ...work, memory: { ...work.memory, crash } }, snapshot, 'shut down\n'));
+
+  assert.deepEqual(
+    [note?.reason, note?.cause, note?.details],
+    ['database_new', undefined, { slot: 'db/0', path: '/data' }],
+  );
+});
+
 test('each child that is killed for its memory is reported once, and a later exit has its own code', () => {
   const one = assignment('web-0');
   const withDocker = (docker: NodeSnapshot['engines']['docker']): NodeSnapshot =>

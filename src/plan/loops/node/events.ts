@@ -224,6 +224,9 @@ export function crashNote(
   const { crash } = work.memory;
   if (!crash) return [];
   const { failures, reason } = crash;
+  // The agent has stopped this app itself, and does not start it again.
+  if (reason.code === 'database_new') return [{ ...subjectOf(work), ...explainReason(reason) }];
+
   const output = lastOutputLine(printed);
   const retryAt = timestamp(snapshot.nowMs + Math.max(0, crash.retryAt - snapshot.monotonicMs));
   const reported = reason.code === 'exited' ? reasonOf('crashed', { problem: sentenceOf(reason) }) : reason;

@@ -13,7 +13,8 @@ import { stackTexts } from './commands/stacks.ts';
 import { type CommandTexts, commonArguments } from './commands/text.ts';
 import { optionHint } from './habits.ts';
 import { layouts } from './layout.ts';
-import { docsDirectory, exampleLine, guidePath, programName } from './texts.ts';
+import { docsDirectory } from '#model/install/installation.ts';
+import { exampleLine, guidePath, programName } from './texts.ts';
 
 export const commandTexts: CommandTexts = {
   ...stackTexts,

@@ -4,6 +4,7 @@ import { failure } from '#model/core/failures.ts';
 import { nodeLogsCommand } from '#model/core/phrases.ts';
 import { fact, row, unnamed } from '#model/core/reason-row.ts';
 import { editCommand } from '#model/core/commands.ts';
+import { docsDirectory } from '#model/install/installation.ts';
 
 export const ingressReasons = {
   // Routes that the controller refuses.
@@ -130,7 +131,7 @@ export const ingressReasons = {
     "set caddy.mode in the agent's configuration, or remove the role ingress from the node",
   ),
   caddy_unreachable: failure(
-    "check that Caddy is installed and runs on the node, and its admin address in the agent's configuration",
+    "if the agent's own Caddy hangs, the agent restarts it within half a minute. Otherwise check that Caddy is installed and runs on the node, and its admin address in the agent's configuration",
   ),
   caddy_refused: failure("read Caddy's log on the node"),
   caddy_too_old: row(
@@ -142,7 +143,7 @@ export const ingressReasons = {
     { node: 'text' },
     ({ node }) =>
       `node ${node} runs Caddy 2.6, which compresses nothing, and closes the WebSockets of all apps when any route changes`,
-    'install Caddy 2.11 there. On Debian 13, add the suite trixie-backports to the sources of apt, and run: sudo apt update && sudo apt install caddy/trixie-backports. Then kill the running caddy process, and the agent starts the new one. The exact commands are in docs/getting-started/install.md#install-a-current-caddy',
+    `install Caddy 2.11 there. On Debian 13, add the suite trixie-backports to the sources of apt, and run: sudo apt update && sudo apt install caddy/trixie-backports. Then kill the running caddy process, and the agent starts the new one. This warning stays until then. The exact commands are on the node, in ${docsDirectory}/getting-started/install.md#install-a-current-caddy`,
   ),
   connections_reset: row(
     {},

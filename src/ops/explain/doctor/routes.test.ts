@@ -81,4 +81,5 @@ test('a node with Caddy 2.6 gets a warning that says how to replace it', async (
   const { findings, results } = await diagnose([':80'], working, 2, []);
   assert.deepEqual(results, ['pass', 'warn']);
   assert.match(findings[1]?.advice ?? '', /apt install caddy\/trixie-backports/);
+  assert.match(findings[1]?.advice ?? '', / \/opt\/photoncloud\/current\/\S+\/install\.md#/);
 });

@@ -26,6 +26,9 @@ import { printResult, printTable } from '#cli/output/result.ts';
 import { asAdministrator } from '#install/store/admin.ts';
 import type { CaSource, Issued } from '#install/store/certificates.ts';
 
+/** In one transaction; leaves room for its audit record. */
+const maxWrites = 100;
+
 export interface CredentialOptions {
   ca: CaSource;
   /** Directory for the files; absent: that of the current configuration file, which then names them. */
@@ -88,8 +91,11 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     const issued = storeCa.client(client, lifetimeMs);
     const ended = await retryOnConflict(async () => {
       const logins = granted ? await loginsBeyond(admin, user, granted) : [];
-      const writes = granted ? await listings(admin, { user, role: granted }, issued) : [];
-      await commitAudited(admin, { writes: [...writes, ...logins.map(deletionOf)] }, [
+      const listed = granted ? await listings(admin, { user, role: granted }, issued) : [];
+      // The logins first: after a failure, the command finds them again by the previous role of the certificates.
+      const writes = [...logins.map(deletionOf), ...listed];
+      while (writes.length > maxWrites) await commitAudited(admin, { writes: writes.splice(0, maxWrites) }, []);
+      await commitAudited(admin, { writes }, [
         { action: 'access_granted', subject: `person/${user}`, ...(granted && { reason: granted }) },
       ]);
       return logins;
@@ -119,12 +125,12 @@ async function listings(context: DirectContext, { role, user }: StorePerson, iss
   const record = { fingerprint_sha256: fingerprint, user, role, expires_at: timestamp(issued.notAfter) };
   const earlier = (await certificatesOf(context, user)).filter((entry) => entry.record.role !== role);
   return [
-    { key: keyOf(context.clusterId, 'client-certificate', fingerprint), value: encodeRecord(record), expect: 0 },
     ...earlier.map((entry) => ({
       key: entry.key,
       value: encodeRecord({ ...entry.record, role }),
       expect: entry.modRevision,
     })),
+    { key: keyOf(context.clusterId, 'client-certificate', fingerprint), value: encodeRecord(record), expect: 0 },
   ];
 }
 

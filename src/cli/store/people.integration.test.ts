@@ -7,6 +7,8 @@ import { after, before, test } from 'node:test';
 import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.ts';
 import { runHere } from '#cli/testing/run.ts';
+import { sha256Hex } from '#model/core/digest.ts';
+import type { ClientCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
@@ -176,31 +178,50 @@ test('a revoked certificate stays refused after its name has got a new one', asy
   await assert.rejects(readWithoutRecord());
 });
 
-test('forged records of certificates do not keep the name of a user from being revoked', async (t) => {
-  await credentials('finn');
+/** Writes more records of certificates for a user than one transaction can change. */
+async function listManyCertificates(name: string, role: string): Promise<void> {
   const store = openEtcd({
     endpoints: [server.url],
-    ...certificates.write('finn-2', { kind: 'operator', name: 'finn' }),
+    ...certificates.write(`${name}-2`, { kind: 'operator', name }),
   });
-  t.after(() => store.close());
-  for (let at = 0; at < 130; at++) {
-    const fingerprint = String(at).padStart(64, '0');
-    const record = {
-      fingerprint_sha256: fingerprint,
-      user: 'operator-finn@demo',
-      role: 'operator',
-      expires_at: '2999-01-01T00:00:00Z',
-    };
-    await store.transact(
-      [],
-      [{ type: 'put', key: keyOf('demo', 'client-certificate', fingerprint), value: JSON.stringify(record) }],
-    );
+  try {
+    for (let at = 0; at < 130; at++) {
+      const fingerprint = sha256Hex(`${name}/${at}`);
+      const record = {
+        fingerprint_sha256: fingerprint,
+        user: `operator-${name}@demo`,
+        role,
+        expires_at: '2999-01-01T00:00:00Z',
+      };
+      await store.transact(
+        [],
+        [{ type: 'put', key: keyOf('demo', 'client-certificate', fingerprint), value: JSON.stringify(record) }],
+      );
+    }
+  } finally {
+    await store.close();
   }
+}
+
+test('forged records of certificates do not keep the name of a user from being revoked', async () => {
+  await credentials('finn');
+  await listManyCertificates('finn', 'operator');
 
   await done(undefined, 'store', 'credentials', '--name', 'finn', '--revoke', ...ca());
   await done(undefined, 'store', 'credentials', ...ca(), '--name', 'finn', '--out', join(dir, 'finn-new'));
 
   assert.notEqual((await ctl('finn', 'get', 'node')).code, 0);
+});
+
+test('an admin with many certificates loses that role in all of them', async () => {
+  await credentials('gina', '--role', 'admin');
+  await listManyCertificates('gina', 'admin');
+
+  await credentials('gina', '--role', 'operator');
+
+  const all = JSON.parse(await done(undefined, 'get', 'client-certificate', '-o', 'json')) as ClientCertificate[];
+  const roles = all.filter(({ user }) => user === 'operator-gina@demo').map(({ role }) => role);
+  assert.deepEqual(roles, Array(132).fill('operator'));
 });
 
 test('revoking or lowering a certificate ends its invitations, and a renewal keeps them', async (t) => {

@@ -8,12 +8,14 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { memoryDisk } from '#loop/testing/kills.ts';
 import { poisonRecords } from '#loop/testing/poison.ts';
 import { systemClock } from '#platform/time/clock.ts';
+import { runWithin } from '#platform/time/time-limit.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { clusterPrefix, keyOf, prefixOf } from '#model/core/keys.ts';
 import { previewChanges } from '#ops/write/preview.ts';
 import * as ops from '#ops/index.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
-import { opContext, putAs } from '#ops/testing/context.ts';
+import { collect, opContext, putAs } from '#ops/testing/context.ts';
+import { createAuthorities } from '#pki/ca/authority.ts';
 import type { Store } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { Credentials } from '#store/access/credentials.ts';
@@ -139,6 +141,16 @@ test('a stored record on which a check of a change hangs fails only that request
   await api.put(keyOf('demo', 'service', web.name), { ...web, run: { ...web.run, env: { HANG_IN: 'decide' } } });
   const { status } = await api.call('diffDocuments', { sources: [source] }, { headers: await api.token(ofShop) });
   assert.equal(status, 413);
+});
+
+test('the check of a certificate against the roots of a viewer is a limited step', async () => {
+  const { certPem } = createAuthorities({ clusterId: 'demo', now: Date.now() }).root;
+  const compute = async <T>(work: () => T) =>
+    runWithin(20, work, () => {
+      throw new PhotonError('too_large', 'takes too long');
+    });
+  const input = { certificate: certPem, roots: certPem.repeat(5000) };
+  await assert.rejects(collect(ops.verifyCertificate({ ...opContext(), compute }, input)), { code: 'too_large' });
 });
 
 test('an input that keeps the worker busy does not block the controller, and the next person follows it', async (t) => {

@@ -5,7 +5,7 @@ import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
 import { askForTrustedRoots } from '#api/find-root.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
-import type { OpContext } from '#ops/core/context.ts';
+import { compute, type OpContext } from '#ops/core/context.ts';
 import { readCertificateRecords } from './inventory.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -29,14 +29,16 @@ export function verifyCertificate(
 ): AsyncGenerator<WarningEvent, CertificateVerdict> {
   const { clock, clusterId } = context;
   return stream(context.signal, async (emit) => {
-    const chain = readCertificates(certificate);
+    const chain = await compute(context, () => readCertificates(certificate));
     const { authorities, revoked } = await readCertificateRecords(context, emit);
-    const anchors = trustAnchors(roots ?? (await clusterRoots(context, authorities)));
+    const rootsPem = roots ?? (await clusterRoots(context, authorities));
     const now = clock.now();
     const refused = new Set(
       revoked.filter((record) => isRefused(record, now)).map(({ fingerprint_sha256 }) => fingerprint_sha256),
     );
-    const verdict = verifyPeer(chain, { anchors, clusterId, now, revoked: refused });
+    const verdict = await compute(context, () =>
+      verifyPeer(chain, { anchors: trustAnchors(rootsPem), clusterId, now, revoked: refused }),
+    );
     const { spiffeId } = verdict;
     const common = {
       fingerprint_sha256: fingerprintSha256(chain[0] ?? Buffer.alloc(0)),

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { sha256Hex } from '#model/core/digest.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
@@ -10,8 +11,10 @@ import { validateRecord } from '#model/validation/validate.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
+import { runWithin } from '#platform/time/time-limit.ts';
 import { deleteStack } from './delete.ts';
-import { deployBundle, deployStack } from './deploy.ts';
+import { deployBundle, deployStack, diffStack } from './deploy.ts';
+import { keptDirectories } from './directories.ts';
 
 interface From {
   machine?: string;
@@ -324,4 +327,20 @@ test("if an image can't be read, a deployer's record adds no volume to a granted
   });
   const { run } = (await deploy({})).record;
   assert.deepEqual([run?.volumes, run?.volume_paths, run?.image_volumes], [undefined, ['/data'], 'shop_web']);
+});
+
+test('in a controller, thousands of relative paths exceed the deadline before any is placed', async () => {
+  const mountsOf = (app: number) => Array.from({ length: 32 }, (_, mount) => `./${app}/${mount}:/${mount}`).join(', ');
+  const apps = Array.from({ length: 300 }, (_, app) => `a${app}: { image: a, volumes: [${mountsOf(app)}] }`);
+  const files = { '/compose.yaml': { kind: 'file' as const, text: `services: { ${apps.join(', ')} }` } };
+  const bundle = { names: ['compose.yaml'], directory: '/', env_files: [], profiles: [], variables: {}, files };
+  const compute = async <T>(work: () => T) =>
+    runWithin(100, work, () => {
+      throw new PhotonError('too_large', 'takes too long');
+    });
+  const { openAgents } = new MemoryAgents({});
+  const context = { ...opContext(), compute, openAgents, directories: keptDirectories({}) };
+  await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
+
+  await assert.rejects(diffStack(context, { stack: 'shop', bundle, keepImages: true }).next(), { code: 'too_large' });
 });

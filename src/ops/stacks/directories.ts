@@ -9,6 +9,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { ownField } from '#model/core/json.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { type AgentsContext, withAgents } from '#ops/core/agents.ts';
+import { compute } from '#ops/core/context.ts';
 import type { GrantChange } from '#ops/write/grants.ts';
 import { GrantRecords } from '#ops/write/grant-records.ts';
 import { nameOf } from '#ops/store/kinds.ts';
@@ -173,7 +174,7 @@ export async function* placePaths(
   const copied: RelativePath[] = [];
   const isCommit = facts.basis.type === 'commit';
   for (const one of relative.filter(({ path }) => !found.has(path))) {
-    const decision = decidePlace(one, facts);
+    const decision = await compute(context, () => decidePlace(one, facts));
     if (decision.state === 'copied') copied.push(one);
     if (!('place' in decision)) continue;
     const { isWritten, name, path } = one;
@@ -229,10 +230,8 @@ export async function* placePaths(
   const names = listed(copied.map(({ name }) => name));
   if (copied.length > 0 && !isCommit)
     yield { type: 'note', message: `Containers get a copy of ${names}; after an edit, deploy again` };
-  yield* warnOfNested(
-    relative.filter((one) => !copied.includes(one)),
-    placed.places,
-  );
+  const mounted = [...new Set(relative).difference(new Set(copied))];
+  yield* await compute(context, () => [...warnOfNested(mounted, placed.places)]);
   return placed;
 }
 

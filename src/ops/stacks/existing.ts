@@ -5,9 +5,11 @@ import { driverOfRun } from '#model/core/drivers.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { type Agents, type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
+import { compute } from '#ops/core/context.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
 import {
+  type Answers,
   decideExisting,
   type Existing,
   type ExistingFacts,
@@ -37,20 +39,26 @@ export async function findExisting(
 ): Promise<Existing & { warnings: string[] }> {
   const facts = { ...given, mayGrant: given.mayGrant && !isCommit };
   const { dataOn = [], desired, ignoreDataOn = [], mayGrant, project, stack } = facts;
-  const search = searchFor(facts);
+  const search = await compute(context, () => searchFor(facts));
   const { services, sources } = search;
   // No agent has run on a node without a heartbeat.
   const nodes = facts.nodes
     .filter(({ last_heartbeat: seen, node_id: id }) => seen !== undefined && !ignoreDataOn.includes(id))
     .filter((node) => services.some(({ run = {} }) => !lacksDriver(node, driverOfRun(run))));
+  const decide = (answers: Answers, errors: ReadonlyMap<string, PhotonError>) =>
+    compute(context, () => ({
+      warnings: warningsFor(errors, search, facts, isCommit),
+      ...decideExisting(facts, answers),
+    }));
   if (mayGrant) {
     const query = { sources, projects: [stack, project.name], directory: project.directory };
     const { answers, errors } = await askAll(context, nodes, (agents, id, signal) =>
       agents.findData(id, query, signal),
     );
-    return { warnings: warningsFor(errors, search, facts, isCommit), ...decideExisting(facts, answers) };
+    return decide(answers, errors);
   }
-  const asked = desired.some((service) => hasRun(service, facts)) ? [] : nodes;
+  const isKnown = await compute(context, () => desired.some((service) => hasRun(service, facts)));
+  const asked = isKnown ? [] : nodes;
   const { answers, errors } = await askAll(context, asked, (agents, id, signal) =>
     agents.hasProject(id, stack, signal),
   );
@@ -60,8 +68,7 @@ export async function findExisting(
       'only an operator can give a stack the data of a node',
       'Ask an operator to deploy the stack, or leave out --data-on',
     );
-  if (found.length === 0)
-    return { warnings: warningsFor(errors, search, facts, isCommit), ...decideExisting(facts, new Map()) };
+  if (found.length === 0) return decide(new Map(), errors);
   throw refusal(
     `Docker Compose has data of a project ${stack} on ${found.map(({ node_id: id }) => id).join(', ')}, which only an operator can grant`,
     isCommit

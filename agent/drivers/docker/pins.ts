@@ -72,8 +72,10 @@ export class Pins {
     for (const directory of [place, upper, work]) await mkdir(directory);
     // The top directory has the owner and the mode of the upper one.
     await takeOwnerAndMode(upper, stats);
-    // Without `metacopy`, an entrypoint that runs `chown -R` would copy all data.
-    await mountOverlay(`nodev,nosuid,metacopy=on,lowerdir=${held},upperdir=${upper},workdir=${work}`, place);
+    const options = `nodev,nosuid,lowerdir=${held},upperdir=${upper},workdir=${work}`;
+    // Without `metacopy`, an entrypoint that runs `chown -R` would copy all data. But the kernel refuses it in a user
+    // namespace, as of an unprivileged LXC container, and needs `userxattr` there.
+    await mountOverlay(`metacopy=on,${options}`, place).catch(() => mountOverlay(`userxattr,${options}`, place));
   }
 
   /** Returns the path for a new pin. */

@@ -269,6 +269,16 @@ test('a server whose trial ignores its imported data does not start, and that da
     assert.deepEqual((await bed.instance('web-0'))?.databases, [{ id: old.id, volume: 'data', path: old.path }]);
   }));
 
+test("Redis starts without a trial, even if its directory has another service's stopped database", () =>
+  withBed(async (bed) => {
+    const view = { ...starting, listens: true };
+    bed.findStoredDatabases = async () => [old];
+    await started(bed, view, { run: { ...run, image: 'redis:8', ipv6: true } });
+    await bed.clock.advance(150_000);
+    const { databases } = (await bed.instance('web-0')) ?? assert.fail();
+    assert.deepEqual([await stateOf(bed), databases, bed.host.docker.trials], [ready, undefined, []]);
+  }));
+
 const standby = { databases: [{ ...recorded, standby: true }] };
 
 test('a standby whose trial creates a database starts, and is recorded as a standby once it has cloned', () =>

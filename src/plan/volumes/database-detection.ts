@@ -49,15 +49,22 @@ const serverCommand =
 
 export const commandOf = ({ args = [], command = [] }: Run): string => [...command, ...args].join(' ');
 
+function kindOfServer(run: Run): DatabaseKind | undefined {
+  const server = parseServerImage(run.image ?? '');
+  return kindOfImage(run) ?? (server && serverImages[server.name]);
+}
+
 /**
  * Checks whether a run spec starts a database server. Its image also runs its clients, and Redis without a volume is a
  * cache.
  */
 export function runsDatabase(run: Run): boolean {
-  const server = parseServerImage(run.image ?? '');
-  const kind = kindOfImage(run) ?? (server && serverImages[server.name]);
+  const kind = kindOfServer(run);
   return kind !== undefined && serverCommand.test(commandOf(run)) && (kind !== 'redis' || dataVolumes(run).length > 0);
 }
+
+/** Checks whether a run spec starts a server whose database has an identity (ADR 51). */
+export const runsDatabaseWithIdentity = (run: Run): boolean => runsDatabase(run) && kindOfServer(run) !== 'redis';
 
 /** Where the images of database servers keep their data, whatever their names are. */
 const dataDirectory = /^\/(var\/lib\/(postgresql|mysql)|data\/db|bitnami\/(postgresql|mysql|mariadb|mongodb))(\/|$)/;

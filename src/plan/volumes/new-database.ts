@@ -10,7 +10,7 @@ import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { FoundDatabase } from '#plan/core/node/snapshot.ts';
 import { copiesOf, databaseSuffix } from './copy-ids.ts';
-import { holdsDatabase, runsDatabase } from './database-detection.ts';
+import { holdsDatabase, runsDatabaseWithIdentity } from './database-detection.ts';
 import { acceptsNextDatabase, anyDatabase, databaseOfRevision, mostDatabases } from './database-ids.ts';
 
 type Work = Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>;
@@ -187,7 +187,7 @@ export function replacesDatabase(work: Work): boolean {
 export function hasTrials(work: Work): boolean {
   const { databases, run } = work.assignment;
   if (!work.memory.databases || !run || !abilitiesOf(run).isContainer || acceptsAny(work)) return false;
-  return databases !== undefined || runsDatabase(run);
+  return databases !== undefined || runsDatabaseWithIdentity(run);
 }
 
 /** Returns the databases to record for the slot; undefined if the agent knows none yet. */

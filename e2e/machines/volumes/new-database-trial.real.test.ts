@@ -280,6 +280,15 @@ test('a server that listens at one address of its machine is updated without a d
   await apply(server(5441), wait);
 });
 
+test('a server that listens at its own name is updated without a decision', async () => {
+  const own = { hostname: 'named', external_networks: [{ name: 'proxy', aliases: ['alias'] }] };
+  const server = (name: string) =>
+    serverOf('named', 'db', { ...own, args: ['postgres', `--listen_addresses=${name}`] });
+  await apply(server('*'), wait);
+  await recorded('named/0');
+  for (const name of ['named', 'alias']) await apply(server(name), wait);
+});
+
 test('a server that ignores imported data creates no database', async () => {
   const mount = { source: '/srv/imported', target: data };
   await must('mkdir -m 777 /srv/imported');

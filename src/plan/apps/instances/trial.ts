@@ -81,6 +81,12 @@ export function trialLimitMs({ run }: Assignment, isRequired: boolean): number {
   return run && holdsDatabase({ run }) ? limitsMs.server : limitsMs.other;
 }
 
+/** Returns the names that only a network resolves to an app, as entries of the trial's /etc/hosts. */
+function ownHostsOf({ container: { external_networks: networks = [], hostname } = {} }: UnitSpec) {
+  const names = [hostname ?? [], ...networks.map(({ aliases = [] }) => aliases)].flat();
+  return Object.fromEntries(names.map((name) => [name, '127.0.0.1']));
+}
+
 /** Returns the spec of the trial for an app whose own spec has no network. */
 export function trialSpecOf(app: UnitSpec): UnitSpec {
   const {
@@ -107,7 +113,8 @@ export function trialSpecOf(app: UnitSpec): UnitSpec {
       ...Object.fromEntries(options),
       network: 'none',
       attached: true,
-      // A server may listen at an address that only the app has.
+      // A server may listen at a name or an address that only the app has.
+      extra_hosts: ownHostsOf(app),
       sysctls: { 'net.ipv4.ip_nonlocal_bind': '1' },
     },
   };

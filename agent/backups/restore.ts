@@ -19,6 +19,7 @@ import {
   databaseKinds,
   dumpMount,
   failuresIn,
+  loadLimitMs,
   loadOf,
   type LoadRights,
   maxLoadOutput,
@@ -430,12 +431,22 @@ async function fill(
       described,
       new Map(places.map(({ name, volume }) => [volume.from ?? volume.source, name])),
     );
-    const signal = AbortSignal.any([run.signal, full]);
+    const late = new AbortController();
+    const signal = AbortSignal.any([run.signal, full, late.signal]);
     if ('command' in work)
       return withFile((file) => session.runOnce(what, spec, { signal, input: createReadStream(file) }));
-    return session
-      .runOnce(what, withDump(spec, spool, true), { signal, ...(!isOwnDump && { output, tolerated: partialCode }) })
-      .catch((thrown: unknown) => Promise.reject(loadErrorOf(asPhotonError(thrown), printed, rights)));
+
+    const limitMs = loadLimitMs(rights, bytes);
+    const timer = limitMs === undefined ? undefined : clock.after(limitMs, () => late.abort());
+    try {
+      const streams = isOwnDump ? {} : { output, tolerated: partialCode };
+      return await session.runOnce(what, withDump(spec, spool, true), { signal, ...streams });
+    } catch (thrown) {
+      if (late.signal.aborted) return `${what} timed out`;
+      throw loadErrorOf(asPhotonError(thrown), printed, rights);
+    } finally {
+      timer?.cancel();
+    }
   };
   const needsLoad = hasDump && snapshot.tags.includes(tags.load);
   const unloaded = needsLoad ? await whileSpaceLasts({ clock, directories, what }, load) : undefined;

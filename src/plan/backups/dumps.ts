@@ -7,7 +7,7 @@ import { normalizePath } from '#model/core/path.ts';
 import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
 import { mongo } from './scripts/mongo.ts';
 import { mysql } from './scripts/mysql.ts';
-import { postgres } from './scripts/postgres.ts';
+import { loadLimit, postgres } from './scripts/postgres.ts';
 import { redis } from './scripts/redis.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 
@@ -124,6 +124,14 @@ export function dumpOf({ backup, run, service }: OrderApp, kind: DatabaseKind | 
     ${dump}
     ${reportFailures}`;
   return { script };
+}
+
+/**
+ * Returns how long the load of a backup with this size may take; undefined if its script limits an app's code. On a
+ * scratch server, the code of a trusted database can stop that script, and the slot has no backup meanwhile.
+ */
+export function loadLimitMs({ isScratch, trusted }: LoadRights, bytes: number): number | undefined {
+  return isScratch && trusted ? (loadLimit.baseS + bytes / loadLimit.bytesPerS) * 1000 : undefined;
 }
 
 const mostStartTries = 3000;

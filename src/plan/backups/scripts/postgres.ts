@@ -227,14 +227,16 @@ const create = String.raw`create() {
     { echo "error: its dump is unsafe, with standard_conforming_strings off and the client_encoding $encoding" >&2; return 1; }
 }`;
 
+export const loadLimit = { baseS: 3600, bytesPerS: 100_000 };
+
 /**
  * Defines `in_time COMMAND…` for a step that runs an app's code, which may never return. That looks like a slow
  * index, so a database has an hour, and a second for each 100 kB of its archive. A single one delays no other.
  */
 const inTime = String.raw`${attempt}
-base_limit=3600 count=$(grep -acvE '^[0-9]+ (postgres|template1)$' "$dump/databases" || true)
+base_limit=${loadLimit.baseS} count=$(grep -acvE '^[0-9]+ (postgres|template1)$' "$dump/databases" || true)
 is_stalled() { [ "$count" -gt 1 ]; }
-start_clock() { allowed=$((base_limit + $(stat -Lc %s "$dump/$oid.dump") / 100000)) remaining=$allowed; }
+start_clock() { allowed=$((base_limit + $(stat -Lc %s "$dump/$oid.dump") / ${loadLimit.bytesPerS})) remaining=$allowed; }
 in_time() {
   began=$(date +%s); attempt $((remaining > 0 ? remaining : 1)) "$@"; remaining=$((remaining + began - $(date +%s)))
   cat stderr >&2; [ "$error" ] || return 0

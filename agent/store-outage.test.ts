@@ -240,7 +240,7 @@ for (const [format, advice] of [
       await untouched(bed, 'another format');
       assert.match(
         run.agent.unready() ?? '',
-        new RegExp(`has format ${format}, but this program supports only format 3.*${advice}`),
+        new RegExp(`has format ${format}, but this program supports only formats 3 and 4.*${advice}`),
       );
       assert.deepEqual(
         writers.filter((client) => client.startsWith('node-1')),

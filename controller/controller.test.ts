@@ -395,7 +395,7 @@ test('with another format, a controller releases the lead and writes nothing unt
     );
     assert.match(
       controller.unready() ?? '',
-      /the cluster has format (99, but .* format 3.*Upgrade this program|2, but .*no migration)/,
+      /the cluster has format (99, but .* formats 3 and 4.*Upgrade this program|2, but .*no migration)/,
     );
     await bed.service('web', { replicas: 2 });
     const { revision } = bed.server;

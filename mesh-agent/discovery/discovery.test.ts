@@ -200,7 +200,7 @@ for (const [format, advice] of [
     assert.equal(known(), 1);
     assert.match(
       discovery.problems().join(),
-      new RegExp(`has format ${format}, but this program supports only format 3.*${advice}`),
+      new RegExp(`has format ${format}, but this program supports only formats 3 and 4.*${advice}`),
     );
     await put(keyOf(clusterId, 'cluster'), meta);
     await clock.until(() => known() === 2, 10_000, 'the sidecar to follow the store again');

@@ -171,7 +171,7 @@ test('a damaged file, or one of another format, is refused and not changed', asy
     assert.match(
       said,
       new RegExp(
-        `the file has format ${format}, but this program supports only format 3.*Use the version .* that wrote`,
+        `the file has format ${format}, but this program supports only formats 3 and 4.*Use the version .* that wrote`,
       ),
     );
   }

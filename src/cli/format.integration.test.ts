@@ -16,7 +16,7 @@ const unsupported = [
   { age: 'a newer', format: 99, advice: /upgrade this program/i },
 ];
 const refusalFor = (format: number): RegExp =>
-  new RegExp(`the cluster has format ${format}, but this program supports only format 3`);
+  new RegExp(`the cluster has format ${format}, but this program supports only formats 3 and 4`);
 
 /** An empty store, and ctl for the cluster `demo` in it. */
 async function emptyStore(t: TestContext) {
@@ -57,19 +57,19 @@ async function withCluster(t: TestContext): ReturnType<typeof emptyStore> {
 test('init records the format, and apply, edit and put neither remove nor raise it', async (t) => {
   const { ctl, meta } = await withCluster(t);
   const document = { kind: 'ClusterMeta', cluster_id: 'demo', environment: 'dev' };
-  assert.equal((await meta())['format'], 3);
+  assert.equal((await meta())['format'], 4);
   assert.equal((await ctl(['apply', '-f', '-'], document)).code, 0);
   assert.match(
-    (await ctl(['apply', '-f', '-'], { ...document, format: 4 })).text,
+    (await ctl(['apply', '-f', '-'], { ...document, format: 5 })).text,
     /\$\.format is ignored: only an upgrade changes it/,
   );
-  const refusal = /\$\.format changes only with an upgrade; expected format: 3/;
-  for (const script of ['/format/s/3/4/', '/format/d'])
+  const refusal = /\$\.format changes only with an upgrade; expected format: 4/;
+  for (const script of ['/format/s/4/5/', '/format/d'])
     assert.match((await ctl(['edit', 'cluster'], undefined, { EDITOR: `sed -i '${script}'` })).text, refusal);
-  assert.match((await ctl(['put', 'cluster', '--force'], { ...(await meta()), format: 4 })).text, refusal);
+  assert.match((await ctl(['put', 'cluster', '--force'], { ...(await meta()), format: 5 })).text, refusal);
   assert.equal((await ctl(['edit', 'cluster'], undefined, { EDITOR: "sed -i '/^environment/s/dev/stg/'" })).code, 0);
   const { environment, format } = await meta();
-  assert.deepEqual([environment, format], ['stg', 3]);
+  assert.deepEqual([environment, format], ['stg', 4]);
 });
 
 for (const { advice, age, format } of unsupported)
@@ -118,7 +118,7 @@ for (const { advice, age, format } of unsupported)
     assert.equal((await source.ctl(['store', 'export', ofOther])).code, 0, 'a backup is always possible');
     assert.match((await target.ctl(['store', 'import', ofOther])).text, refusalFor(format));
     for (const head of [file, join(directory, '%export')])
-      writeFileSync(head, readFileSync(head, 'utf8').replace(/("photoncloud_export": ?)3/, `$1${format}`));
+      writeFileSync(head, readFileSync(head, 'utf8').replace(/("photoncloud_export": ?)4/, `$1${format}`));
     for (const path of [file, directory])
       assert.match(
         (await target.ctl(['store', 'import', path])).text,

@@ -8,7 +8,7 @@ import { open, type RootDatabase } from 'lmdb';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { fileError, makeDirectory } from '#platform/system/files.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { formatIn, formatMisfit, formatVersion } from '#model/store/format.ts';
+import { describeFormats, formatIn, formatMisfit, formatVersion } from '#model/store/format.ts';
 import { kindOfKey } from '#plan/store/copy-order.ts';
 import { isDiskFull, Reserve } from './disk-reserve.ts';
 import { checkFile, damaged } from './file.ts';
@@ -171,7 +171,7 @@ function checkFormat(meta: Tree, file: string): void {
   else if (formatMisfit(format)) {
     throw new PhotonError(
       'invalid_config',
-      `the file has format ${format}, but this program supports only format ${formatVersion}`,
+      `the file has format ${format}, but this program supports only ${describeFormats()}`,
       {
         where: file,
         next: 'Nothing was changed. Use the version of photoncloud-chainfire that wrote the file',

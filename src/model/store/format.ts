@@ -4,7 +4,7 @@ import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 
 /** The newest format that this version understands. */
-export const formatVersion = 3;
+export const formatVersion = 4;
 
 /** There is no migration from earlier formats. */
 const firstFormat = 3;
@@ -47,6 +47,12 @@ export function formatMisfit(format: number, own = formatVersion): 'too_old' | '
   return format < oldestFormatOf(own) ? 'too_new' : undefined;
 }
 
+/** Names the formats that a program with the newest format `own` supports, such as `formats 3 and 4`. */
+export function describeFormats(own = formatVersion): string {
+  const oldest = oldestFormatOf(own);
+  return oldest < own ? `formats ${oldest} and ${own}` : `format ${own}`;
+}
+
 /** Returns what an operator does with a cluster whose format is too old for a program. */
 export function adviceOnOlderFormat(format: number): string {
   return format < firstFormat
@@ -58,7 +64,7 @@ export function adviceOnOlderFormat(format: number): string {
  * Returns the refusal to touch data of an unsupported format. `what`: such as `the export`. `where`: its key or path.
  */
 export function formatError(code: ErrorCode, what: string, format: number, where: string): PhotonError {
-  return new PhotonError(code, `${what} has format ${format}, but this program supports only format ${formatVersion}`, {
+  return new PhotonError(code, `${what} has format ${format}, but this program supports only ${describeFormats()}`, {
     where,
     next: `Nothing was changed. ${format > formatVersion ? 'Upgrade this program' : `To continue, ${adviceOnOlderFormat(format)}`}`,
   });

@@ -2,7 +2,7 @@
 import { bytesText } from '#model/core/bytes.ts';
 import { editMeta } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { adviceOnOlderFormat } from './format.ts';
+import { adviceOnOlderFormat, describeFormats } from './format.ts';
 
 function raise(epoch: number): string {
   return `raise epoch above ${epoch}: ${editMeta}`;
@@ -53,7 +53,7 @@ export const distrustReasons = {
   unsupported_format: row(
     { format: 'number', supported: 'number', program: 'text?' },
     ({ format, supported, program = 'this program' }) =>
-      `the cluster has format ${format}, but ${program} supports only format ${supported}`,
+      `the cluster has format ${format}, but ${program} supports only ${describeFormats(supported)}`,
     (_, { format, program = 'this program', supported }) =>
       format < supported ? adviceOnOlderFormat(format) : `upgrade ${program}: until then it changes nothing`,
     'critical',

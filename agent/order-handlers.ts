@@ -19,6 +19,7 @@ import { cloneHandler } from '#agent/moves/clone.ts';
 import { takeoverHandlers, type TakeoverParts } from '#agent/stacks/takeover.ts';
 import type { BuildQueue } from '#agent/images/build-queue.ts';
 import { Builds } from '#agent/images/builds.ts';
+import { pullHandler } from '#agent/images/pulls.ts';
 import type { PushedImages } from '#agent/images/pushed-images.ts';
 import type { SavedImages } from '#agent/images/saved-images.ts';
 
@@ -54,6 +55,7 @@ export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandl
   const { oneShots, pushed, saved } = parts;
   return {
     ...(oneShots && pushed && saved && { build: new Builds({ ...parts, ...tools, oneShots, pushed, saved }) }),
+    pull: pullHandler(parts.clock, parts.config.policy, tools),
     send: sendHandler({ ...moving, directory: `${directory}/send` }),
     receive,
     outdate: outdateHandler(copies, tools.marks, parts.findCopy),

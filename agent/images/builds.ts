@@ -1,10 +1,9 @@
 // The order that builds the image of `run.build`. The result becomes a pushed image of this node.
 // Guarantees: after a failure the order reports why, and tries again until the controller deletes it.
 import { bytesText } from '#model/core/bytes.ts';
-import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import { imagesOfOrder } from '#model/volumes/orders.ts';
 import { lastOutputLine } from '#plan/apps/health/last-output.ts';
-import { imageBackoff, pauseMs } from '#plan/core/backoff.ts';
 import { policyRefusal } from '#plan/grants/node-policy.ts';
 import { buildLimits, buildSpecOf } from '#plan/images/build-container.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -12,6 +11,7 @@ import type { AgentConfig } from '#agent/config/config.ts';
 import type { OneShots } from '#agent/core/driver.ts';
 import { refused } from '#agent/core/policy.ts';
 import type { OrderHandler, OrderRun, OrderTools } from '#agent/volumes/orders/handler.ts';
+import { untilSuccess } from './attempts.ts';
 import type { BuildQueue } from './build-queue.ts';
 import type { PushedImages } from './pushed-images.ts';
 import type { SavedImages } from './saved-images.ts';
@@ -26,8 +26,6 @@ export interface BuildParts {
   queue: BuildQueue;
 }
 
-/** Until a build counts as failed: a mirror may fail once. */
-const attempts = 2;
 const keptCharacters = 4096;
 const longestLine = 200;
 /** As by SIGKILL. */
@@ -40,23 +38,12 @@ export class Builds implements OrderHandler {
     this.#parts = parts;
   }
 
-  async run(run: OrderRun): Promise<{ image: string }> {
+  run(run: OrderRun): Promise<{ image: string }> {
     const { buildNetwork, clock, queue } = this.#parts;
-    for (let failures = 0; ; failures++) {
-      await clock.sleep(pauseMs(imageBackoff, failures, 1), run.signal);
-      // A failure stays in the report until an attempt has succeeded, so that its alert does not end with each one.
-      const show = failures >= attempts ? () => undefined : (output: string) => run.report({ output });
-      try {
-        const turn = { stack: run.order.app?.stack, signal: run.signal, show, buildNetwork };
-        return { image: await queue.run(turn, (network, signal) => this.#build({ ...run, signal }, network, show)) };
-      } catch (thrown) {
-        run.signal.throwIfAborted();
-        const [problem, attempt] = [asPhotonError(thrown).explain(), failures + 1];
-        run.report(
-          attempt >= attempts ? { problem, attempt } : { output: 'the first attempt has failed; it tries again' },
-        );
-      }
-    }
+    return untilSuccess(clock, run, async (show) => {
+      const turn = { stack: run.order.app?.stack, signal: run.signal, show, buildNetwork };
+      return { image: await queue.run(turn, (network, signal) => this.#build({ ...run, signal }, network, show)) };
+    });
   }
 
   /** Returns the id of the image. */

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 import { createScratch, patienceMs, type Scratch } from '#e2e/harness/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
-import { createPublicCertificate, rootsFile, startInternet, trust } from '#e2e/machines/internet.ts';
+import { createPublicCertificate, type Internet, rootsFile, startInternet, trust } from '#e2e/machines/internet.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { quote } from '#install/ssh/shell.ts';
 import type { App } from './app.ts';
@@ -29,6 +29,7 @@ export interface Stage {
   projectDir: string;
   /** Of the images in the registry, by name. */
   digests: Map<string, string>;
+  pausePulls: Internet['pausePulls'];
   /** Runs photoncloud-ctl in `projectDir`, and returns its output. Rejects unless it exits with 0. */
   ctl(...args: string[]): Promise<string>;
   stop(): Promise<void>;
@@ -64,7 +65,7 @@ async function startIn(scratch: Scratch, app: App): Promise<Stage> {
   scratch.onClose(() => cluster.stop());
   const { net, first: server } = cluster;
 
-  const { registry, acmeRoot } = await startInternet({ net, scratch, certificate, server, domain });
+  const { registry, pausePulls, acmeRoot } = await startInternet({ net, scratch, certificate, server, domain });
   await building;
   const digests = await pushImages(registry, images);
 
@@ -84,5 +85,5 @@ async function startIn(scratch: Scratch, app: App): Promise<Stage> {
     console.log(`$ photoncloud-ctl ${args.join(' ')}\n${output}`);
     return output;
   };
-  return { cluster, server, laptop, compose, projectDir, digests, ctl, stop: () => scratch.close() };
+  return { cluster, server, laptop, compose, projectDir, digests, pausePulls, ctl, stop: () => scratch.close() };
 }

@@ -7,6 +7,7 @@ import { entering, inNet, type Net } from '#e2e/harness/net.ts';
 import { OpensslWorkshop, type Pair } from '#e2e/harness/openssl.ts';
 import { type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { startAcme } from '#e2e/harness/servers/acme.ts';
+import { type PullGate, startPullGate } from '#e2e/harness/servers/pull-gate.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import { startS3 } from '#e2e/harness/servers/s3.ts';
 import { hubHost } from '#plan/images/reference.ts';
@@ -44,6 +45,8 @@ export interface InternetOptions {
 export interface Internet {
   /** `HOST:PORT` of Docker Hub for the test process, without TLS. It has no images at first. */
   registry: string;
+  /** Delays Docker's downloads from Docker Hub. */
+  pausePulls: PullGate['pause'];
   /** The CA of the certificate that the server gets for `domain`. */
   acmeRoot: string;
 }
@@ -77,8 +80,9 @@ export async function startInternet(options: InternetOptions): Promise<Internet>
   const { net, scratch, server, clients = [], domain, hasS3 = false, hasBackports = false } = options;
   const acme = await startAcme(scratch, server.ip, undefined, net.gateway);
   const registry = await startRegistry(scratch, 'hub', undefined, undefined, net.gateway);
+  const gate = await startPullGate(scratch, net.gateway, registry);
   const sites: Record<string, string> = {
-    [hubApi]: `reverse_proxy ${registry}`,
+    [hubApi]: `reverse_proxy ${gate.address}`,
     [acmeHost]: `rewrite /directory /dir
       reverse_proxy ${new URL(acme.directory).origin} {
         header_up Host {host}
@@ -107,7 +111,7 @@ export async function startInternet(options: InternetOptions): Promise<Internet>
     await trust(machine, acme.root);
     await machine.must('cat >>/etc/hosts', { input: `${proxyIp} ${publicNames.join(' ')}\n${server.ip} ${domain}\n` });
   });
-  return { registry, acmeRoot: acme.root };
+  return { registry, pausePulls: gate.pause, acmeRoot: acme.root };
 }
 
 /** Serves the public names on a new host, and returns its address. `sites`: Caddy's directives by name. */

@@ -2,6 +2,7 @@
 // restarted after a while.
 // Guarantees: everything depends only on the seed. Keys and certificates are random, but nothing recorded depends on
 // their bytes.
+import { pullHandler } from '#agent/images/pulls.ts';
 import { configOf } from '#agent/testing/testbed.ts';
 import { Agent } from '#agent/loops/agent.ts';
 import { Gate, Life } from '#agent/testing/simulated/gate.ts';
@@ -208,7 +209,10 @@ export class World {
         localNetwork: this.lan.port(node.ip, life),
         reboot: async () => node.onReboot(),
         findCopy: this.data.finder(node),
-        openHandlers: (tools) => this.data.handlers(clock, node.id, tools),
+        openHandlers: (tools) => ({
+          ...this.data.handlers(clock, node.id, tools),
+          pull: pullHandler(clock, config.policy, tools),
+        }),
       },
       config,
     );

@@ -5499,7 +5499,7 @@ export interface OrderStatus {
    */
   deleted?: SnapshotId[];
   /**
-   * With the `problem` of a build: the number of the attempt that has failed.
+   * With the `problem` of a build or a pull: the number of the attempt that has failed.
    */
   attempt?: number;
   /**
@@ -8322,7 +8322,8 @@ export interface VolumeOrder {
     | 'replay'
     | 'take_over'
     | 'hand_back'
-    | 'build';
+    | 'build'
+    | 'pull';
   step?: OrderStep;
   /**
    * The volumes, each once.
@@ -8401,7 +8402,7 @@ export interface VolumeOrder {
   marked_by?: string;
   repository?: BackupRepository;
   /**
-   * For `backup`, `verify` and `restore`: the app of the slot, as in its assignment. Dumps, loads and hooks run in containers like its own. For `build`: its image, script and sandbox.
+   * For `backup`, `verify` and `restore`: the app of the slot, as in its assignment. Dumps, loads and hooks run in containers like its own. For `build`: its image, script and sandbox. For `pull`: its image.
    */
   app?: {
     service: DnsLabel;
@@ -8605,7 +8606,7 @@ export interface OrderStatus1 {
    */
   deleted?: SnapshotId[];
   /**
-   * With the `problem` of a build: the number of the attempt that has failed.
+   * With the `problem` of a build or a pull: the number of the attempt that has failed.
    */
   attempt?: number;
   /**

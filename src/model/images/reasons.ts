@@ -28,6 +28,19 @@ export const imageReasons = {
     ({ problem }) => problem,
     'see the logins: photoncloud-ctl registry list',
   ),
+  // Pulls before an instance stops.
+  image_pulling: row(
+    { node: 'text', image: 'text' },
+    ({ image, node }) => `${node} pulls ${image}, while the old instance keeps running`,
+    'nothing: the instance is replaced when the node has the image',
+    'notice',
+  ),
+  /** `attempt`: its number, if the node tries again. */
+  pull_failed: row(
+    { node: 'text', problem: 'text', attempt: 'number?' },
+    ({ node, problem }) => `the old instance keeps running, because ${node} could not get the new image: ${problem}`,
+    'correct the name of the image, or fix the cause: the node tries again until the deadline of the rollout',
+  ),
   // Builds.
   image_building: row(
     { node: 'text?', output: 'text?' },

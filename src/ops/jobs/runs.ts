@@ -13,7 +13,7 @@ import { documentOf, readEntries, readOne } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
 import {
-  buildChecker,
+  imageChecker,
   grantKeys,
   loginPrefix,
   missingGrant,
@@ -134,11 +134,11 @@ export function runRows(
   const keys = runs.map(({ run_id: id, service }) => keyOf(clusterId, 'job-run', service, id));
   const rows = runs.map(({ revision, run_id: id, service }, at) => {
     const key = keys[at] ?? '';
-    const [checkStarts, checkBuild] = [startChecker(), buildChecker(clusterId, service)];
+    const [checkStarts, checkImage] = [startChecker(), imageChecker(clusterId, service)];
     const evaluate = (mirror: Mirror) => {
       const run = mirroredEntry(clusterId, mirror, 'job-run', service, id);
       see?.(run);
-      const unbuilt = checkBuild(mirror);
+      const imageFailure = checkImage(mirror);
       const actual = run?.record.revision;
       if (revision !== undefined && actual !== undefined && actual !== revision)
         return replaced(service, `revision ${actual}`);
@@ -148,7 +148,7 @@ export function runRows(
         run && !isOver(run.record) && run.record.revision === undefined && run.record.desired !== 'stopped';
       const login = hasNotBegun && missingLogin(clusterId, mirror, service);
       if (login) return login;
-      if (unbuilt && run?.record.state === 'pending' && run.record.desired !== 'stopped') return unbuilt;
+      if (imageFailure && run?.record.state === 'pending' && run.record.desired !== 'stopped') return imageFailure;
       const tasks = mirroredEntries(clusterId, mirror, 'instance', service).map(({ record }) => record);
       const unstarted = checkStarts(tasks, ({ job }) => revision !== undefined && job?.run_id === id);
       if (unstarted) return unstarted;

@@ -15,7 +15,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { runProgress } from '#plan/jobs/progress.ts';
 import { newRun } from '#plan/jobs/run.ts';
-import { isBuildFailure } from '#plan/apps/rollouts/builds.ts';
+import { isImageFailure } from '#plan/apps/rollouts/builds.ts';
 
 /** The next state of a change, and the records that are written with it. */
 export interface Step {
@@ -47,12 +47,12 @@ export function startRun(context: PlanContext, job: string): RecordWrite {
 
 /**
  * Returns the failure of a service or a job that waits for a grant or a login, which only a person can add, or whose
- * build fails.
+ * build or pull fails.
  */
 export function obstacleOf({ services, statuses }: ClusterTables, name: string): Progress | undefined {
   const status = statuses.get(name)?.record;
   const blocked = status?.blocked.find(
-    ({ reason }) => reason === 'grant_missing' || reason === 'login_needed' || isBuildFailure(reason),
+    ({ reason }) => reason === 'grant_missing' || reason === 'login_needed' || isImageFailure(reason),
   );
   const isCurrent = status?.observed_mod_revision === services.get(name)?.modRevision;
   return blocked && isCurrent ? { state: 'failed', text: `${blocked.reason}: ${blocked.message}` } : undefined;

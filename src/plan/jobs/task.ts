@@ -29,7 +29,7 @@ import { imageOfRevision } from '#plan/apps/rollouts/revision-image.ts';
 import { sameJson } from '#model/core/json.ts';
 import { expectingCopies } from '#plan/volumes/copies.ts';
 import { type JobPass, type Step, type Task, waitFor, wake } from './run-transaction.ts';
-import { isBuildFailure } from '#plan/apps/rollouts/builds.ts';
+import { isImageFailure } from '#plan/apps/rollouts/builds.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 import { sendersFor } from '#plan/images/sources.ts';
 
@@ -46,7 +46,7 @@ export function startTasks(step: Step): void {
   // A deployer can write the revision of a run too.
   const wait =
     step.pass.ungranted ?? (from && startWait(context, from)) ?? dependencyWait(context, service) ?? stopWait(step);
-  if (wait && isBuildFailure(wait.reason)) step.pass.report.blocked.push(wait);
+  if (wait && isImageFailure(wait.reason)) step.pass.report.blocked.push(wait);
   if (wait) step.waits.push(wait);
   else if (from) due.every((task) => startTask(step, task, from));
   else if (context.snapshot.tables.invalid.has(context.key('revision', service.name, revision)))

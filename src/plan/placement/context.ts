@@ -1,7 +1,7 @@
 // What the parts of one plan share for placing instances.
 // Guarantees: the usage of the nodes is evaluated at most once, and only if something is placed or allocated.
 import type { Prune, RemoteMaintenance } from '#model/backups/backups.ts';
-import type { Move, Node, Service } from '#model/core/generated.ts';
+import type { Move, Node, Service, VolumeOrder } from '#model/core/generated.ts';
 import type { Explained } from '#model/explain/reasons.ts';
 import type { ImageQuestion } from '#plan/core/cluster/snapshot.ts';
 import type { Reserved } from '#plan/grants/reserved.ts';
@@ -50,6 +50,8 @@ export interface PlanContext extends VolumeContext {
   images: Map<string, ImageQuestion>;
   /** The builds for which something waits, by the key of their revision. `orders`: their keys. */
   builds: Map<string, { wait: Explained; orders: string[] }>;
+  /** The orders of the pulls for which an instance waits, by their revision and their node. */
+  pulls: Map<string, VolumeOrder>;
   /** Lost nodes whose machines must be silent before their data is recovered. */
   probes: Map<string, AgentAddress>;
   /** The prunes that the controller must run, by the id of their results. */
@@ -95,6 +97,7 @@ export function createContext(snapshot: ClusterSnapshot, usage?: UsageCache): Pl
     blocked: [],
     images: new Map(),
     builds: new Map(),
+    pulls: new Map(),
     probes: new Map(),
     prunes: new Map(),
     maintenance: new Map(),

@@ -1,5 +1,5 @@
-// Ends a wait early: if a grant is missing, if a registry requires a login, if a build fails, or if an instance keeps
-// failing to start.
+// Ends a wait early: if a grant is missing, if a registry requires a login, if a build or a pull fails, or if an
+// instance keeps failing to start.
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import type { JobRun, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -20,7 +20,7 @@ import { missingCopies } from '#plan/volumes/copies.ts';
 import { copiesOf } from '#plan/volumes/copy-ids.ts';
 import { desiredOf } from '#model/apps/defaults.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
-import { isBuildFailure } from '#plan/apps/rollouts/builds.ts';
+import { isImageFailure } from '#plan/apps/rollouts/builds.ts';
 
 const kinds = ['service', 'service-status', 'grant'] as const;
 
@@ -109,14 +109,14 @@ export function missingData(
 }
 
 /**
- * Returns the check whether the build of a service has failed. An attempt from before the wait does not count: its
- * cause may be fixed.
+ * Returns the check whether the build of a service has failed, or the pull before its update. An attempt from before
+ * the wait does not count: its cause may be fixed.
  */
-export function buildChecker(clusterId: string, name: string): (mirror: Mirror) => Progress | undefined {
+export function imageChecker(clusterId: string, name: string): (mirror: Mirror) => Progress | undefined {
   let earlier: unknown;
   return (mirror) => {
     const status = mirroredEntry(clusterId, mirror, 'service-status', name)?.record;
-    const blocked = status?.blocked.find(({ reason }) => isBuildFailure(reason));
+    const blocked = status?.blocked.find(({ reason }) => isImageFailure(reason));
     const attempt = blocked?.details?.['attempt'];
     earlier = attempt === undefined ? 0 : (earlier ?? attempt);
     if (attempt === earlier) return undefined;

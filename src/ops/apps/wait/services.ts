@@ -9,7 +9,7 @@ import { type CrashMemory, findCrashLoop, mayNeed, type ServiceRecords } from '#
 import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
 import type { Mirror } from '#store/mirror.ts';
 import {
-  buildChecker,
+  imageChecker,
   dataPrefixes,
   loginPrefix,
   missingData,
@@ -54,7 +54,7 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
   const rows = [...byService.values()].map((target) => {
     const { service } = target;
     const crashLoop = crashLoopChecker(clusterId, service, names);
-    const [checkStarts, checkBuild] = [startChecker(), buildChecker(clusterId, service)];
+    const [checkStarts, checkImage] = [startChecker(), imageChecker(clusterId, service)];
     const evaluate = (mirror: Mirror): Progress => {
       const observed = observe(clusterId, mirror, service);
       const { instances, status } = observed;
@@ -64,8 +64,8 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
       const progress =
         missingGrant(clusterId, mirror, service) ??
         withSchedule(clusterId, mirror, service, progressOf(target, observed));
-      const unbuilt = checkBuild(mirror);
-      const withoutImage = missingLogin(clusterId, mirror, service) ?? unbuilt;
+      const imageFailure = checkImage(mirror);
+      const withoutImage = missingLogin(clusterId, mirror, service) ?? imageFailure;
       const failure = progress.state === 'waiting' && (withoutImage ?? unstarted ?? crashLoop(mirror));
       if (failure) return failure;
       return progress.state === 'failed' ? progress : routes(mirror, service, progress);

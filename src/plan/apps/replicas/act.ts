@@ -1,6 +1,6 @@
 // Step 3 for a managed service: acts on each of its slots, within the budget.
 // Guarantees: a serving instance stops only after its successor can replace it, unless the service requests the
-// opposite order.
+// opposite order. Even then, its node first gets the new image.
 import { drainSecondsOf } from '#model/apps/defaults.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { isLastWorking, spendStop } from './budget.ts';
@@ -9,6 +9,7 @@ import { endInstance, mayEnd } from '#plan/apps/services/ending.ts';
 import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { holdOn } from '#plan/volumes/holds.ts';
 import { type ManagedService, rebalanceOf, requestFor } from './managed-service.ts';
+import { pullWait } from './pull-first.ts';
 import { type Occupant, type Slot, type SlotState, servingInstanceOf } from './slots.ts';
 import {
   hasRoom,
@@ -124,6 +125,7 @@ function replace(pass: Pass, { number, occupants }: Slot): void {
     return;
   const stopsFirst = mustStopFirst(managed, living);
   const standIn = servingInstanceOf(living);
+  if (stopsFirst && standIn && waitsForImage(pass, number, standIn)) return;
   for (const { cause, state, view } of living) {
     // If a new rollout interrupts another one, a slot may have two instances, which use up the surge that their
     // successor needs.
@@ -142,6 +144,13 @@ function replace(pass: Pass, { number, occupants }: Slot): void {
   const reported = pass.blocked.length;
   start(pass, number, reason);
   if (pass.blocked.length > reported) makeRoom(pass, number, living);
+}
+
+/** Checks whether an instance that serves must stay until its node has the new image; if so, records the reason. */
+function waitsForImage({ blocked, managed }: Pass, slot: number, view: InstanceView): boolean {
+  const wait = view.mayServe && mayEnd(view) ? pullWait(managed, view) : undefined;
+  if (wait) blocked.push({ slot, ...wait });
+  return wait !== undefined;
 }
 
 /** Ends instances that hardly serve, if their successor has a place only then. */

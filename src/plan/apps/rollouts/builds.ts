@@ -42,9 +42,9 @@ export function buildRefusal(service: Service, reserved: Reserved, spec?: Revisi
     : explain('build_refused', { service: service.name, access: access.slice(0, 1024) });
 }
 
-/** Checks whether a reason means that a build needs a user. */
-export function isBuildFailure(reason: string): boolean {
-  return reason === 'build_failed' || reason === 'build_refused';
+/** Checks whether a reason means that a build or a pull needs a user. */
+export function isImageFailure(reason: string): boolean {
+  return reason === 'build_failed' || reason === 'build_refused' || reason === 'pull_failed';
 }
 
 /**

@@ -20,6 +20,7 @@ export const clusterActionKinds = {
   grant_pin: 'record the image of a grant',
   revision_record: 'record the run spec of a revision',
   build_advance: 'order the build of an image, record its result, or end it',
+  pull_advance: 'order the pull of an image before an instance stops, or end it',
   move_start: 'start a move of data',
   move_advance: 'advance a move of data',
   rebalance_advance: 'begin or end steps of the rebalance',

@@ -90,6 +90,7 @@ export function rebootProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
 
 /** What a normal rollout waits for. */
 const rolloutWaits: ReadonlySet<string> = new Set<ReasonCode>([
+  'image_pulling',
   'waiting_for_dependency',
   'waiting_for_drain',
   'ungranted_writer',

@@ -113,6 +113,7 @@ export function followPlan(why: Why, concerns: (key: string) => boolean): void {
     'revision_record',
     'revision_delete',
     'build_advance',
+    'pull_advance',
     'certificate_delete',
     'instance_ports',
     'cluster_uid',

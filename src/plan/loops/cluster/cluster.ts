@@ -49,6 +49,7 @@ import { endSearches } from '#plan/databases/archive-search.ts';
 import { advanceDatabaseChanges } from '#plan/databases/advance.ts';
 import { advanceTakeovers } from '#plan/stacks/takeover-steps.ts';
 import { advanceRollingReboot } from '#plan/reboots/advance.ts';
+import { endPulls } from '#plan/apps/replicas/pull-first.ts';
 import { endBuilds } from '#plan/apps/rollouts/builds.ts';
 
 /** A plan, and what the controller must remember for the next one. */
@@ -114,6 +115,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   planBackups(context);
   planMaintenance(context);
   endBuilds(context);
+  endPulls(context);
   forgetVolumes(context);
   planRunSpecs(context);
   context.actions.sort((a, b) => rank[a.kind] - rank[b.kind]);

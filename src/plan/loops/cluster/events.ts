@@ -67,6 +67,7 @@ const rows: Record<ClusterActionKind, Row> = {
   grant_pin: { none: 'bookkeeping: the record of the revision has the same image' },
   instance_grant: { none: 'the status of its service has the event' },
   revision_record: withoutDigest,
+  pull_advance: { none: 'the status of its service shows the pull, and has the events' },
   build_advance: { none: 'the status of its service shows the build, and has the events' },
   member_rebuild: (done) => [
     ...subjectNotes(done.tables, done.action.key, explain('member_rebuilt'), done.action.reason),

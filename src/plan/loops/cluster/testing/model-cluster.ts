@@ -5,7 +5,9 @@ import assert from 'node:assert/strict';
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { formatVersion } from '#model/store/format.ts';
-import type { Assignment, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import type { Assignment, Node, Service, ServiceInstance, ServiceStatus, VolumeOrder } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import type { OrderStatus } from '#model/volumes/orders.ts';
 import { keyOf, parseKey } from '#model/core/keys.ts';
 import { reasonFieldsOf } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -22,6 +24,7 @@ import {
   type ClusterSnapshot,
   type ClusterTables,
   emptyTables,
+  entriesOf,
   type ImageAnswer,
   noteReadiness,
   putParsed,
@@ -70,6 +73,8 @@ export class ModelCluster {
   readonly asleep = new Set<string>();
   /** Whether a new instance of a revision becomes ready. */
   becomesReady: (instance: ServiceInstance) => boolean = () => true;
+  /** What an agent reports about the pull of an image. */
+  pulls: (image: string | undefined) => OrderStatus = () => ({ state: 'done' });
   /** Exit code with which a task ends; undefined if it continues to run. */
   endsWith: (instance: ServiceInstance) => number | undefined = () => 0;
 
@@ -243,11 +248,19 @@ export class ModelCluster {
       if (this.tables.liveness.has(entry.record.node_id) && !this.asleep.has(entry.record.node_id))
         this.#runAgent(entry.record);
     }
+    for (const { record } of entriesOf(this.tables.orders)) if (record.task === 'pull') this.#runPull(record);
     for (const [id, entry] of this.tables.ingress) {
       const node = this.tables.nodes.get(id);
       if (node && this.tables.liveness.has(id) && node.record.ingress_revision !== entry.record.revision)
         this.put('node', { ...node.record, ingress_revision: entry.record.revision });
     }
+  }
+
+  #runPull(order: VolumeOrder): void {
+    const { app, node_id: node, order_id: id } = order;
+    const status = this.pulls(app?.run.image);
+    const isAwake = this.tables.liveness.has(node) && !this.asleep.has(node);
+    if (isAwake && !sameJson(status, order.status)) this.put('volume-order', { ...order, status }, node, id);
   }
 
   #runAgent(assignment: Assignment): void {

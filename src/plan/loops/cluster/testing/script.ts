@@ -154,6 +154,7 @@ class ScriptRun {
   #named(line: string): string {
     return line
       .replaceAll(/\b([a-z][a-z0-9-]*-\d+)-[0-9a-f]{6}\b/g, (id, slot: string) => this.#nameOf(id, `${slot}#`))
+      .replaceAll(/\bpull-[0-9a-f]{16}\b/g, (order) => this.#nameOf(order, 'pull#'))
       .replaceAll(/\b[0-9a-f]{16}\b/g, (revision) => this.#nameOf(revision, 'r'))
       .replaceAll(/\b\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) => `${((parseTimestamp(time) ?? 0) - this.#startMs) / 1000}s`);
   }

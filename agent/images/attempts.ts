@@ -1,0 +1,32 @@
+// Repeats the work of an order on an image until it succeeds, or until the controller deletes the order.
+// Guarantees: a failure stays in the report until an attempt has succeeded, so that its alert does not end with each one.
+import { asPhotonError } from '#model/core/errors.ts';
+import { imageBackoff, pauseMs } from '#plan/core/backoff.ts';
+import type { Clock } from '#platform/ports.ts';
+import type { OrderRun } from '#agent/volumes/orders/handler.ts';
+
+/** Until the work counts as failed: a mirror may fail once. */
+const attempts = 2;
+
+/**
+ * Runs `work` with growing pauses, and returns its first result. `show` reports a line of progress. Rejects only when
+ * the order ends.
+ */
+export async function untilSuccess<T>(
+  clock: Clock,
+  run: OrderRun,
+  work: (show: (output: string) => void) => Promise<T>,
+): Promise<T> {
+  for (let failures = 0; ; failures++) {
+    await clock.sleep(pauseMs(imageBackoff, failures, 1), run.signal);
+    const show = failures >= attempts ? () => undefined : (output: string) => run.report({ output });
+    try {
+      return await work(show);
+    } catch (thrown) {
+      run.signal.throwIfAborted();
+      const attempt = failures + 1;
+      if (attempt < attempts) run.report({ output: 'the first attempt has failed; it tries again' });
+      else run.report({ problem: asPhotonError(thrown).explain(), attempt });
+    }
+  }
+}

@@ -64,6 +64,11 @@ describe('the connections that close in a step of the drain', () => {
     assert.deepEqual(connectionsToClose([waits], moment, 0.999).ending, [waits]);
   });
 
+  it('a drain of one second without another instance leaves each connection to the app', () => {
+    const end = { ...moment, leftMs: -1000, idleMs: 0, answerMs: 1000, hasOther: false };
+    assert.deepEqual(connectionsToClose([idle(300), idle(5000, true)], end).ending, []);
+  });
+
   it('a blocked process does not make a connection idle', () => {
     assert.deepEqual(connectionsToClose([idle(3000)], { ...moment, leftMs: 0, stepMs: 3000 }).ending, []);
   });

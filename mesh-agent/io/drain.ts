@@ -30,6 +30,8 @@ export function connectionsToClose<T extends Use>(
   { leftMs, stepMs, idleMs, answerMs, hasOther }: Moment,
   carried = 0,
 ): { ending: T[]; carried: number } {
+  // So short a drain says nothing about a pause. The app can still finish its responses after its stop signal.
+  if (!hasOther && answerMs <= spareMs) return { ending: [], carried };
   // After a blocked event loop, bytes may have arrived that are not read yet.
   const idle = open.filter(({ quietMs, isAwaited }) => quietMs >= stepMs + (isAwaited ? answerMs : idleMs));
   const share = leftMs <= stepMs ? 1 : hasOther ? stepMs / leftMs : 0;

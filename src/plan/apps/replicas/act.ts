@@ -1,7 +1,7 @@
 // Step 3 for a managed service: acts on each of its slots, within the budget.
 // Guarantees: a serving instance stops only after its successor can replace it, unless the service requests the
 // opposite order. Even then, its node first gets the new image.
-import { drainSecondsOf } from '#model/apps/defaults.ts';
+import { desiredOf, drainSecondsOf } from '#model/apps/defaults.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { isLastWorking, spendStop } from './budget.ts';
 import { withoutAssignments } from '#plan/placement/node-usage.ts';
@@ -47,8 +47,21 @@ export function actOnSlots(pass: Pass, slots: readonly Slot[]): void {
   for (const slot of inOrder(pass, slots)) if (!keepStopped(pass, slot)) actions[slot.state](pass, slot);
 }
 
-/** No other instance takes the calls of a held one, so a long drain would only make the stop longer. */
-const heldDrainS = 1;
+/**
+ * Returns how long an instance drains. If its callers wait for a successor, a long drain would only make the downtime
+ * longer: open requests still have the time between the stop signal and the kill.
+ */
+function drainOf({ service }: ManagedService, { isDowntime }: { isDowntime: boolean }): number {
+  return isDowntime ? (service.drain_s ?? 1) : drainSecondsOf(service);
+}
+
+/** Checks whether the service needs an instance, and no other one is ready to take the calls of this one. */
+function servesAlone({ context, replicas, service }: ManagedService, { id }: InstanceView): boolean {
+  // Unlike `parts`, the table has both the canaries and the replicas.
+  const instances = [...(context.snapshot.tables.instances.get(service.name)?.values() ?? [])];
+  const others = instances.map(({ record }) => record).filter((record) => record.instance_id !== id);
+  return replicas > 0 && !others.some((record) => record.state === 'ready' && desiredOf(record) === 'running');
+}
 
 /**
  * Stops the instances of a held slot whatever the budget, as the hold's owner has chosen the time. Returns whether the
@@ -68,7 +81,7 @@ function keepStopped(pass: Pass, { number, occupants, state }: Slot): boolean {
       context,
       { ...view, record: { ...view.record, held: true } },
       hold.reason.message,
-      service.drain_s ?? heldDrainS,
+      drainOf(pass.managed, { isDowntime: true }),
     );
   }
   if (state === 'surplus') return true;
@@ -183,7 +196,7 @@ function stop(pass: Pass, view: InstanceView, reason: string): void {
   const turn = turnToStop(managed, view, pass.hasStoppedMember === true);
   if (turn === 'now' || (!turn && (view.failedWithNode || spendStop(budget, view)))) {
     pass.hasStoppedMember ||= isMember(view) && !view.failedWithNode;
-    endInstance(managed.context, view, reason, drainSecondsOf(managed.service));
+    endInstance(managed.context, view, reason, drainOf(managed, { isDowntime: servesAlone(managed, view) }));
   } else if (isMember(view) && (view.node.intent === 'draining' || whyMemberEnds(managed, view) !== undefined))
     blocked.push({ slot: view.record.slot ?? 0, ...explain('member_needed', { instance: view.id }) });
 }

@@ -197,3 +197,29 @@ test('an instance that was written by hand as ready ends no serving instance bef
   cluster.settle();
   assert.deepEqual(states(), ['hand ready running']);
 });
+
+const stopFirst = { update: { order: 'stop-first' } } as const;
+const drains: [string, Partial<Service>, Partial<Service>, number][] = [
+  ['the only instance stops before its successor', stopFirst, {}, 1],
+  ['that service sets drain_s', { ...stopFirst, drain_s: 20 }, {}, 20],
+  ['another replica serves', { ...stopFirst, replicas: 2 }, {}, 30],
+  ['the successor starts first', {}, {}, 30],
+  ['no successor follows', stopFirst, { replicas: 0 }, 30],
+];
+for (const [condition, fields, change, expectedS] of drains)
+  test(`if ${condition}, the drain takes at most ${expectedS} s`, () => {
+    const cluster = new ModelCluster();
+    cluster.addNode('a');
+    cluster.put('service', serviceOf('web', { replicas: 1, ...fields, run: { image: 'app:1' } }));
+    cluster.settle();
+    cluster.pass(60);
+    cluster.put('service', serviceOf('web', { replicas: 1, ...fields, ...change, run: { image: 'app:2' } }));
+
+    const draining = () => cluster.assignments('web').find(({ desired }) => desired === 'draining');
+    for (let second = 0; second < 60 && !draining(); second++) {
+      cluster.runAgents();
+      cluster.pass(1);
+      for (const action of cluster.plan().actions) cluster.apply(action);
+    }
+    assert.equal(draining()?.drain_s, expectedS);
+  });

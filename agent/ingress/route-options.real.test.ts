@@ -74,6 +74,8 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     }
     if (url === '/down')
       return void response.writeHead(503, { 'x-photoncloud-error': 'no_endpoint' }).end('no instance');
+    if (url === '/grpc-down')
+      return void response.writeHead(200, { 'x-photoncloud-error': 'no_endpoint', 'grpc-status': '14' }).end();
     if (url === '/manual') return void app.emit('manual', response);
     if (url === '/busy') return void response.writeHead(503).end('busy');
     text(incoming).then(
@@ -279,6 +281,16 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
       headers: { 'content-type': 'text/html; charset=utf-8', 'x-photoncloud-error': 'no_endpoint' },
     });
     assert.equal((await ask('/busy')).body, 'busy');
+  });
+
+  test('without a page of its own, a route has a plain one, but a gRPC error passes', async () => {
+    for (const compress of [true, false]) {
+      await serve([{ compress }]);
+      const { body, status } = await ask('/down', { 'accept-encoding': 'gzip' });
+      assert.equal(status, 503);
+      assert.match(body, /This site is temporarily unavailable/);
+      assert.partialDeepStrictEqual(await ask('/grpc-down'), { status: 200, headers: { 'grpc-status': '14' } });
+    }
   });
 
   const article = 'All work and no play. '.repeat(1000);

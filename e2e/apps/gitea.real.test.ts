@@ -31,7 +31,9 @@ testStory({
       admin_confirm_passwd: account.password,
     });
     await waitFor('Gitea to leave its installer', () => browser.open('/api/v1/version'));
-    await browser.post('/api/v1/user/repos', { name: 'notes', auto_init: true }, ...basicAuth);
+    // Gitea fails to create a repository if the visitor opens it meanwhile.
+    await browser.post('/api/v1/user/repos', { name: 'notes', auto_init: true, private: true }, ...basicAuth);
+    await browser.post(api, { private: false }, '--request', 'PATCH', ...basicAuth);
   },
 
   async logIn(browser) {

@@ -4,10 +4,11 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test, type TestContext } from 'node:test';
 import { stringify } from 'yaml';
 import { waitFor } from '#e2e/harness/scratch.ts';
+import { drainSecondsOf } from '#model/apps/defaults.ts';
 import { type App, createNote, type Session } from './app.ts';
 import { Browser, extract } from './browser.ts';
 import { type Stage, startStage } from './stage.ts';
-import { describeVisits, failuresOf, type Report, Visitor } from './visitor.ts';
+import { describeVisits, failuresOf, type Report, slowestMsOf, Visitor } from './visitor.ts';
 
 /** What the steps share. */
 interface Story extends Stage {
@@ -24,13 +25,18 @@ interface Step {
   run(story: Story, t: TestContext): Promise<void>;
   /** Whether requests may fail, and the WebSocket may close. */
   hasDowntime?: boolean;
+  /** Whether the app's instance is replaced, which closes the WebSocket. Several visitors send requests meanwhile. */
+  replacesApp?: boolean;
 }
+
+/** Further visitors during an update. */
+const crowdSize = 4;
 
 /** Each step builds on the previous one. */
 const steps: Step[] = [
   { name: 'a deployment serves the app at its domain, with HTTPS', run: deploy, hasDowntime: true },
   { name: 'the user logs in and writes, and the visitor sees it', run: (story) => write(story, 'first') },
-  { name: 'an update runs the new image, and keeps the content', run: update, hasDowntime: true },
+  { name: 'an update runs the new image, keeps the content, and fails no request', run: update, replacesApp: true },
   { name: 'a backup fails no request', run: backUp },
   { name: 'the user writes what the backup does not have', run: (story) => write(story, 'unsaved') },
   { name: 'deleting the stack and its volumes destroys the data', run: destroy, hasDowntime: true },
@@ -67,11 +73,13 @@ export function testStory(app: App): void {
 
 async function runStep(story: Story, step: Step, t: TestContext): Promise<void> {
   let report: Report;
+  const leave = story.visitor.addCrowd(step.replacesApp ? crowdSize : 0);
   try {
     await step.run(story, t);
     // A request that started during the step belongs to its report.
     await story.visitor.nextVisit();
   } finally {
+    await leave();
     report = story.visitor.takeReport();
     t.diagnostic(describeVisits(report.visits));
     if (story.app.webSocket !== undefined) t.diagnostic(`WebSocket: ${JSON.stringify(report.webSocket)}`);
@@ -80,7 +88,8 @@ async function runStep(story: Story, step: Step, t: TestContext): Promise<void> 
   assert.deepEqual([...new Set(report.wrongContent)], [], 'the visitor saw wrong content');
   if (step.hasDowntime) return;
   assert.deepEqual(failuresOf(report.visits), [], 'requests of the visitor failed');
-  assert.equal(report.webSocket.closed, 0, 'the WebSocket closed');
+  if (!step.replacesApp) return assert.equal(report.webSocket.closed, 0, 'the WebSocket closed');
+  assert.ok(slowestMsOf(report.visits) < 1000 * drainSecondsOf({}), 'a request waited for a whole drain');
 }
 
 async function deploy(story: Story, t: TestContext): Promise<void> {

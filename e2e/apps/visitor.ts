@@ -36,6 +36,7 @@ const contentOf = (text: string): string => notesIn(text).join(' ') || 'no notes
 
 export class Visitor {
   readonly #app: App;
+  readonly #laptop: Laptop;
   readonly #visiting: Promise<void>;
   readonly #webSocketClient: ChildProcess | undefined;
   #isStopped = false;
@@ -49,7 +50,8 @@ export class Visitor {
 
   constructor(laptop: Laptop, app: App) {
     this.#app = app;
-    this.#visiting = this.#keepVisiting(new Browser(laptop));
+    this.#laptop = laptop;
+    this.#visiting = this.#keepVisiting(() => this.#isStopped);
     if (app.webSocket !== undefined) this.#webSocketClient = this.#listen(laptop, app.webSocket);
   }
 
@@ -66,6 +68,16 @@ export class Visitor {
   /** From now on, each response with status 200 is wrong. */
   expectNoApp(): void {
     this.#accepted = [];
+  }
+
+  /** Adds browsers that request the page too. The returned function stops them, and waits for their last results. */
+  addCrowd(size: number): () => Promise<unknown> {
+    let hasLeft = false;
+    const visiting = Array.from({ length: size }, () => this.#keepVisiting(() => hasLeft));
+    return () => {
+      hasLeft = true;
+      return Promise.all(visiting);
+    };
   }
 
   /** Waits for the result of a request that starts after this call. */
@@ -102,8 +114,9 @@ export class Visitor {
     await this.#visiting;
   }
 
-  async #keepVisiting(browser: Browser): Promise<void> {
-    while (!this.#isStopped) {
+  async #keepVisiting(isOver: () => boolean): Promise<void> {
+    const browser = new Browser(this.#laptop);
+    while (!isOver()) {
       const startMs = performance.now();
       const acceptedAtStart = this.#accepted;
       const { status, body } = await browser.request(...this.#app.page);
@@ -151,15 +164,17 @@ export class Visitor {
 
 export const failuresOf = (visits: readonly Visit[]): Visit[] => visits.filter((visit) => visit.status !== '200');
 
+export const slowestMsOf = (visits: readonly Visit[]): number =>
+  Math.max(0, ...visits.map(({ startMs, endMs }) => endMs - startMs));
+
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
 
 /** Returns the downtime and the failures of some visits in one line. A failure lasts until the next request starts. */
 export function describeVisits(visits: readonly Visit[]): string {
   const failures = failuresOf(visits);
   const downtimeMs = failures.reduce((sum, { startMs, endMs }) => sum + endMs - startMs + pauseMs, 0);
-  const slowestMs = Math.max(0, ...visits.map(({ startMs, endMs }) => endMs - startMs));
   const byStatus = Map.groupBy(failures, (visit) => visit.status);
   const counts = [...byStatus].map(([status, group]) => `, ${group.length} × ${status}`).join('');
   const requests = `${failures.length} of ${visits.length} requests failed${counts}`;
-  return `downtime ${seconds(downtimeMs)}; ${requests}; the slowest took ${seconds(slowestMs)}`;
+  return `downtime ${seconds(downtimeMs)}; ${requests}; the slowest took ${seconds(slowestMsOf(visits))}`;
 }

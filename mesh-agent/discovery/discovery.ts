@@ -28,6 +28,7 @@ import { refusedFrom } from '#plan/certificates/revocation.ts';
 import { type Access, meshAccessOf, statedAccessOf } from '#plan/network/policies/access-policy.ts';
 import type { PolicyTarget } from '#plan/network/policies/mtls-policy.ts';
 import { isSameNetworks, type JoinedNetworks } from '#plan/network/policies/networks.ts';
+import { isInReplacement } from '#plan/network/sidecars/replacement.ts';
 import { isSlow, mayAnswer } from '#plan/core/observed-instance.ts';
 import type { NamedPort } from '#mesh-agent/io/called-port.ts';
 import { firstSubset } from '#mesh-agent/io/server-names.ts';
@@ -79,6 +80,8 @@ export interface Target {
   canary: string | undefined;
   /** An instance is starting, and may be ready at any moment. */
   isStarting: boolean;
+  /** No instance serves, and one is on its way. */
+  isReplaced: boolean;
   /** Whether `extra` has all ports that lead to the service. Otherwise the remaining ones lead to its main port. */
   isExact: boolean;
   /** The service at each extra port. */
@@ -576,6 +579,8 @@ function describeTarget(records: Records, key: string): Target {
     sites: record?.sites && new Map(Object.entries(record.sites)),
     canary: record?.canary,
     isStarting: callable.some(({ state }) => state === 'starting'),
+    // A member of a subset gets calls in any state.
+    isReplaced: !found?.subsets && preferredOf(callable).length === 0 && instances.some(isInReplacement),
     isExact,
   };
   if (isExact)

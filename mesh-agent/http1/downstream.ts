@@ -45,6 +45,10 @@ export interface DownstreamOptions {
 }
 
 const lingerMs = 2000;
+/** Bytes of a body that `keepBody` keeps. */
+const maxKeptBytes = 65_536;
+/** Each part of a body counts with at least this size, as it takes memory beyond its bytes. */
+const minPartBytes = 1024;
 const what = 'http1_connection';
 
 export class Downstream implements MessageSink {
@@ -65,6 +69,10 @@ export class Downstream implements MessageSink {
   #reading = false;
   /** Parts of a body that no handler reads yet. */
   #early: Buffer[] = [];
+  /** Copies of the parts that the handler has read; undefined unless they are kept. */
+  #kept: Buffer[] | undefined;
+  /** The size of the body so far, for `maxKeptBytes`. */
+  #bodyBytes = 0;
   /** Set once the request is complete. */
   #trailers: Fields | undefined;
   /** Pipelined bytes, sent before the current response. */
@@ -104,6 +112,11 @@ export class Downstream implements MessageSink {
     return this.#state !== 'busy' || this.stream.destroyed;
   }
 
+  /** Checks whether the client is gone, or has closed its side, with which a proxy cancels a request. */
+  get hasLeft(): boolean {
+    return this.isGone || this.#ended;
+  }
+
   /** Checks whether the current request is complete. */
   get requestIsWhole(): boolean {
     return this.#trailers !== undefined;
@@ -123,12 +136,31 @@ export class Downstream implements MessageSink {
     this.#reading = false;
   }
 
+  /**
+   * Keeps a small body for `rewind`. Also reads it before a handler does, as the end of the connection arrives only
+   * after it. Call before `read`.
+   */
+  keepBody(): void {
+    if (this.#bodyBytes > maxKeptBytes) return;
+    this.#kept = [];
+    this.resume();
+  }
+
+  /** Takes the request from its handler, so that the next one gets the whole body. False if that was not kept. */
+  rewind(): boolean {
+    if (!this.#kept) return false;
+    this.use(undefined);
+    this.#early = [...this.#kept, ...this.#early];
+    this.#kept = [];
+    return true;
+  }
+
   /** Passes on the body: the part that has arrived, and the rest. */
   read(): void {
     const user = this.#user;
     if (!user || this.#reading) return;
     this.#reading = true;
-    for (const bytes of this.#early) user.requestBody(bytes);
+    for (const bytes of this.#early) this.#pass(bytes);
     this.#early = [];
     if (this.#trailers !== undefined) user.requestEnd(this.#trailers);
     this.resume();
@@ -159,6 +191,8 @@ export class Downstream implements MessageSink {
     this.#head = undefined;
     this.#reading = false;
     this.#early = [];
+    this.#kept = undefined;
+    this.#bodyBytes = 0;
     this.#trailers = undefined;
     if (!another) return this.#close();
     this.#state = 'idle';
@@ -218,9 +252,17 @@ export class Downstream implements MessageSink {
   }
 
   body(bytes: Buffer): void {
-    if (this.#reading) return this.#user?.requestBody(bytes);
+    this.#bodyBytes += Math.max(bytes.length, minPartBytes);
+    if (this.#bodyBytes > maxKeptBytes) this.#kept = undefined;
+    if (this.#reading) return this.#pass(bytes);
     this.#early.push(bytes);
-    this.stream.pause();
+    if (!this.#kept) this.stream.pause();
+  }
+
+  #pass(bytes: Buffer): void {
+    // The handler may free the bytes.
+    this.#kept?.push(Buffer.from(bytes));
+    this.#user?.requestBody(bytes);
   }
 
   end(trailers: Fields): void {

@@ -62,6 +62,8 @@ export const defaultLimits = {
   maxOutbound: 4096,
   /** Calls that wait for an instance of one service. */
   maxWaiting: 1024,
+  /** How long the replacement of a service's only instance holds the requests of its routes. */
+  holdMs: 60_000,
   /** Size of a message's head. */
   maxHeadBytes: 65_536,
   /** Endpoints tried for one call without a pause. */

@@ -2,7 +2,7 @@
 // Guarantees: uses the transport that policies require at the time of the call; an unsent request goes to another
 // endpoint; a request that may have arrived is repeated only if it is idempotent, and reaches at most one more
 // instance, never the last working one unless a machine is silent; a call waits for an instance only for a limited
-// time, in a limited queue; a call ends by its deadline.
+// time, in a limited queue; a call ends by its deadline, which does not count the time of a hold (holds.ts).
 import type { Duplex } from 'node:stream';
 import PQueue from 'p-queue';
 import { retryOnce } from '#platform/exceptions.ts';
@@ -10,6 +10,7 @@ import type { BasePorts } from '#platform/ports.ts';
 import { calledName, type CalledPort, parseCalledName } from '#model/core/address.ts';
 import { oncePer } from '#model/core/once-per.ts';
 import { type ResolvedTraffic, trafficSettingsOf } from '#model/network/defaults.ts';
+import { reservedService } from '#model/network/rules.ts';
 import type { Field } from '#http2/field.ts';
 import type { PairView, CallPathView, UnreachedTarget } from '#model/network/sidecar-view.ts';
 import { describeRule, type Transport } from '#plan/network/policies/mtls-policy.ts';
@@ -23,6 +24,7 @@ import { relay } from '#mesh-agent/http2/relay.ts';
 import type { Http2Request } from '#mesh-agent/http2/request.ts';
 import { noneDropped, ownInAnswers } from '#mesh-agent/http1/reserved-headers.ts';
 import { keyOfEndpoint, type Route, Routing, type RoutingOptions } from './route-table.ts';
+import { Holds } from './holds.ts';
 import { Waiting } from './request-queue.ts';
 import { SubsetWatches } from './subset-watches.ts';
 import { firstSubset, watchingName } from '#mesh-agent/io/server-names.ts';
@@ -55,12 +57,17 @@ interface PendingCall {
   tried: Set<string>;
   /** Number of waits so far. */
   rounds: number;
+  /** Checks whether the client has left. Absent for a whole connection, which is never held. */
+  hasLeft?: () => boolean;
+  /** Set once it was held: for how long. */
+  heldMs?: number;
   session?: Session | undefined;
 }
 
 interface Carrier {
   repeatable: boolean;
   session?: Session | undefined;
+  hasLeft: () => boolean;
   run: (attempt: Attempt) => Promise<ExchangeResult>;
 }
 
@@ -92,6 +99,8 @@ export class Calls {
   readonly #connections: Connections;
   readonly #subsets: SubsetWatches;
   readonly #waiting: Waiting;
+  /** Only for the calls of routes. */
+  readonly #holds: Holds | undefined;
   readonly #newTargets = new PQueue({ concurrency: maxNewTargets });
   readonly #underWay = new Map<string, number>();
   /** When each service last had an endpoint. */
@@ -113,6 +122,9 @@ export class Calls {
       onChange: () => this.changed(),
     });
     this.#waiting = new Waiting(clock, limits.maxWaiting);
+    const targetOf = (name: string): Target | undefined => this.#routing.table(name)?.target;
+    if (options.service === reservedService)
+      this.#holds = new Holds({ clock, limits, waiting: this.#waiting, targetOf });
     this.#budget = limits.retryFloor;
     this.#budgetAt = clock.monotonic();
     this.#seenBefore = options.takesOver ? this.#budgetAt : Number.NEGATIVE_INFINITY;
@@ -189,15 +201,20 @@ export class Calls {
   request(target: string, { closeAfter, downstream, head, request }: HttpCall): Promise<Carried> {
     const { clock, limits: splice } = this.#options;
     const session = sessionOf(target, request.fields);
+    if (this.#holds && request.body !== 0) downstream.keepBody();
+    const unsentBy = (code: string): CallFailure | undefined => {
+      const failure = appUnreachable(code);
+      return failure && (request.body === 0 || downstream.rewind()) ? failure : undefined;
+    };
     return this.#carry(target, {
       repeatable: isRepeatable(request),
       session,
+      hasLeft: () => downstream.hasLeft,
       run: ({ headTimeoutMs, mayMove, route, shortcut }) => {
         const addToAnswer = session?.cookieFor(route);
         const options = { downstream, request, head, closeAfter, addToAnswer, headTimeoutMs, splice, clock };
         if (shortcut) return shortcut.exchange(options);
         const { pool, silence } = this.#connections.keptFor(target, route);
-        const unsentBy = request.body === 0 ? appUnreachable : undefined;
         return exchange({ ...options, dropFromAnswer: droppedFrom(route), mayMove, pool, silence, unsentBy });
       },
     });
@@ -208,6 +225,7 @@ export class Calls {
     const options = { request, head, clock: this.#options.clock };
     return this.#carry(target, {
       repeatable: false,
+      hasLeft: () => request.stream.isOver,
       run: ({ headTimeoutMs, route, shortcut }) => {
         if (shortcut) return shortcut.relay({ ...options, headTimeoutMs });
         const { sessions } = this.#connections.keptFor(target, route);
@@ -224,6 +242,7 @@ export class Calls {
     const targets = this.#options.discovery.targets();
     this.#balancer.keep(endpointKeysOf(targets));
     for (const target of this.#seenAt.keys()) if (!targets.has(target)) this.#seenAt.delete(target);
+    this.#holds?.changed();
     this.#waiting.wakeAll();
   }
 
@@ -287,23 +306,27 @@ export class Calls {
     });
   }
 
-  #carry(target: string, { repeatable, run, session }: Carrier): Promise<Carried> {
+  #carry(target: string, { hasLeft, repeatable, run, session }: Carrier): Promise<Carried> {
     return this.#counted(target, async () => {
       const call = await this.#begin(target);
       call.session = session;
+      call.hasLeft = hasLeft;
       const { try_timeout_ms: tryTimeoutMs, retries } = call.traffic;
-      const mayRetry = repeatable && retries > 0;
+      let mayRetry = repeatable && retries > 0;
       for (;;) {
-        const route = this.#choose(call) ?? (await this.#next(call));
+        const route = (this.#mayHold(call) ? undefined : this.#choose(call)) ?? (await this.#next(call));
         // The first attempt gets the whole timeout: node groups timers of the same length.
         const leftMs = call.rounds === 0 ? call.traffic.timeout_ms : call.deadline - this.#options.clock.monotonic();
-        const mayMove = (isSilent: boolean): boolean => mayRetry && this.#spareRoutes(call, route, isSilent).length > 0;
+        const mayMove = (isSilent: boolean): boolean =>
+          mayRetry && ((!isSilent && this.#mayHold(call)) || this.#spareRoutes(call, route, isSilent).length > 0);
         const shortcut = this.#shortcutTo(target, route);
         const headTimeoutMs = Math.max(1, Math.min(tryTimeoutMs, leftMs));
         const result = await this.#attempt(target, route, () => run({ route, shortcut, headTimeoutMs, mayMove }));
         if (result.end === 'answered' || result.end === 'cut')
           return { result, instanceId: route.instanceId, transport: shortcut ? 'local' : route.transport };
         if (result.end === 'unsent') await this.#tryAnother(call, route, asCallFailure(result.error));
+        // The app was stopped for its replacement, so the request has not crashed it: the successor gets the retry.
+        else if (mayRetry && !result.timedOut && this.#mayHold(call)) mayRetry = false;
         else if (mayRetry) return this.#retry(call, route, result, run);
         else throw this.#unanswered(target, result);
       }
@@ -436,9 +459,28 @@ export class Calls {
     return this.#balancer.choose(fresh.length > 0 ? fresh : routes, traffic);
   }
 
+  #mayHold({ hasLeft, heldMs = 0, target }: PendingCall): boolean {
+    return hasLeft !== undefined && this.#holds !== undefined && this.#holds.leftMs(target, heldMs) > 0;
+  }
+
+  /** Holds a request during a replacement. Its timeouts stand still meanwhile. Throws CallFailure. */
+  async #hold(call: PendingCall): Promise<void> {
+    const { clock } = this.#options;
+    const heldAt = clock.monotonic();
+    await this.#holds?.hold(call.target, call.heldMs ?? 0, () => call.hasLeft?.() === true);
+
+    const heldMs = clock.monotonic() - heldAt;
+    call.heldMs = (call.heldMs ?? 0) + heldMs;
+    call.deadline += heldMs;
+    // If the hold ended in time, the call may still wait as usual: the successor may be unreachable for a moment.
+    if (!this.#routing.table(call.target)?.target.isReplaced) call.startedAt += heldMs;
+    call.tried.clear();
+  }
+
   /** Returns the endpoint for the next attempt, and waits for one if it is likely to appear. Throws CallFailure. */
   async #next(call: PendingCall): Promise<Route> {
     for (;;) {
+      if (this.#mayHold(call)) await this.#hold(call);
       const route = this.#choose(call);
       if (route) return route;
       const { failure, mayChange } = this.#whyNoRoute(call);
@@ -449,7 +491,8 @@ export class Calls {
   }
 
   /** Returns why no endpoint can be called now, and whether waiting may help. */
-  #whyNoRoute({ target }: PendingCall): { failure: CallFailure; mayChange: boolean } {
+  #whyNoRoute(call: PendingCall): { failure: CallFailure; mayChange: boolean } {
+    const { target } = call;
     const table = this.#routing.table(target);
     if (table?.refused !== undefined)
       return {
@@ -469,10 +512,15 @@ export class Calls {
         mayChange: true,
       };
     }
-    const isRecent = this.#options.clock.monotonic() - (this.#seenAt.get(target) ?? this.#seenBefore) < recentMs;
     // The caller can learn of a ready instance before this watch does, as after `apply --wait`.
-    const mayChange = isRecent || table?.target.isStarting === true;
+    const mayChange = this.#isRecent(call) || table?.target.isStarting === true;
     return { failure: new CallFailure('no_endpoint', `no instance of ${target} is ready`), mayChange };
+  }
+
+  /** Checks whether the target had an instance a moment ago, or was about to get one. */
+  #isRecent({ heldMs, target }: PendingCall): boolean {
+    const seenAt = this.#seenAt.get(target) ?? this.#seenBefore;
+    return heldMs !== undefined || this.#options.clock.monotonic() - seenAt < recentMs;
   }
 
   /** Prepares an attempt at another endpoint. Throws the failure if none is left and waiting would not help. */
@@ -482,9 +530,12 @@ export class Calls {
     tried.add(key);
     log.debug({ target, endpoint: key, code: failure.code }, failure.message);
     const routes = this.#routing.table(target)?.routes ?? [];
+    if (this.#mayHold(call)) return;
     if (tried.size >= limits.maxAttempts || routes.every((route) => tried.has(route.key))) {
-      // Endpoints with repeated failures are down, unless the list of endpoints is outdated.
-      const isDown = !(discovery.staleMs() ?? 0) && routes.every((route) => this.#balancer.isEjected(route.key));
+      // Endpoints with repeated failures are down, unless the list of endpoints is outdated. For a route, it may be
+      // about to show a replacement.
+      const mayBeOutdated = (discovery.staleMs() ?? 0) > 0 || (this.#holds !== undefined && this.#isRecent(call));
+      const isDown = !mayBeOutdated && routes.every((route) => this.#balancer.isEjected(route.key));
       const hopeful = !isDown && (failure.code === 'connect_failed' || failure.code === 'app_unreachable');
       if (!hopeful || !(await this.#wait(call))) throw failure;
       tried.clear();

@@ -114,9 +114,14 @@ export class MeshClock extends SimulatedClock {
     return this.#advancing;
   }
 
+  /** Checks whether a timer of this length is pending. */
+  hasTimer(ms: number): boolean {
+    return [...this.#timers].some(({ delayMs }) => delayMs === ms);
+  }
+
   /** Waits until a timer of this length is pending. */
   async started(ms: number): Promise<void> {
-    await waitFor(`a timer of ${ms} ms`, () => [...this.#timers].some(({ delayMs }) => delayMs === ms));
+    await waitFor(`a timer of ${ms} ms`, () => this.hasTimer(ms));
   }
 
   /** Waits for a timer of this length, and advances by as much. */

@@ -238,7 +238,7 @@ test('a wrong value takes the app down; its page says why, and a rollback repair
   await why.getByRole('group', { name: 'Last output' }).getByText(complaint).waitFor();
   const instance = (await why.getByText(/^Last output of /).innerText()).replace('Last output of ', '');
   await checkAccessible(admin);
-  assert.match(await get('/'), /no instance of notes-web is ready/);
+  assert.match(await get('/'), /This site is temporarily unavailable/);
   // The last test needs both in the history. Controllers record problems in rounds, and would miss a short one.
   await openTab('Events');
   await region(admin, 'Past problems').getByText(cause).first().waitFor();

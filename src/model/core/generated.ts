@@ -320,7 +320,7 @@ export type RouteCompress = boolean;
  */
 export type RouteSticky = boolean;
 /**
- * HTML for the status 503 while no instance is ready or reachable.
+ * HTML for the status 503 while no instance is ready or reachable. Absent: a plain page.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "route_page".
@@ -2731,7 +2731,7 @@ export interface Traffic {
    */
   max_requests?: number;
   /**
-   * Milliseconds that a call may wait for a free, starting or returning instance.
+   * Milliseconds that a call may wait for a free, starting or returning instance. Absent: 1,000, or 60,000 for the requests of a route while the only instance is replaced.
    */
   queue_ms?: number;
   /**
@@ -7274,7 +7274,7 @@ export interface Service {
     };
   };
   /**
-   * Seconds for which an instance that is about to stop may finish its open connections.
+   * Seconds for which an instance that is about to stop may finish its open connections. Absent: 30, or 1 if no other instance serves until its successor is ready.
    */
   drain_s?: number;
   /**

@@ -10,6 +10,7 @@ export type TargetSpec = NonNullable<CallTarget['spec']>;
 export function targetSpecOf(service: Service): TargetSpec {
   const { mesh_mode: mode, ports, protocol, stack, udp_ports: udp } = service;
   const port = ports[protocol];
+  const traffic = trafficOf(service);
   const extra = extraPortsOf(service).map((one) => ({ port: one.port, protocol: one.protocol }));
   return {
     protocol,
@@ -21,7 +22,16 @@ export function targetSpecOf(service: Service): TargetSpec {
     ...(service.mtls_required && { mtls_required: true }),
     ...(mode === 'none' && { mesh_mode: mode }),
     ...(stack !== undefined && { stack }),
-    ...(service.traffic && { traffic: trafficSettingsOf(service) }),
+    ...(traffic && { traffic }),
     ...(service.routes?.length && { has_routes: true }),
   };
+}
+
+/** Returns the settings of calls. `queue_ms` gets no default, because routes have another one than apps. */
+function trafficOf(service: Service): TargetSpec['traffic'] {
+  const { queue_ms: _default, ...settings } = trafficSettingsOf(service);
+  // No instance follows the last one of a stopped service.
+  const queueMs = service.run && service.replicas === 0 ? 0 : service.traffic?.queue_ms;
+  if (queueMs !== undefined) return { ...settings, queue_ms: queueMs };
+  return service.traffic && settings;
 }

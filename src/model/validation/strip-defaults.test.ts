@@ -14,7 +14,6 @@ test('explicit defaults are removed', () => {
   const spelled: Service = {
     ...service,
     replicas: 1,
-    drain_s: 30,
     routes: [],
     placement: {},
     run: {
@@ -28,6 +27,11 @@ test('explicit defaults are removed', () => {
   };
   assert.deepEqual(withoutDefaults('service', spelled), withoutDefaults('service', service));
   assert.deepEqual(withoutDefaults('service', service), service, 'explicit values stay, an empty string too');
+});
+
+test('drain_s and queue_ms stay with their usual values, which an update would otherwise replace', () => {
+  const explicit: Service = { ...service, drain_s: 30, traffic: { queue_ms: 1000 } };
+  assert.deepEqual(withoutDefaults('service', explicit), explicit);
 });
 
 test('values that differ from their default stay, at any depth', () => {

@@ -262,6 +262,12 @@ function forwardAuth(
 /** The sidecar's codes for a service without a usable instance. */
 const noInstance = ['no_endpoint', 'connect_failed', 'app_unreachable'];
 
+/** Replaces the sidecar's own text, which names the service. */
+const defaultPage =
+  '<!doctype html><html lang="en"><meta name="viewport" content="width=device-width">' +
+  '<title>Temporarily unavailable</title><h1>This site is temporarily unavailable</h1>' +
+  '<p>Please try again in a few minutes.</p></html>\n';
+
 /**
  * Returns the setting that keeps websockets open: each change of any route replaces a proxy's handler, which would
  * close them.
@@ -286,12 +292,15 @@ function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
   };
 }
 
-function responseHandlers({ compress = true, unavailable_page: page }: RouteOptions, { has }: Door): object {
+function responseHandlers(
+  { compress = true, unavailable_page: page = defaultPage }: RouteOptions,
+  { has }: Door,
+): object {
   // An older Caddy delays streams. 2.6 also ends a truncated response as a whole one, which browsers then cache.
   const handlers = compress && has('encoder_flush') ? compression() : [];
-  if (page !== undefined)
-    handlers.push({ match: { headers: { [routeErrorHeader]: noInstance } }, routes: [{ handle: [pageOf(page)] }] });
-  return handlers.length > 0 ? { handle_response: handlers } : {};
+  // A gRPC call fails with the status 200, and keeps that response.
+  const match = { status_code: [5], headers: { [routeErrorHeader]: noInstance } };
+  return { handle_response: [...handlers, { match, routes: [{ handle: [pageOf(page)] }] }] };
 }
 
 function pageOf(page: string): object {

@@ -1,0 +1,72 @@
+// Holds the requests of routes while the only instance of their service is replaced.
+// Guarantees: an outage holds requests for `holdMs` at most, however often its instances change. Held requests use at
+// most half of the connections that all routes share. A request whose client has left ends, and is never sent.
+import type { Clock } from '#platform/ports.ts';
+import type { Target } from '#mesh-agent/discovery/discovery.ts';
+import { CallFailure } from '#mesh-agent/io/call-failure.ts';
+import type { Limits } from '#mesh-agent/io/limits.ts';
+import type { Waiting } from './request-queue.ts';
+
+export interface HoldsOptions {
+  clock: Clock;
+  limits: Limits;
+  waiting: Waiting;
+  targetOf: (name: string) => Target | undefined;
+}
+
+/** How often a held request checks that its client still waits. */
+const checkMs = 250;
+
+export class Holds {
+  readonly #options: HoldsOptions;
+  /** By target: when its outage held the first request; monotonic. */
+  readonly #outages = new Map<string, number>();
+  #count = 0;
+
+  constructor(options: HoldsOptions) {
+    this.#options = options;
+  }
+
+  /** Returns for how long a request that has already waited for `waitedMs` may be held; 0 if it may not. */
+  leftMs(name: string, waitedMs: number): number {
+    const { clock, limits, targetOf } = this.#options;
+    const target = targetOf(name);
+    if (!target?.isReplaced) return 0;
+
+    const outageMs = clock.monotonic() - (this.#outages.get(name) ?? clock.monotonic());
+    const queueMs = target.traffic?.queue_ms ?? limits.holdMs;
+    return Math.max(0, Math.min(limits.holdMs - outageMs, queueMs - waitedMs));
+  }
+
+  /**
+   * Waits until the replacement has ended, or the request may wait no longer. Throws CallFailure if too many requests
+   * are held, or if the client has left.
+   */
+  async hold(name: string, waitedMs: number, hasLeft: () => boolean): Promise<void> {
+    const { clock, limits, waiting } = this.#options;
+    if (!waiting.hasRoom(name) || this.#count >= limits.clientConnections / 2)
+      throw new CallFailure('no_endpoint', `no instance of ${name} is ready, and too many requests wait`);
+
+    const startedAt = clock.monotonic();
+    if (!this.#outages.has(name)) this.#outages.set(name, startedAt);
+    this.#count++;
+    try {
+      while (!hasLeft()) {
+        const leftMs = this.leftMs(name, waitedMs + clock.monotonic() - startedAt);
+        if (leftMs === 0) return;
+        await waiting.wait(name, Math.min(leftMs, checkMs));
+      }
+    } finally {
+      this.#count--;
+    }
+    throw new CallFailure('no_endpoint', `the client left before an instance of ${name} was ready`);
+  }
+
+  /** Ends the outage of each target that has a ready instance again. Call after a change of discovery. */
+  changed(): void {
+    for (const name of this.#outages.keys()) {
+      const target = this.#options.targetOf(name);
+      if (!target || target.endpoints.some(({ isUnready }) => !isUnready)) this.#outages.delete(name);
+    }
+  }
+}

@@ -17,12 +17,14 @@ import { planning } from './planning.ts';
 import { replicas } from './replicas.ts';
 import { routes } from './server/routes.ts';
 import { stacks } from './server/stacks.ts';
+import { updates } from './server/updates.ts';
 
 const sections: Record<string, () => Promise<Figure[]>> = {
   routes,
   stacks,
   convergence: () => convergence(values.trace),
   replicas,
+  updates,
   'local-calls': localCalls,
   'remote-calls': remoteCalls,
   'floating-address': floatingAddress,

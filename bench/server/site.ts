@@ -1,4 +1,4 @@
-// The machines of the sections `routes` and `stacks`: a cluster, and a peer with Docker Compose and without an agent.
+// The machines of the sections in this folder: a cluster, and a peer with Docker Compose and without an agent.
 // Guarantees: all have the same image of nginx, and the ingress node and the peer have the same Caddy.
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -66,8 +66,8 @@ async function addNginxImage(machines: readonly Machine[]): Promise<void> {
 }
 
 /** Writes the compose file of a stack or project, into a directory of its name. */
-export function writeComposeFile(machine: Machine, stack: string, services: object): Promise<void> {
-  return machine.write(`/srv/${stack}/compose.yaml`, JSON.stringify({ services }));
+export function writeComposeFile(machine: Machine, stack: string, services: object, volumes?: object): Promise<void> {
+  return machine.write(`/srv/${stack}/compose.yaml`, JSON.stringify({ services, volumes }));
 }
 
 export const deployCommand = (stack: string): string =>

@@ -130,13 +130,16 @@ test('Caddy keeps a certificate that a restarted agent has not fetched again, un
 
 test('a host gets a 503 instead of the redirect until the write that loads its certificate, unless Caddy is external', () => {
   const onlyWiki = { ...withSecret, https: { hosts: [wiki], peers: [] } };
+  // Each proxy also has a page with the status 503, for an app that is down.
+  const withoutPages = (config: unknown): string =>
+    JSON.stringify(config, (key, value: unknown) => (key === 'handle_response' ? undefined : value));
   const answersOf = (change: Partial<CaddySnapshot>) =>
-    JSON.stringify(writeOf(serving({ listen: secure, table: onlyWiki, behindSinceMs: -60_000, ...change }))).match(
+    withoutPages(writeOf(serving({ listen: secure, table: onlyWiki, behindSinceMs: -60_000, ...change }))).match(
       /503|308|KEY/g,
     );
   assert.deepEqual(answersOf({}), ['503', '308']);
   assert.deepEqual(answersOf({ secrets: cached() }), ['308', 'KEY']);
-  assert.doesNotMatch(JSON.stringify(desiredServer(withSecret, { listen: secure }, [])), /503/);
+  assert.doesNotMatch(withoutPages(desiredServer(withSecret, { listen: secure }, [])), /503/);
 });
 
 test('a certificate that also names a host with tls acme is loaded only if clients trust it', () => {

@@ -1,7 +1,9 @@
 // The requests of a route while the only instance of their service is replaced.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, request } from 'node:http';
+import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
+import { connect, createServer as createHttp2Server } from 'node:http2';
+import type { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -31,17 +33,24 @@ async function start(t: TestContext, { caller = 'ingress', isRemote = false, lim
   const mesh = await Mesh.create('dev', clock);
   t.after(() => mesh.close());
 
+  const protocol = service?.protocol ?? 'http';
   const seen: string[] = [];
   const startApp = async (id: string) => {
-    const server = createServer((incoming, response) => {
+    const respond = (incoming: IncomingMessage, response: ServerResponse): void => {
       seen.push(`${id} ${incoming.url}`);
       if (id === 'old' && incoming.url === '/slow') return;
       const delayMs = incoming.url === '/late' ? 900 : 0;
       void text(incoming).then((body) => clock.advance(delayMs).then(() => response.end(`${id}${body}`)));
-    });
+    };
+    const server = protocol === 'grpc' ? createHttp2Server(respond as () => void) : createServer(respond);
+    const sockets: Socket[] = [];
+    server.on('connection', (socket: Socket) => sockets.push(socket));
     const ports = { app: await freePort(), mesh: await freePort() };
     await once(server.listen(ports.app, '127.0.0.1'), 'listening');
-    const stop = (): void => server.close().closeAllConnections();
+    const stop = (): void => {
+      server.close();
+      for (const socket of sockets) socket.destroy();
+    };
     mesh.onClose(stop);
     const report = (fields: Partial<ServiceInstance> = {}) => mesh.instance('web', id, ports.mesh, fields);
     return { id, ...ports, stop, report };
@@ -51,7 +60,7 @@ async function start(t: TestContext, { caller = 'ingress', isRemote = false, lim
   const port = await freePort();
   await mesh.service('web', service);
   for (const name of [caller, 'web']) await mesh.placeIdentity(name);
-  await mesh.place({ name: 'web', instances: [previous, next] });
+  await mesh.place({ name: 'web', protocol, instances: [previous, next] });
   await mesh.place({ name: caller, upstreams: [{ service: 'web', port }] });
   await mesh.start(limits, { hasLocalCalls: !isRemote });
 
@@ -63,7 +72,7 @@ async function start(t: TestContext, { caller = 'ingress', isRemote = false, lim
     return String(response.headers['x-photoncloud-error'] ?? content);
   };
   const untilHeld = () => clock.runUntil('a held request', () => clock.hasTimer(checkMs), 10);
-  return { ask, clock, mesh, next, previous, seen, send, untilHeld };
+  return { ask, clock, mesh, next, port, previous, seen, send, untilHeld };
 }
 
 for (const isRemote of [false, true]) {
@@ -97,6 +106,25 @@ for (const isRemote of [false, true]) {
     await untilHeld();
     await next.report();
     assert.deepEqual(new Set(await clock.runDuring(answers, 10)), new Set([`new${body}`]));
+  });
+
+  test(`if the app ${where} stops before the route knows of it, a gRPC call reaches the successor`, async (t) => {
+    const service = { protocol: 'grpc', ports: { grpc: 8080 } } as const;
+    const { clock, mesh, next, port, previous, untilHeld } = await start(t, { isRemote, service });
+    const session = connect(`http://127.0.0.1:${port}`);
+    mesh.onClose(() => session.destroy());
+    const call = () => text(session.request({ ':method': 'POST', 'content-type': 'application/grpc' }).end(' called'));
+    await previous.report();
+    assert.equal(await call(), 'old called');
+    previous.stop();
+    await sleep(50);
+
+    const answer = call();
+    await waitFor('the refusal', () => mesh.logLines.some(({ code, endpoint }) => code && endpoint));
+    await previous.report(draining);
+    await untilHeld();
+    await next.report();
+    assert.equal(await clock.runDuring(answer, 10), 'new called');
   });
 
   test(`if the stop of the app ${where} ends a GET, the successor gets it, but not a POST`, async (t) => {

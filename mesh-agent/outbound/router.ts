@@ -83,6 +83,8 @@ type Unanswered = Extract<ExchangeResult, { end: 'unanswered' }>;
 /** A call waits for a service that had an instance this recently. */
 const recentMs = 10_000;
 const firstPauseMs = 50;
+/** How an unsent call fails if its app has stopped. A sidecar that does not parse gRPC just closes the connection. */
+const stoppedApp: ReadonlySet<string> = new Set(['connect_failed', 'app_unreachable', 'upstream_failed']);
 /** An app chooses the names, and each takes one of the watches that all apps share until the store has responded. */
 const maxNewTargets = 64;
 
@@ -532,12 +534,12 @@ export class Calls {
     const routes = this.#routing.table(target)?.routes ?? [];
     if (this.#mayHold(call)) return;
     if (tried.size >= limits.maxAttempts || routes.every((route) => tried.has(route.key))) {
-      // Endpoints with repeated failures are down, unless the list of endpoints is outdated. For a route, it may be
-      // about to show a replacement.
-      const mayBeOutdated = (discovery.staleMs() ?? 0) > 0 || (this.#holds !== undefined && this.#isRecent(call));
-      const isDown = !mayBeOutdated && routes.every((route) => this.#balancer.isEjected(route.key));
+      // Endpoints with repeated failures are down, unless the list of endpoints is outdated.
+      const isDown = !(discovery.staleMs() ?? 0) && routes.every((route) => this.#balancer.isEjected(route.key));
       const hopeful = !isDown && (failure.code === 'connect_failed' || failure.code === 'app_unreachable');
-      if (!hopeful || !(await this.#wait(call))) throw failure;
+      // The app may have stopped for a replacement that discovery is about to show.
+      const mayBeHeld = this.#holds !== undefined && this.#isRecent(call) && stoppedApp.has(failure.code);
+      if (!(hopeful || mayBeHeld) || !(await this.#wait(call))) throw failure;
       tried.clear();
     }
     metrics.retries.inc({ source: service, target });

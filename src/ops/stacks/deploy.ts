@@ -39,7 +39,7 @@ import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { builtImagesOf, grantsUnseenImage } from '#plan/stacks/built-images.ts';
 import { awaitedOf, currentRun, droppedLater, type Leftovers, leftoversOf } from '#plan/stacks/deploy.ts';
 import { backupAfter, droppedOf, isFromCommit } from '#plan/stacks/deployments.ts';
-import { type DataChoice, refusal, twinsOf } from '#plan/stacks/existing-data.ts';
+import { type DataChoice, refusal } from '#plan/stacks/existing-data.ts';
 import { withAllowedName } from '#plan/stacks/container-names.ts';
 import { decideOldData, type OldProject, type PlannedTakeover, planTakeover } from '#plan/stacks/takeover.ts';
 import { withAttachment } from '#plan/stacks/external-networks.ts';
@@ -190,11 +190,6 @@ async function* convertForNodes(
     const { desired: confined, notes, places, taken, warnings } = existing;
     for (const message of warnings) yield { type: 'warning', message };
     for (const message of notes) yield { type: 'note', message };
-    const twins = notes.length === 0 && !isVersioned ? await compute(context, () => twinsOf(facts, others)) : [];
-    for (const twin of twins) {
-      const message = `The stack ${twin} has the same services and images. ${stack} gets new volumes, without its data`;
-      yield { type: 'warning', message: `${message}; to update it instead: photoncloud-ctl stack deploy ${twin}` };
-    }
     const attached = yield* findAttachments(context, {
       ...facts,
       desired: confined,

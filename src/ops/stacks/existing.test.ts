@@ -186,15 +186,6 @@ test('an answer with a command in the name of a container is invalid', () => {
   );
 });
 
-test('the same files under a new name cause one warning, if the first stack has data', async () => {
-  const { deploy, placeOnB } = await cluster(['data:/data'], { a: [], b: [] });
-  const { volume } = await deploy();
-  assert.doesNotMatch((await deploy({ stack: 'early' })).said, /same services/);
-  await placeOnB(volume);
-  assert.match((await deploy({ stack: 'store' })).said, /The stack shop has the same services/);
-  assert.doesNotMatch((await deploy({ stack: 'store' })).said, /same services/);
-});
-
 for (const [source, volumes] of Object.entries(kinds))
   test(`once ${source.slice(0, 12)} was ignored, --data-on is refused until the stack is deleted and released`, async () => {
     const { deploy, placeOnB, release, remove } = await cluster(volumes, { a: [data(source, { uses })], b: [] });

@@ -9,7 +9,6 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Node, Run, Service } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { releaseVolumeCommand } from '#model/core/commands.ts';
-import { isNamedAfter } from '#model/stacks/names.ts';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { type ForeignData, howToStop, isSystemPath } from '#plan/volumes/outside-writers.ts';
@@ -526,28 +525,4 @@ function refuseWriters(
     ? `To replace its project, add --take-over. Otherwise: ${howToStop(writers)}`
     : howToStop(writers);
   throw refusal(`the container ${writers.join(', ')} on ${id} writes to ${source}, as ${service.name} would`, next);
-}
-
-/**
- * Returns the other stacks that have the same services and images as a new one, and volumes with data. `all`: the
- * cluster's services.
- */
-export function twinsOf(facts: ExistingFacts, all: readonly Service[]): string[] {
-  const { desired, stack: own, volumes } = facts;
-  if (desired.some((service) => hasRun(service, facts))) return [];
-  const twins = Map.groupBy(all, ({ stack }) => stack);
-  return [...twins].flatMap(([stack, services]) => {
-    const namesOfService = (name: string): string[] => [
-      name.slice(own.length + 1),
-      facts.project.services.get(name) ?? '',
-    ];
-    const isAlike = ({ name, run }: Service): boolean =>
-      services.some(
-        (one) =>
-          one.run?.image === run?.image &&
-          namesOfService(name).some((short) => isNamedAfter(one.name, stack ?? '', short)),
-      );
-    const hasData = volumes.some(({ sources }) => sources.some((source) => source.startsWith(`${stack}_`)));
-    return stack !== undefined && stack !== own && hasData && desired.every(isAlike) ? stack : [];
-  });
 }

@@ -7,6 +7,8 @@ export interface App {
   name: string;
   /** Flags without which `stack deploy` refuses the compose file. */
   deployFlags?: string[];
+  /** Whether the first request after `stack deploy --wait` must succeed, although the app has no health check. */
+  isServedAfterWait?: boolean;
   /** The service that has the domain, and its image after the update. */
   update: { service: string; image: string };
   /** The path of a page that shows all notes, and flags of curl. The visitor keeps requesting it. */

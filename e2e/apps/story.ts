@@ -106,6 +106,7 @@ async function deploy(story: Story, t: TestContext): Promise<void> {
     throw new Error(`the result is ${status}`);
   });
   const delayS = ((performance.now() - sinceMs) / 1000).toFixed(1);
+  if (story.app.isServedAfterWait) assert.deepEqual([...failures], [], 'the first request after --wait failed');
   if (failures.size > 0)
     t.diagnostic(`after --wait, the first page failed for ${delayS} s: ${[...failures].join(', ')}`);
 

@@ -8,6 +8,7 @@ const api = '/?rest_route=/wp/v2';
 
 testStory({
   name: 'wordpress',
+  isServedAfterWait: true,
   update: { service: 'web', image: 'wordpress:6' },
   page: ['/'],
 

@@ -1,8 +1,9 @@
 // Decides when an app without a port is ready: nothing can probe it from outside, so it must run for a while, or open a
-// port. Pure.
+// port. A known database server must open one. Pure.
 // Guarantees: an app that ends sooner was never ready. If the clock was set back, a running app does not wait.
 import { healthOf } from '#model/apps/defaults.ts';
 import { listens, type LocalInstance } from '#plan/core/node/local-instance.ts';
+import { runsDatabaseWithIdentity } from '#plan/volumes/database-detection.ts';
 
 /**
  * Returns the ms until the app has run for `healthy_after` intervals; undefined if it has, or if that does not decide
@@ -50,4 +51,35 @@ export function mainPortDueInMs(
   if (published.length > 0 && published.every((one) => one.protocol !== 'udp' && !memory.listening?.includes(one.port)))
     return undefined;
   return Math.max(0, found.startedAt + 1000 * (memory.listening ? passes * intervalS : startS) - nowMs);
+}
+
+/** Half of a rollout's default deadline. A server behind a wrapper, such as an init process, may never open a port. */
+const maxDatabaseStartMs = 300_000;
+
+/**
+ * Returns for how many more ms a database server without a health check may keep its callers waiting; undefined if it
+ * accepts connections, if it is another app, or if the agent does not see its processes. The entrypoints of the official
+ * images first run a temporary server without TCP. Nothing connects to find that out: MariaDB blocks a caller that
+ * connects and closes too often.
+ */
+export function databaseDueInMs(
+  { assignment, memory, unit }: Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>,
+  nowMs: number,
+): number | undefined {
+  const { health, mesh, run } = assignment;
+  const { databases } = memory;
+  const container = unit.known ? unit.value : undefined;
+  if (!run || !databases || container?.state !== 'running' || container.startedAt === undefined) return undefined;
+  if (health.type !== 'image' || container.health) return undefined;
+
+  // In a stack, callers reach only the ports that the agent reports.
+  const hasReportedPorts = mesh.every_port === true && container.address !== undefined;
+  if (hasReportedPorts ? memory.listening : databases.listens) return undefined;
+  // The final server opens its TCP port before its Unix socket.
+  const hasSocket = databases.inUse.some(({ socketDirectories = [] }) => socketDirectories.length > 0);
+  if (databases.isServing && !databases.listens && hasSocket) return undefined;
+
+  const ranMs = nowMs - container.startedAt;
+  const isStarting = ranMs >= 0 && ranMs < maxDatabaseStartMs;
+  return isStarting && runsDatabaseWithIdentity(run) ? maxDatabaseStartMs - ranMs : undefined;
 }

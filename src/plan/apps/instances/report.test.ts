@@ -10,7 +10,7 @@ import { planAgainInMs, planNode } from '#plan/loops/node/node.ts';
 import { nodeConditionsOf, instanceAfter, instanceReport, nodeReport, instanceVerdictOf } from './report.ts';
 import { assignment, network, nodeState, shortestDay, unit } from '#plan/loops/node/testing/fixtures.ts';
 import { isSlow } from '#plan/core/observed-instance.ts';
-import type { NodeSnapshot, ProbeState, ServedView } from '#plan/core/node/snapshot.ts';
+import type { DatabaseView, NodeSnapshot, ProbeState, ServedView } from '#plan/core/node/snapshot.ts';
 
 type State = ServiceInstance['state'];
 
@@ -344,6 +344,58 @@ test('in a stack, a container without a check is ready although its main port st
     [undefined, [{ port: 80 }, { port: 80, protocol: 'udp' }], 'ready'],
   ] satisfies [number[] | undefined, Publication[], State][])
     assert.equal(state(after(60_000, listening, { ...own, run: { ...own.run, publish } })), expected);
+});
+
+describe('a database server without a health check', () => {
+  const { protocol: _protocol, ...server } = assignment('a', {
+    mesh: { mode: 'none', every_port: true },
+    health: { type: 'image' },
+    run: { driver: 'docker', image: 'mariadb:11' },
+  });
+  const data = { id: 'mysql.1', path: '/var/lib/mysql', isStandby: false, isInMemory: false };
+  const withSocket = [{ ...data, socketDirectories: ['/run/mysqld'] }];
+  const after = (ranMs: number, view: Partial<DatabaseView>, listening?: number[], app: typeof plain = server) => {
+    const databases = { inUse: withSocket, older: [], listens: false, isServing: false, ...view };
+    const memory = { databases, ...(listening && { listening }), ...(app.protocol && { probe: probe() }) };
+    const container = unit('a', { startedAt: shortestDay - ranMs, address: '10.208.0.2' });
+    return at({ assignments: [app], engines: docker(container), memory: new Map([['web/a', memory]]) });
+  };
+  const state = (snapshot: NodeSnapshot): State => verdict(snapshot, record('starting'))[0];
+  const listens = { listens: true, isServing: true };
+
+  test('is not ready while the temporary server runs, or the final one opens its files', () => {
+    assert.deepEqual(verdict(after(6000, {}), record('starting')), ['starting', undefined]);
+    assert.deepEqual(verdict(after(60_000, { isLate: true }), record('starting')), ['starting', 'probe_failed']);
+    assert.equal(state(after(60_000, {}, undefined, { ...server, protocol: 'tcp' })), 'starting');
+    assert.equal(state(after(60_000, { inUse: [data], isServing: true })), 'starting');
+  });
+
+  test('is ready when callers reach its port, also on the host network', () => {
+    assert.equal(state(after(6000, listens)), 'starting', 'the port is not reported yet');
+    assert.equal(state(after(6000, listens, [3306])), 'ready');
+    const onHost: typeof plain = { ...server, mesh: { mode: 'none' }, run: { ...server.run, network: 'host' } };
+    assert.equal(state(after(6000, {}, undefined, onHost)), 'starting');
+    assert.equal(state(after(6000, listens, undefined, onHost)), 'ready');
+  });
+
+  test('is ready with only a Unix socket: at once as the main process, otherwise after five minutes', () => {
+    assert.equal(state(after(6000, { isServing: true })), 'ready');
+    assert.equal(planAgainInMs(after(299_999, {}), localInstancesOf(after(299_999, {}))), 1);
+    assert.equal(state(after(300_000, {})), 'ready');
+  });
+
+  test('stays ready if a previous agent has reported that', () => {
+    assert.deepEqual(verdict(after(6000, {}), record('ready')), ['ready', undefined]);
+  });
+
+  test('does not delay a client from its image, Redis, or a server whose check is disabled', () => {
+    for (const change of [
+      { run: { ...server.run, args: ['sleep', 'infinity'] } },
+      { run: { ...server.run, image: 'redis:7', args: ['--port', '0'] } },
+      { health: { type: 'none' as const } },
+    ])
+      assert.equal(state(after(6000, {}, undefined, { ...server, ...change })), 'ready');
+  });
 });
 
 test('in a stack, an app that exits with 0 is completed only if it has no port', () => {

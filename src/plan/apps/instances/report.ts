@@ -42,7 +42,7 @@ import {
 } from '#plan/core/node/snapshot.ts';
 import { type AddressView, movedAddress } from '#plan/nodes/lost-address.ts';
 import { hookProblem } from '#plan/apps/health/pre-stop.ts';
-import { mainPortDueInMs, settlesInMs } from '#plan/apps/health/ready-without-port.ts';
+import { databaseDueInMs, mainPortDueInMs, settlesInMs } from '#plan/apps/health/ready-without-port.ts';
 import { identityKey, identityProblem } from '#plan/certificates/node-certificate.ts';
 import { postStartWait } from './post-start.ts';
 import { endFacts, neverBegan, taskVerdict, type Verdict } from './task.ts';
@@ -237,8 +237,17 @@ function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Ver
   if (settlesInMs(work, snapshot.nowMs) !== undefined)
     return notReady(record, work.memory.crash && reasonFields(work.memory.crash.reason));
   if (isClosed(work) && !work.memory.databases?.isLate) return notReady(record, undefined);
+  if (record.state !== 'ready' && databaseDueInMs(work, snapshot.nowMs) !== undefined)
+    return notReady(record, whyNotListening(work));
   if (record.state !== 'ready' && awaitsSidecar(snapshot, work)) return notReady(record, whyUnserved);
   return { state: 'ready' };
+}
+
+/** Returns why a database server is not ready; undefined during a usual start. */
+function whyNotListening({ memory: { crash, databases } }: LocalInstance): ReasonFields | undefined {
+  if (crash) return reasonFields(crash.reason);
+  if (!databases?.isLate) return undefined;
+  return reasonFields(reasonOf('probe_failed', { problem: 'the database server accepts no connections yet' }));
 }
 
 /** Returns why the sidecar of a service serves no call, unless it only restarts. */

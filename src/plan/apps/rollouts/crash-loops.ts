@@ -37,7 +37,7 @@ export interface CrashMemory {
   atChange: ReadonlyMap<string, number>;
 }
 
-/** Compose files often have a short start period, and a database without a health check counts as ready too early. */
+/** Compose files often have a short start period, and a server without a health check may count as ready too early. */
 const leastStartPeriodS = 30;
 
 /**
@@ -82,7 +82,7 @@ function isStarting({ instances, service, status }: ServiceRecords, caller: Serv
   if (instances.length === 0 && status.blocked.some(({ reason }) => reason === 'waiting_for_dependency')) return false;
   if (service.kind === 'job') return instances.length > 0;
   if (status.rollout?.state === 'progressing' || status.ready + (status.completed ?? 0) < status.desired) return true;
-  // A container of a stack without a health check is ready before it listens.
+  // Unless it is a known database, a container of a stack without a health check is ready before it listens.
   const isCalled =
     service.stack !== undefined && service.run.image !== undefined && dependenciesOf(caller).includes(service.name);
   return isCalled && status.ready > 0 && instances.every(({ listening_ports: ports }) => ports === undefined);

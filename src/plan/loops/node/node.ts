@@ -14,7 +14,7 @@ import { identityProblem, planIdentity } from '#plan/certificates/node-certifica
 import { dueInMs, planInstance } from '#plan/apps/instances/next-step.ts';
 import { planMesh, planNetworks, planSidecars } from '#plan/network/sidecars/sidecars.ts';
 import { outageDueInMs } from '#plan/apps/instances/outage.ts';
-import { mainPortDueInMs, settlesInMs } from '#plan/apps/health/ready-without-port.ts';
+import { databaseDueInMs, mainPortDueInMs, settlesInMs } from '#plan/apps/health/ready-without-port.ts';
 import { replaceAtMs } from '#plan/certificates/replace-revoked.ts';
 import { type NodePlan, type NodeSnapshot, waitName } from '#plan/core/node/snapshot.ts';
 import { planPacketFilter } from '#plan/network/firewall/updates.ts';
@@ -74,6 +74,7 @@ export function planAgainInMs(snapshot: NodeSnapshot, work: readonly LocalInstan
       dueInMs(one, snapshot.monotonicMs),
       outageDueInMs(snapshot, one.assignment),
       settlesInMs(one, snapshot.nowMs),
+      databaseDueInMs(one, snapshot.nowMs),
     ])
     .concat(work.map((one) => mainPortDueInMs(one, snapshot.nowMs) || undefined))
     .concat(routesDueInMs(snapshot))

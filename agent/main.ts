@@ -316,8 +316,8 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
   });
   const { builds, saved } = await openBuilds(config, parts, pushed, repositories);
   const history = new HistoryFile(pathsOf(config.data_dir).history, log);
-  const recordHistory = (sidecars: RecorderOptions['sidecars']) =>
-    new HistoryRecorder({ clock: systemClock, log, file: history, usage, sidecars });
+  const recordHistory = (options: Pick<RecorderOptions, 'onRequests' | 'sidecars'>) =>
+    new HistoryRecorder({ clock: systemClock, log, file: history, usage, ...options });
   const functions = {
     repositories,
     askLogin: (request: { stack: string; registry: string }) => askLogin(asking, request),

@@ -214,7 +214,8 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     enforcement,
     interfaces.usage,
     // After `usage`, which learns the instances first.
-    interfaces.recordHistory?.(sidecars),
+    interfaces.recordHistory?.({ sidecars, onRequests: (requests) => named.routeErrors.addMinute(requests) }),
+    named.routeErrors,
     interfaces.volumes,
     outputs,
     named.actions,

@@ -17,7 +17,7 @@ export interface LoopInterfaces extends AgentInterfaces {
   /** Absent without a controller, which writes each push to the audit log. */
   pushed?: Pick<PushedImages, 'ids' | 'part'>;
   /** Creates the part that records the history. Absent without the API, through which users read it. */
-  recordHistory?: (sidecars: RecorderOptions['sidecars']) => Part;
+  recordHistory?: (options: Pick<RecorderOptions, 'onRequests' | 'sidecars'>) => Part;
   /** Creates the part that kills hung proxies. Absent if the agent's processes are not real ones. */
   watchHangs?: (events: EventRecorder) => Part;
   transfers?: Pick<ImageTransfers, 'fetch'> | undefined;

@@ -7,6 +7,7 @@ import { Actions } from './actions.ts';
 import { type ApplyContext, pullForOrder } from './apply.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config/config.ts';
 import { listEngines } from '#agent/core/engines.ts';
+import { RouteErrors } from '#agent/ingress/route-errors.ts';
 import { ListeningPorts } from '#agent/apps/health/listening-ports.ts';
 import { Hooks } from '#agent/apps/health/pre-stop-hooks.ts';
 import { Probes } from '#agent/apps/health/probe-scheduler.ts';
@@ -90,6 +91,7 @@ export function createNamedParts(wiring: Wiring) {
     common.osUpdater && new OsUpdates({ ...common, updater: common.osUpdater, onChange: () => mark('report') });
   const localNames = new LocalNames({ ...common, onChange: () => mark('report') });
   const memory = common.watchMemory?.(() => mark('report'));
+  const routeErrors = new RouteErrors(() => mark('report'));
   const reports: NodeReports = new NodeReports({
     context,
     observer,
@@ -99,7 +101,7 @@ export function createNamedParts(wiring: Wiring) {
     localNames: (before) => localNames.report(before),
     osUpdate: () => osUpdates?.report(),
     conditions: () =>
-      [saved, reboots, memory, common.wireguard, common.ufw, common.forwarder].flatMap(
+      [saved, reboots, memory, routeErrors, common.wireguard, common.ufw, common.forwarder].flatMap(
         (part) => part?.conditions() ?? [],
       ),
     onDue: (isHeartbeat) => mark(isHeartbeat ? heartbeatKey : 'report'),
@@ -148,6 +150,7 @@ export function createNamedParts(wiring: Wiring) {
     records,
     reports,
     revocations,
+    routeErrors,
     saved,
     session,
     snapshots,

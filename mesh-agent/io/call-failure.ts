@@ -7,6 +7,8 @@ import { asPhotonError } from '#model/core/errors.ts';
 /** `message` is one line for people, in the response's body and the log. */
 export class CallFailure extends Error {
   readonly code: MeshFailureCode;
+  /** Of a request: the last instance that was tried. */
+  instanceId: string | undefined;
 
   constructor(code: MeshFailureCode, message: string, options?: { cause?: unknown }) {
     super(message.replaceAll(/[\r\n]+/g, ' '), options);

@@ -327,15 +327,21 @@ export class Outbound {
   #answered(call: Call, { result, instanceId, transport }: Carried): void {
     const isWhole = result.end === 'answered';
     const ended = { status: isWhole ? result.status : undefined, code: isWhole ? result.code : `cut_by_${result.by}` };
-    this.#count(call, isWhole ? result.code : undefined, countsAsError(result), result.headMs);
+    this.#count(call, isWhole ? result.code : undefined, countsAsError(result), instanceId, result.headMs);
     this.#finished(call, { instance: instanceId, transport, ...ended, headMs: result.headMs });
   }
 
   /** Counts a request for the history. Of a route, each failure counts: its clients see it. */
-  #count({ route, target }: Call, code: string | undefined, isError: boolean, headMs?: number): void {
+  #count(
+    { path, route, target }: Call,
+    code: string | undefined,
+    isError: boolean,
+    instanceId: string | undefined,
+    headMs?: number,
+  ): void {
     const { requests, stackOf } = this.#options;
     if (route !== undefined && (route !== '' || countsForService(code)))
-      requests.note({ target, route, isError, headMs }, stackOf);
+      requests.note({ target, route, path, instanceId, isError, headMs }, stackOf);
   }
 
   /** Records and rethrows an error of `run`. */
@@ -354,7 +360,7 @@ export class Outbound {
         code: failure.code,
         headMs: undefined,
       };
-      if (isKnown) this.#count(call, failure.code, true);
+      if (isKnown) this.#count(call, failure.code, true, failure.instanceId);
       this.#finished(call, ended, isKnown ? call.target : '');
       throw failure;
     }

@@ -315,22 +315,29 @@ export class Calls {
       call.hasLeft = hasLeft;
       const { try_timeout_ms: tryTimeoutMs, retries } = call.traffic;
       let mayRetry = repeatable && retries > 0;
-      for (;;) {
-        const route = (this.#mayHold(call) ? undefined : this.#choose(call)) ?? (await this.#next(call));
-        // The first attempt gets the whole timeout: node groups timers of the same length.
-        const leftMs = call.rounds === 0 ? call.traffic.timeout_ms : call.deadline - this.#options.clock.monotonic();
-        const mayMove = (isSilent: boolean): boolean =>
-          mayRetry && ((!isSilent && this.#mayHold(call)) || this.#spareRoutes(call, route, isSilent).length > 0);
-        const shortcut = this.#shortcutTo(target, route);
-        const headTimeoutMs = Math.max(1, Math.min(tryTimeoutMs, leftMs));
-        const result = await this.#attempt(target, route, () => run({ route, shortcut, headTimeoutMs, mayMove }));
-        if (result.end === 'answered' || result.end === 'cut')
-          return { result, instanceId: route.instanceId, transport: shortcut ? 'local' : route.transport };
-        if (result.end === 'unsent') await this.#tryAnother(call, route, asCallFailure(result.error));
-        // The app was stopped for its replacement, so the request has not crashed it: the successor gets the retry.
-        else if (mayRetry && !result.timedOut && this.#mayHold(call)) mayRetry = false;
-        else if (mayRetry) return this.#retry(call, route, result, run);
-        else throw this.#unanswered(target, result);
+      let instanceId: string | undefined;
+      try {
+        for (;;) {
+          const route = (this.#mayHold(call) ? undefined : this.#choose(call)) ?? (await this.#next(call));
+          instanceId = route.instanceId;
+          // The first attempt gets the whole timeout: node groups timers of the same length.
+          const leftMs = call.rounds === 0 ? call.traffic.timeout_ms : call.deadline - this.#options.clock.monotonic();
+          const mayMove = (isSilent: boolean): boolean =>
+            mayRetry && ((!isSilent && this.#mayHold(call)) || this.#spareRoutes(call, route, isSilent).length > 0);
+          const shortcut = this.#shortcutTo(target, route);
+          const headTimeoutMs = Math.max(1, Math.min(tryTimeoutMs, leftMs));
+          const result = await this.#attempt(target, route, () => run({ route, shortcut, headTimeoutMs, mayMove }));
+          if (result.end === 'answered' || result.end === 'cut')
+            return { result, instanceId, transport: shortcut ? 'local' : route.transport };
+          if (result.end === 'unsent') await this.#tryAnother(call, route, asCallFailure(result.error));
+          // The app was stopped for its replacement, so the request has not crashed it: the successor gets the retry.
+          else if (mayRetry && !result.timedOut && this.#mayHold(call)) mayRetry = false;
+          else if (mayRetry) return await this.#retry(call, route, result, run);
+          else throw this.#unanswered(target, result);
+        }
+      } catch (thrown) {
+        if (thrown instanceof CallFailure) thrown.instanceId = instanceId;
+        throw thrown;
       }
     });
   }

@@ -1,7 +1,7 @@
 // Counts the requests to each service and route, until the node agent takes them for its history.
 // Guarantees: memory is bounded, and no count is taken twice.
 import { parseCalledName } from '#model/core/address.ts';
-import { type CountedRequests, countRequest } from '#plan/explain/usage/requests.ts';
+import { type CountedRequests, countForInstance, countRequest } from '#plan/explain/usage/requests.ts';
 import type { Clock } from '#platform/ports.ts';
 
 const mostSeries = 2000;
@@ -14,6 +14,9 @@ interface Request {
   route: string;
   isError: boolean;
   headMs: number | undefined;
+  path: string | undefined;
+  /** The last instance that was tried; undefined if the service had none. */
+  instanceId: string | undefined;
 }
 
 export class RequestHistory {
@@ -26,7 +29,10 @@ export class RequestHistory {
     this.#sinceMs = clock.monotonic();
   }
 
-  note({ headMs, isError, route, target }: Request, stackOf: (target: string) => string | undefined): void {
+  note(
+    { headMs, instanceId, isError, path = '', route, target }: Request,
+    stackOf: (target: string) => string | undefined,
+  ): void {
     const key = `${target} ${route}`;
     if (!this.#series.has(key) && this.#series.size < mostSeries)
       this.#series.set(key, {
@@ -35,7 +41,12 @@ export class RequestHistory {
         route,
         sums: {},
       });
-    countRequest(this.#series.get(key)?.sums ?? {}, isError, headMs);
+    const counted = this.#series.get(key);
+    if (!counted) return;
+    countRequest(counted.sums, isError, headMs);
+    // If the visitor has left before the response, the request is no success.
+    const hasResult = isError || headMs !== undefined;
+    if (route !== '' && instanceId !== undefined && hasResult) countForInstance(counted, instanceId, isError, path);
   }
 
   /** Returns the counts since the last call. */

@@ -4,7 +4,7 @@
 import type { Part, PassResult } from '#agent/core/part.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { floorTo, loadOfMinute, type Minute, minuteMs, seriesOfMinute } from '#plan/explain/usage/history.ts';
-import type { Series } from '#plan/explain/usage/requests.ts';
+import type { CountedRequests, Series } from '#plan/explain/usage/requests.ts';
 import type { Sample } from '#plan/explain/usage/usage.ts';
 import type { Clock, Log, SidecarAdmin, Timer } from '#platform/ports.ts';
 import type { HistoryFile } from './history-file.ts';
@@ -16,6 +16,8 @@ export interface RecorderOptions {
   file: Pick<HistoryFile, 'add' | 'close'>;
   usage: Pick<UsageMeter, 'sample'>;
   sidecars: () => Promise<Pick<SidecarAdmin, 'takeRequests'>[]>;
+  /** Gets the requests of each minute too: a sidecar returns them only once. */
+  onRequests?: (requests: readonly CountedRequests[]) => void;
 }
 
 export class HistoryRecorder implements Part {
@@ -77,10 +79,11 @@ export class HistoryRecorder implements Part {
   }
 
   async #measure(): Promise<Pick<Minute, 'load' | 'requests'>> {
-    const { sidecars, usage } = this.#options;
+    const { onRequests, sidecars, usage } = this.#options;
     const previous = this.#previous;
     const sample = await (this.#previous = usage.sample());
     const requests = await Promise.all((await sidecars()).map((sidecar) => sidecar.takeRequests()));
+    onRequests?.(requests.flat());
     return { load: loadOfMinute((await previous) ?? sample, sample), requests: requests.flat() };
   }
 

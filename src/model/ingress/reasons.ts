@@ -7,6 +7,20 @@ import { editCommand } from '#model/core/commands.ts';
 import { docsDirectory } from '#model/install/installation.ts';
 
 export const ingressReasons = {
+  // Routes that keep failing.
+  /** `routes`: results of `failingRouteText`. */
+  route_errors: row(
+    { routes: 'texts' },
+    () => 'it passes on requests that an app keeps failing',
+    'see which services are affected: photoncloud-ctl problems',
+    'notice',
+  ),
+  route_fails: row(
+    { host: 'text', path: 'text' },
+    ({ host, path }) => `requests for ${host}${path} keep failing with a server error (5xx), although the app is ready`,
+    ({ service }) => `read the app's output: photoncloud-ctl logs ${service}; check its settings, and its database`,
+    'critical',
+  ),
   // Routes that the controller refuses.
   /** `holder`: the service that the route leads to. */
   route_conflict: row(

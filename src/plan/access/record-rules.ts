@@ -272,8 +272,8 @@ function redactNode(scope: StackScope, node: t.Node): t.Node {
 
 /** Returns a node's condition without the calls and the usage of other stacks. */
 function redactCondition(scope: StackScope, condition: t.Condition): t.Condition[] {
-  // The status of a service has its own calls.
-  if (condition.reason === 'node_unreachable') return [];
+  // The status of a service has its own calls and routes.
+  if (condition.reason === 'node_unreachable' || condition.reason === 'route_errors') return [];
   const reason = readReason(condition.reason, condition.details);
   if (reason?.code !== 'memory_exhausted') return [condition];
 

@@ -16,6 +16,7 @@ import { serviceRangeOf } from '#model/network/service-range.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
 import { indexInvalid } from '#plan/core/cluster/invalid-records.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
+import { findFailingRoutes } from '#plan/core/cluster/failing-routes.ts';
 import { findFailingCalls } from '#plan/network/cuts/service-conditions.ts';
 import { findUnaddressed } from '#plan/network/names/plan.ts';
 import { viewNodes } from '#plan/nodes/node-health.ts';
@@ -79,6 +80,7 @@ export function createContext(snapshot: ClusterSnapshot, usage?: UsageCache): Pl
     nodes,
     unaddressed: findUnaddressed(snapshot),
     failingCalls: findFailingCalls(snapshot.tables),
+    failingRoutes: findFailingRoutes(snapshot.tables),
     reserved: reservedIn(snapshot.tables),
     quotas: new StackQuotas(snapshot.tables),
     sizes: new InstanceSizes(snapshot.tables),

@@ -177,7 +177,8 @@ interface Obstacle extends ExplainedReason {
 export function obstaclesOf(service: string, status: ServiceStatus, instances: readonly ServiceInstance[]): Obstacle[] {
   const about = { service, edit: editCommand('service', service) };
   const found: Obstacle[] = [];
-  const [condition] = status.conditions;
+  // Visitors' requests block no rollout.
+  const condition = status.conditions.find(({ type }) => type !== 'route_fails');
   if (condition) found.push({ ...condition, reason: condition.type, what: '', about });
   // The wait for a promotion must not hide a canary that fails.
   const blocked = status.blocked.find(({ reason }) => reason !== 'canary_waiting');

@@ -23,6 +23,8 @@ export interface CoreContext {
   unaddressed: ReadonlyMap<string, Explained>;
   /** The services with calls that do not get from one node to another. */
   failingCalls: ReadonlyMap<string, Explained>;
+  /** The services with a route that keeps responding with server errors. */
+  failingRoutes: ReadonlyMap<string, Explained>;
   actions: ClusterAction[];
   blocked: Blocked[];
   /** Returns the key of a record of this cluster. */

@@ -202,7 +202,10 @@ export function sharedConditions(context: CoreContext, name: string): ReportedCo
   const unaddressed = context.unaddressed.get(name);
   if (unaddressed) conditions.push({ type: 'no_address', ...unaddressed });
   const failing = context.failingCalls.get(name);
+  const failingRoute = context.failingRoutes.get(name);
+  // A cut between nodes also fails routes, and says why.
   if (failing) conditions.push({ type: 'calls_fail', ...failing });
+  else if (failingRoute) conditions.push({ type: 'route_fails', ...failingRoute });
   const massLoss = massLossCondition(context);
   if (massLoss) conditions.push(massLoss);
   return conditions;

@@ -68,7 +68,7 @@ const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
   floatingProblems,
 ];
 
-/** Ready instances do not help with these: they have other data, or another role. */
+/** Ready instances do not help with these: they have other data or another role, or they fail the requests. */
 const criticalDespiteReplicas: ReadonlySet<string> = new Set<ReasonCode>([
   'copy_missing',
   'data_on_deleted_node',
@@ -76,6 +76,7 @@ const criticalDespiteReplicas: ReadonlySet<string> = new Set<ReasonCode>([
   'database_new',
   'database_unchecked',
   'no_writable_primary',
+  'route_fails',
   'subset_empty',
   'two_primaries',
 ]);

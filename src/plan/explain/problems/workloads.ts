@@ -1,4 +1,5 @@
 // Problems of nodes, services and jobs, from what controllers and agents have recorded.
+import { isRouteReport } from '#plan/core/route-reports.ts';
 import { desiredOf, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { nodeStateOf } from '#model/nodes/defaults.ts';
 import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
@@ -68,7 +69,7 @@ export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
         ? []
         : [clusterProblemOf(subject, { ...absence, since: lost?.since }, about)]),
       ...conditions
-        .filter((one) => one !== lost)
+        .filter((one) => one !== lost && !isRouteReport(one))
         .flatMap((one) =>
           ofCondition(subject, one, about).map((found) =>
             closing.has(one) ? { ...found, severity: 'critical' as const } : found,

@@ -3,7 +3,17 @@
 // Guarantees: a time without a measurement has no value, never zero. All that is recorded is a sum, so that it can be
 // added over nodes and over time; averages and percentiles are computed last.
 import { dayMs, timestamp } from '#model/core/time.ts';
-import { type CountedRequests, latencyOf, requestNames, type Series } from './requests.ts';
+import { isObject } from '#model/core/json.ts';
+import { parseCallCount } from './error-rates.ts';
+import {
+  type CountedRequests,
+  type InstanceRequests,
+  latencyOf,
+  maxCounted,
+  mergePaths,
+  requestNames,
+  type Series,
+} from './requests.ts';
 import {
   amountsIn,
   type Load,
@@ -152,7 +162,7 @@ export function seriesOfMinute({ load, requests, restarted, routes, stacks }: Mi
       add(service, { ...scaled(one, rateNames, one.share), ...scaled(one, ['memory_bytes'], minutes) });
   }
   for (const one of restarted) addSeries(totals, { ...one, sums: { restarts: 1 } });
-  for (const one of requests) {
+  for (const { instances: _instances, ...one } of requests) {
     const route = routes.get(one.route);
     addSeries(totals, {
       ...one,
@@ -184,7 +194,19 @@ function seriesIn(fields: Fields, sums: Sums): SeriesSums | undefined {
 
 /** Parses the requests of a minute from a sidecar, which may have sent anything. */
 export function parseRequests(row: Fields): CountedRequests | undefined {
-  return row['service'] === '' ? undefined : seriesIn(row, sumsIn(row['sums'], requestNames, 1e9));
+  const series = row['service'] === '' ? undefined : seriesIn(row, sumsIn(row['sums'], requestNames, 1e9));
+  const { instances } = row;
+  if (!series || !Array.isArray(instances)) return series;
+  return { ...series, instances: instances.slice(0, maxCounted.instances).flatMap(parseInstanceRequests) };
+}
+
+function parseInstanceRequests(value: unknown): InstanceRequests[] {
+  if (!isObject(value)) return [];
+  const { errors, id, paths, requests } = value;
+  const counts = parseCallCount({ calls: requests, failed: errors });
+  if (!counts || typeof id !== 'string' || !/^[\w.-]{1,128}$/.test(id) || !Array.isArray(paths)) return [];
+  const valid = paths.filter((path) => typeof path === 'string' && path.length <= maxCounted.pathLength);
+  return [{ id, requests: counts.calls, errors: counts.failed, paths: mergePaths(valid, []) }];
 }
 
 /** Converts a history to the lines of an agent's response. */

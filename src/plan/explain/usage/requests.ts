@@ -16,6 +16,41 @@ export interface Series {
 /** The requests to a service that one sidecar has passed on. `route`: the id in the node's table of routes. */
 export interface CountedRequests extends Series {
   sums: RequestSums;
+  /** Of a route: the requests that were sent to an instance. The history does not keep them. */
+  instances?: InstanceRequests[];
+}
+
+/** The requests of a route to one instance. */
+export interface InstanceRequests {
+  id: string;
+  requests: number;
+  errors: number;
+  /** The first different paths with an error. */
+  paths: readonly string[];
+}
+
+/** Of one `CountedRequests`. Two paths show that more than one fails. */
+export const maxCounted = { instances: 16, paths: 2, pathLength: 100 };
+
+/** Returns the first different paths of two lists. */
+export function mergePaths(a: readonly string[], b: readonly string[]): string[] {
+  return [...new Set([...a, ...b])].slice(0, maxCounted.paths);
+}
+
+/** Adds a request of a route to the counts of its instance. `target`: its path, possibly with a query. */
+export function countForInstance(counted: CountedRequests, id: string, isError: boolean, target: string): void {
+  const instances = (counted.instances ??= []);
+  let own = instances.find((instance) => instance.id === id);
+  if (!own) {
+    if (instances.length >= maxCounted.instances) return;
+    own = { id, requests: 0, errors: 0, paths: [] };
+    instances.push(own);
+  }
+
+  own.requests++;
+  if (!isError) return;
+  own.errors++;
+  own.paths = mergePaths(own.paths, target.slice(0, maxCounted.pathLength).split('?', 1));
 }
 
 /**

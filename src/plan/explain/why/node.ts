@@ -1,4 +1,5 @@
 // Explains a node.
+import { isRouteReport } from '#plan/core/route-reports.ts';
 import { emptyText, whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
 import { whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
@@ -46,7 +47,7 @@ export function explainNode(why: Why, id: string): boolean {
     );
   blockHealth(why, view);
   for (const { type, details, message, since } of entry?.record.conditions ?? []) {
-    if (type === 'node_lost' || type === 'draining' || type === 'mass_loss') continue;
+    if (type === 'node_lost' || type === 'draining' || type === 'mass_loss' || isRouteReport({ type })) continue;
     why.block(
       `node ${id}`,
       { reason: type, details, message, since },

@@ -161,6 +161,7 @@ function planService(context: PlanContext, cache: PlanCache | undefined, ingress
     ingress.conflicts.has(name) ||
     context.unaddressed.has(name) ||
     context.failingCalls.has(name) ||
+    context.failingRoutes.has(name) ||
     context.joinedWith(name).length > 0;
   const isDirected = hasHeldInstance(context, name) || context.rebalancing.has(name);
   if (!dependsOnOthers && !isDirected && cache?.isServiceSettled(context.snapshot.tables, name)) return;

@@ -205,7 +205,7 @@ function deleted({ action, tables }: Done): EventNote[] {
 // ---------------------------------------------------------------- nodes
 
 /** Conditions that have their own events. */
-const reportedOtherwise: ReadonlySet<string> = new Set(['node_lost', 'draining', 'mass_loss']);
+const reportedOtherwise: ReadonlySet<string> = new Set(['node_lost', 'draining', 'mass_loss', 'route_errors']);
 
 function moveEvents({ action, tables }: Done): EventNote[] {
   const after = action.writes[0]?.record as Node | undefined;

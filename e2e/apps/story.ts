@@ -36,6 +36,7 @@ const crowdSize = 4;
 const steps: Step[] = [
   { name: 'a deployment serves the app at its domain, with HTTPS', run: deploy, hasDowntime: true },
   { name: 'the user logs in and writes, and the visitor sees it', run: (story) => write(story, 'first') },
+  { name: 'a mistyped tag fails the deployment, and the app keeps serving', run: mistypeTag },
   { name: 'an update runs the new image, keeps the content, and fails no request', run: update, replacesApp: true },
   { name: 'a backup fails no request', run: backUp },
   { name: 'the user writes what the backup does not have', run: (story) => write(story, 'unsaved') },
@@ -127,14 +128,28 @@ async function write(story: Story, label: string): Promise<void> {
   await assertUploads(story, session);
 }
 
-async function update(story: Story): Promise<void> {
-  const { app, compose, projectDir, server } = story;
-  const previousVersion = await (await logIn(story)).version();
-  const previousImage = compose.services[app.update.service]?.image ?? '';
+async function mistypeTag(story: Story): Promise<void> {
+  const image = imageInCompose(story);
+  const before = await containersOf(story);
 
-  const file = `${projectDir}/compose.yaml`;
-  await server.write(file, (await server.read(file)).replace(previousImage, app.update.image));
-  await deployStack(story);
+  await replaceImage(story, image, `${image}-typo`);
+  await assert.rejects(deployStack(story), /could not pull \S+-typo/);
+  assert.equal(await containersOf(story), before);
+
+  // The next step deploys the file.
+  await replaceImage(story, `${image}-typo`, image);
+}
+
+async function update(story: Story): Promise<void> {
+  const previousVersion = await (await logIn(story)).version();
+  await replaceImage(story, imageInCompose(story), story.app.update.image);
+
+  const pull = story.pausePulls();
+  const useDuringPull = async (): Promise<void> => {
+    await waitFor('the pull of the new image', pull.isWaiting);
+    assert.equal(await (await logIn(story)).version(), previousVersion, 'the old version must serve during the pull');
+  };
+  await Promise.all([deployStack(story), useDuringPull().finally(pull.resume)]);
 
   const session = await assertIntact(story);
   assert.notEqual(await session.version(), previousVersion);
@@ -190,6 +205,23 @@ async function reboot(story: Story): Promise<void> {
   await assertIntact(story);
 }
 
+/** Returns the image that the updated service has at the start of the story. */
+function imageInCompose({ app, compose }: Story): string {
+  return compose.services[app.update.service]?.image ?? '';
+}
+
+async function replaceImage({ projectDir, server }: Story, previous: string, next: string): Promise<void> {
+  const file = `${projectDir}/compose.yaml`;
+  await server.write(file, (await server.read(file)).replace(previous, next));
+}
+
+/** Returns the ids of the running containers of the updated service. */
+async function containersOf({ app, server }: Story): Promise<string> {
+  return (
+    await server.must(`docker ps --quiet --filter label=photoncloud.service=${app.name}-${app.update.service}`)
+  ).trim();
+}
+
 async function deployStack(story: Story, ...flags: string[]): Promise<void> {
   const { name, deployFlags = [] } = story.app;
   await story.ctl('stack', 'deploy', name, '--wait', ...deployFlags, ...flags);
@@ -205,8 +237,7 @@ async function assertIntact(story: Story): Promise<Session> {
   const { app, digests, server, visitor } = story;
   await visitor.untilServed();
 
-  const containers = `docker ps --quiet --filter label=photoncloud.service=${app.name}-${app.update.service}`;
-  const imageIds = `docker inspect --format '{{.Image}}' $(${containers})`;
+  const imageIds = `docker inspect --format '{{.Image}}' ${await containersOf(story)}`;
   const running = await server.must(`docker image inspect --format '{{index .RepoDigests 0}}' $(${imageIds})`);
   assert.equal(running.trim(), `${app.update.image.split(':')[0]}@${digests.get(app.update.image)}`);
 

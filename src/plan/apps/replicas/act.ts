@@ -2,6 +2,7 @@
 // Guarantees: a serving instance stops only after its successor can replace it, unless the service requests the
 // opposite order. Even then, its node first gets the new image.
 import { desiredOf, drainSecondsOf } from '#model/apps/defaults.ts';
+import { oncePer } from '#model/core/once-per.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { isLastWorking, spendStop } from './budget.ts';
 import { withoutAssignments } from '#plan/placement/node-usage.ts';
@@ -55,12 +56,17 @@ function drainOf({ service }: ManagedService, { isDowntime }: { isDowntime: bool
   return isDowntime ? (service.drain_s ?? 1) : drainSecondsOf(service);
 }
 
-/** Checks whether the service needs an instance, and no other one is ready to take the calls of this one. */
-function servesAlone({ context, replicas, service }: ManagedService, { id }: InstanceView): boolean {
-  // Unlike `parts`, the table has both the canaries and the replicas.
+/** Unlike `parts`, the table has both the canaries and the replicas. */
+const servingIdsOf = oncePer(({ context, service }: ManagedService): ReadonlySet<string> => {
   const instances = [...(context.snapshot.tables.instances.get(service.name)?.values() ?? [])];
-  const others = instances.map(({ record }) => record).filter((record) => record.instance_id !== id);
-  return replicas > 0 && !others.some((record) => record.state === 'ready' && desiredOf(record) === 'running');
+  const serving = instances.filter(({ record }) => record.state === 'ready' && desiredOf(record) === 'running');
+  return new Set(serving.map(({ record }) => record.instance_id));
+});
+
+/** Checks whether the service needs an instance, and no other one is ready to take the calls of this one. */
+function servesAlone(managed: ManagedService, { id }: InstanceView): boolean {
+  const serving = servingIdsOf(managed);
+  return managed.replicas > 0 && serving.size === (serving.has(id) ? 1 : 0);
 }
 
 /**

@@ -26,11 +26,16 @@ const firstFormatWithPulls = 4;
 export function pullWait(managed: ManagedService, view: InstanceView): Explained | undefined {
   const { context, decision } = managed;
   const { format = oldestFormat } = context.snapshot.tables.meta?.record ?? {};
-  if (format < firstFormatWithPulls || !needsOtherImage(decision.target, view) || leavesNode(managed, view))
-    return undefined;
+  if (format < firstFormatWithPulls || !needsOtherImage(decision.target, view)) return undefined;
 
   const node = view.node.id;
-  const { attempt, problem, state } = orderPull(context, decision.target, node).status ?? {};
+  const name = `${decision.target.service.name} ${decision.target.revision} ${node}`;
+  const shared = context.pulls.get(name);
+  if (!shared && leavesNode(managed, view)) return undefined;
+  const order = shared ?? findOrCreateOrder(context, decision.target, node);
+  context.pulls.set(name, order);
+
+  const { attempt, problem, state } = order.status ?? {};
   if (state === 'done') return undefined;
   if (problem !== undefined) return explain('pull_failed', { node, problem, attempt });
   return explain('image_pulling', { node, image: decision.target.spec.run.image ?? '' });
@@ -63,26 +68,20 @@ function leavesNode(managed: ManagedService, view: InstanceView): boolean {
   return isRefused && !isBound(managed, view) && hasRoom(managed, slot);
 }
 
-/** Returns the node's order to pull the image of a revision, and writes it if there is none. Slots share it. */
-function orderPull(context: PlanContext, target: InstanceSpec, node: string): VolumeOrder {
+/** Returns the node's order to pull the image of a revision, and writes it if there is none. */
+function findOrCreateOrder(context: PlanContext, target: InstanceSpec, node: string): VolumeOrder {
   const owner = `revision/${target.service.name}/${target.revision}`;
-  const name = `${owner} ${node}`;
   const stored = [...(context.snapshot.tables.orders.get(node)?.values() ?? [])].find(
     ({ record }) => record.task === 'pull' && record.owner === owner && record.app?.image_digest === target.imageDigest,
   );
-  const known = context.pulls.get(name) ?? stored?.record;
-  if (known) {
-    context.pulls.set(name, known);
-    return known;
-  }
+  if (stored) return stored.record;
 
-  const id = `pull-${sha256Hex(`${context.snapshot.nonce}/${name}`).slice(0, 16)}`;
+  const id = `pull-${sha256Hex(`${context.snapshot.nonce}/${owner}/${node}`).slice(0, 16)}`;
   const record: VolumeOrder = { node_id: node, order_id: id, owner, task: 'pull', volumes: [], app: appOf(target) };
   const key = context.key('volume-order', node, id);
   planAction(context, 'pull_advance', key, `the old instance of ${target.service.name} stops first`, [
     { key, record, expect: 0 },
   ]);
-  context.pulls.set(name, record);
   return record;
 }
 

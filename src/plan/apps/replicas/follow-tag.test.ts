@@ -193,3 +193,37 @@ test('after a failed update with data, neither a lost record nor another failure
   scene.after(120);
   assert.deepEqual(scene.images, ['bad']);
 });
+
+for (const [condition, status] of [
+  ['fails', { state: 'running', problem: 'it has no signature', attempt: 2 }],
+  ['misses the deadline', { state: 'running' }],
+] as const)
+  test(`with data, an update whose pull ${condition} is rolled back, and advises no restore`, () => {
+    const scene = new Scene(withData);
+    const old = scene.instances('web');
+    scene.backupResult = { snapshot: '0123abcd' };
+    scene.pulls = () => status;
+    scene.after(hourS, 'two');
+    scene.after(60);
+    assert.deepEqual([scene.instances('web'), scene.conditions], [old, ['update_returned']]);
+
+    scene.edit({ replicas: 0 });
+    scene.edit({ replicas: 1 });
+    assert.deepEqual(scene.images, ['one']);
+
+    scene.pulls = () => ({ state: 'done' });
+    scene.after(hourS, 'three');
+    assert.deepEqual([scene.images, scene.conditions], [['three'], []]);
+  });
+
+test('with data, an update that has reached one replica stays if the pull for another fails', () => {
+  const scene = new Scene({ ...withData, replicas: 2 });
+  scene.backupResult = { snapshot: '0123abcd' };
+  scene.after(hourS, 'bad');
+  scene.pulls = () => ({ state: 'running', problem: 'timed out', attempt: 2 });
+  scene.after(1);
+  assert.equal(scene.status('web')?.blocked[0]?.reason, 'pull_failed');
+
+  scene.after(60);
+  assert.deepEqual([scene.images, scene.conditions], [['bad', 'one'], ['update_failed']]);
+});

@@ -11,14 +11,15 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import type { ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { nextOrder, nextPlace, orderOf } from './requested-revision.ts';
 import type { RevisionImage } from './revision-image.ts';
-import type { RolloutDecision } from './rollout.ts';
+import type { RolloutDecision, RolloutState } from './rollout.ts';
 
 /** Updates the order of a revision, whether it failed, and the versions of secrets that change without a rollout. */
 function updateRevision(
   context: PlanContext,
   recorded: Entry<ServiceRevision>,
-  { failed, order, service }: { failed: boolean; order: number; service: Service },
+  { order, service, state }: { order: number; service: Service; state: RolloutState['state'] },
 ): void {
+  const failed = state === 'failed' || state === 'rolled_back';
   const { failed: wasFailed, ...rest } = recorded.record;
   const isRequestedAgain = order > orderOf(rest);
   const run = withVersionsOf(rest.spec.run, service.run);
@@ -29,6 +30,9 @@ function updateRevision(
   // The backup and the previous revision belong to its first rollout.
   if (isRequestedAgain && rest.followed)
     next.followed = { base: rest.followed.base, ...(rest.followed.has_data && { has_data: true }) };
+  // An automatic update is rolled back only if it has not run on the data.
+  else if (state === 'rolled_back' && rest.followed?.from !== undefined)
+    next.followed = { base: rest.followed.base, from: rest.followed.from };
   const result = failed ? 'its rollout missed the deadline' : 'its rollout starts again';
   const why = isSameResult ? 'a secret has another version' : result;
   planAction(context, 'revision_record', recorded.key, isRequestedAgain ? 'the service asks for it again' : why, [
@@ -58,7 +62,6 @@ export function recordRevisions(recording: Recording): void {
   const known = context.snapshot.tables.revisions.get(service.name);
   const key = context.key('revision', service.name, revision);
   const recorded = known?.get(revision);
-  const failed = rollout.state === 'failed' || rollout.state === 'rolled_back';
   const spec = revisionSpecOf(entry.record);
   const others = [...(known?.values() ?? [])].flatMap((other) => (other === recorded ? [] : other.record));
   if (!recorded && spec && image && !context.snapshot.tables.invalid.has(key)) {
@@ -74,7 +77,8 @@ export function recordRevisions(recording: Recording): void {
     // Its record was deleted by hand.
     if (revision !== base) record.followed = { base, has_data: true };
     planAction(context, 'revision_record', key, 'the service asks for this revision', [{ key, record, expect: 0 }]);
-  } else if (recorded) updateRevision(context, recorded, { failed, order: nextOrder(service, others), service });
+  } else if (recorded)
+    updateRevision(context, recorded, { order: nextOrder(service, others), service, state: rollout.state });
   markAborted(recording);
   const isUsed = (of: string): boolean =>
     of === revision || of === rollout.from_revision || parts.instances.some((view) => view.record.revision === of);

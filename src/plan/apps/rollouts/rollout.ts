@@ -4,8 +4,9 @@
 // no new instances while the previous one is known; with auto_rollback, the previous one is restored. A paused rollout
 // replaces nothing, and missing instances run the previous revision. Broken or lost status and revision records do not
 // change this, as the running instances show their revisions.
-// A revision of `update.follow` is rolled back without being asked; if the service has data, the previous image never
-// starts by itself. So is a revision that keeps `run`, and whose new checks of subsets leave the first subset empty.
+// A revision of `update.follow` is rolled back without being asked. So is a revision that keeps `run`, and whose new
+// checks of subsets leave the first subset empty. If a followed image may have run on data, the previous one never
+// starts by itself.
 // With `update.canary`, nothing is replaced before the promotion. The deadline applies until the canaries are ready;
 // then the rollout is paused.
 import { updateSettingsOf } from '#model/apps/defaults.ts';
@@ -234,7 +235,7 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
   const mayRollBack = isAsked || followedOf(input)?.from !== undefined;
   const late = `revision ${rollout.revision} was not ready within ${deadlineS} s`;
   const ended = withoutCanary(rollout);
-  if (hasChangedData(input))
+  if (hasChangedData(input) && !awaitsFirstPull(input))
     return { ...ended, state: 'failed', message: `${late}; it may have changed the data, so it stays` };
   if (mayRollBack && previous !== undefined && revisions?.has(previous)) {
     const secrets = describeVersions(revisions.get(previous)?.record.spec.run, service.record.run);
@@ -243,6 +244,15 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
   }
   const kept = previous === undefined ? 'its instances are kept' : `ready instances of revision ${previous} are kept`;
   return { ...ended, state: 'failed', message: `${late}; ${kept}` };
+}
+
+/** Checks whether the old instance of every slot still waits for the image of an automatic update, which never ran. */
+function awaitsFirstPull(input: RolloutInput): boolean {
+  const { replicas, revision, running, status } = input;
+  if (followedOf(input)?.from === undefined || running.includes(revision)) return false;
+
+  const waiting = status?.record.blocked.filter(({ reason }) => reason === 'image_pulling' || reason === 'pull_failed');
+  return replicas > 0 && waiting?.length === replicas;
 }
 
 /** Longer than a failover. */
@@ -291,6 +301,7 @@ function targetOf(
   const service = input.service.record;
   const isStopped =
     canary !== undefined ||
+    (state === 'rolled_back' && followedOf(input)?.from !== undefined) ||
     ((state === 'failed' || state === 'rolled_back' || state === 'paused') && !hasChangedData(input));
   const recorded = isStopped && previous !== undefined ? revisions?.get(previous)?.record : undefined;
   if (recorded) {

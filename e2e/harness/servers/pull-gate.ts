@@ -29,7 +29,7 @@ export async function startPullGate(scratch: Scratch, ip: string, registry: stri
     else forward();
   });
   await once(server.listen(0, ip), 'listening');
-  scratch.onClose(() => void server.close().closeAllConnections());
+  scratch.onClose(() => server.close().closeAllConnections());
 
   const pause: PullGate['pause'] = () => {
     const requests: (() => void)[] = [];

@@ -1,4 +1,4 @@
-// The story of every app: deploy, log in and write, update, back up, destroy, restore, reboot.
+// The story of every app: deploy, log in and write, mistype a tag, update, back up, destroy, restore, reboot.
 // Guarantees: a step fails if the visitor sees wrong or stale content during it. Each step prints its downtime.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test, type TestContext } from 'node:test';

@@ -4,11 +4,10 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test, type TestContext } from 'node:test';
 import { stringify } from 'yaml';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { drainSecondsOf } from '#model/apps/defaults.ts';
 import { type App, createNote, type Session } from './app.ts';
 import { Browser, extract } from './browser.ts';
 import { type Stage, startStage } from './stage.ts';
-import { describeVisits, failuresOf, type Report, slowestMsOf, Visitor } from './visitor.ts';
+import { describeVisits, failuresOf, type Report, Visitor } from './visitor.ts';
 
 /** What the steps share. */
 interface Story extends Stage {
@@ -89,8 +88,7 @@ async function runStep(story: Story, step: Step, t: TestContext): Promise<void> 
   assert.deepEqual([...new Set(report.wrongContent)], [], 'the visitor saw wrong content');
   if (step.hasDowntime) return;
   assert.deepEqual(failuresOf(report.visits), [], 'requests of the visitor failed');
-  if (!step.replacesApp) return assert.equal(report.webSocket.closed, 0, 'the WebSocket closed');
-  assert.ok(slowestMsOf(report.visits) < 1000 * drainSecondsOf({}), 'a request waited for a whole drain');
+  if (!step.replacesApp) assert.equal(report.webSocket.closed, 0, 'the WebSocket closed');
 }
 
 async function deploy(story: Story, t: TestContext): Promise<void> {

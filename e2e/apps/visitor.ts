@@ -164,7 +164,7 @@ export class Visitor {
 
 export const failuresOf = (visits: readonly Visit[]): Visit[] => visits.filter((visit) => visit.status !== '200');
 
-export const slowestMsOf = (visits: readonly Visit[]): number =>
+const slowestMsOf = (visits: readonly Visit[]): number =>
   Math.max(0, ...visits.map(({ startMs, endMs }) => endMs - startMs));
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;

@@ -31,7 +31,7 @@ test('routes whose requests all fail send an alert, which a new revision resolve
   }).listen(0, '127.0.0.1');
   await once(hook, 'listening');
   t.after(() => hook.close().closeAllConnections());
-  const cluster = await startCluster({ name: 'route-errors', nodes: 1, firstHost: 45 });
+  const cluster = await startCluster({ name: 'route-errors', nodes: 1, firstHost: 48 });
   t.after(() => cluster.stop());
   await apply(cluster, ...nodesOf(cluster, (node) => ({ ...node, roles: ['worker', 'ingress'] })));
   await nodesActive(cluster);

@@ -160,7 +160,7 @@ test('a damaged file, or one of another format, is refused and not changed', asy
   assert.match(await spoil('other', (path) => writeFileSync(path, 'hello '.repeat(5000))), /its header is damaged/);
   const zeroPages = (path: string): void => writeFileSync(path, readFileSync(path).fill(0, 8192));
   assert.match(await spoil('lost', zeroPages), /it is damaged at byte \d+/);
-  for (const format of [2, 4]) {
+  for (const format of [2, 5]) {
     const said = await spoil(`format-${format}`, async (path) => {
       const root = open({ path, keyEncoding: 'binary', encoding: 'binary' });
       await root

@@ -38,7 +38,9 @@ import { EventLog } from './events/event-log.ts';
 import { clusterTargetOf, dataPlaces } from '#plan/install/recovery/cluster-backups.ts';
 import { backupStepsOf, basisIn, startBackups } from '#controller/install/cluster-backups.ts';
 import { createControllerMetrics } from './metrics.ts';
+import { Deployments } from './stacks/deployments.ts';
 import { Follower } from './stacks/follower.ts';
+import { keylessContexts } from './stacks/keyless-context.ts';
 import { openOwnStore } from './store/connect.ts';
 import { backupArgument, runBackupWorker } from '#controller/store/backup-worker.ts';
 import { whenAborted } from '#platform/promises.ts';
@@ -133,6 +135,10 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const alerts = new Alerts({ ...ports, ...ofAlerts, clusterId: cluster.cluster_id });
   const follower =
     api && new Follower({ ...ports, lead: ofAlerts.lead, contextOf: api.contextOf, clusterId: cluster.cluster_id });
+  const inCluster = { ...ports, clusterId: cluster.cluster_id };
+  const keyless = keylessContexts(inCluster);
+  const { contextOf } = api ?? keyless;
+  const deployments = new Deployments({ ...inCluster, lead: ofAlerts.lead, mirror: controller.mirror, contextOf });
   const copier =
     eventLog &&
     new EventCopier({ ...ports, ...ofAlerts, eventLog, mirror: controller.mirror, clusterId: cluster.cluster_id });
@@ -146,6 +152,8 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   await kills.close();
   backups?.close();
   await follower?.close();
+  await deployments.close();
+  keyless.close();
   await alerts.close();
   await api?.close();
   await controller.close();

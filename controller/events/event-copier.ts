@@ -10,9 +10,8 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
 import type { SourcedEvent } from '#plan/explain/past-entries.ts';
 import {
-  deploymentEvents,
+  deploymentEvent,
   eventOfAct,
-  failedDeploymentEvent,
   gapEvent,
   type ListedEvent,
   markEvent,
@@ -20,7 +19,7 @@ import {
 } from '#plan/explain/past-events.ts';
 import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
-import { isWriting } from '#plan/stacks/deployments.ts';
+import { mirroredHistory } from '#ops/store/mirrored-records.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { ClusterPorts, KeyValue, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
@@ -53,8 +52,6 @@ export class EventCopier {
   readonly #turns = new KeyedMutex();
   /** By key: what has changed since it was copied. */
   readonly #pending = new Map<string, KeyValue>();
-  /** By the key of their entries: deployments whose rollout was seen to fail. A rollback soon replaces that status. */
-  readonly #failed = new Map<string, SourcedEvent>();
   #gathering: Timer | undefined;
   #round: Promise<void> | undefined;
   #access: ProblemFacts['access'];
@@ -89,9 +86,7 @@ export class EventCopier {
 
   #note(key: string, kv: KeyValue | undefined): void {
     const kind = parseKey(this.#options.clusterId, key)?.kind;
-    const failed = kv && kind === 'service-status' ? this.#failedDeploymentOf(kv) : undefined;
-    if (failed) this.#failed.set(failed.key, failed);
-    else if (kv && (kind === 'event' || kind === 'stack')) this.#pending.set(key, kv);
+    if (kv && (kind === 'event' || kind === 'deployment-status')) this.#pending.set(key, kv);
     else return void this.#pending.delete(key);
     if (this.#isFailing) return;
     this.#gathering ??= this.#options.clock.after(gatherMs, () => {
@@ -158,28 +153,16 @@ export class EventCopier {
     return stack === undefined ? event : { ...event, stack };
   }
 
-  #ofDeployment(event: ListedEvent): SourcedEvent {
-    return { key: `${keyOf(this.#options.clusterId, 'stack', event.id)}/${event.first_at}`, event };
-  }
-
-  /** `kv`: the status of a service. */
-  #failedDeploymentOf(kv: KeyValue): SourcedEvent | undefined {
+  #eventsOf(kv: KeyValue): SourcedEvent[] {
     const { clusterId, mirror } = this.#options;
-    const name = kv.key.slice(prefixOf(clusterId, 'service-status').length);
-    const [status, stored] = [this.#record('service-status', kv), mirror.get(prefixOf(clusterId, 'service') + name)];
-    // An older status says nothing of the deployment that has just changed the service.
-    if (!status || !stored || status.observed_mod_revision < stored.modRevision) return undefined;
-    const stack = this.#record(
-      'stack',
-      mirror.get(prefixOf(clusterId, 'stack') + (this.#record('service', stored)?.stack ?? '')),
-    );
-    const event = stack && failedDeploymentEvent(stack, name, status);
-    return event && this.#ofDeployment(event);
-  }
+    const [event, status] = [this.#record('event', kv), this.#record('deployment-status', kv)];
+    const history = status ? mirroredHistory(clusterId, mirror, status.stack) : [];
+    const deployment = history.find(({ number }) => number === status?.number);
+    if (deployment) {
+      const key = `${keyOf(clusterId, 'stack', deployment.stack)}/${deployment.created_at}`;
+      return [{ key, event: deploymentEvent(deployment) }];
+    }
 
-  #eventsOf(kv: KeyValue, nowMs: number): SourcedEvent[] {
-    const [event, stack] = [this.#record('event', kv), this.#record('stack', kv)];
-    if (stack) return deploymentEvents(stack, nowMs).map((one) => this.#ofDeployment(one));
     const node = parseKey(this.#options.clusterId, kv.key)?.ids['node_id'];
     if (!event) return [];
     const { service } = event.service === undefined ? {} : this.#find(event.service, kv);
@@ -187,15 +170,9 @@ export class EventCopier {
   }
 
   async #copyEvents(): Promise<void> {
-    const [taken, nowMs] = [[...this.#pending.values()], this.#options.clock.now()];
-    const failed = [...this.#failed.values()];
-    await this.#options.eventLog.add([...taken.flatMap((kv) => this.#eventsOf(kv, nowMs)), ...failed]);
-    for (const { key } of failed) this.#failed.delete(key);
-    for (const kv of taken) {
-      // The record of a deployment that was killed does not change again.
-      const isUnderWay = this.#record('stack', kv)?.deployments?.some((one) => isWriting(one, nowMs));
-      if (!isUnderWay && this.#pending.get(kv.key) === kv) this.#pending.delete(kv.key);
-    }
+    const taken = [...this.#pending.values()];
+    await this.#options.eventLog.add(taken.flatMap((kv) => this.#eventsOf(kv)));
+    for (const kv of taken) if (this.#pending.get(kv.key) === kv) this.#pending.delete(kv.key);
   }
 
   /** Reads the new audit records of each chain. */
@@ -216,7 +193,7 @@ export class EventCopier {
         const { service, stack = '' } = act.subject.startsWith('service/')
           ? this.#find(act.subject.slice('service/'.length), kv)
           : {};
-        const event = eventOfAct(act, service, this.#record('stack', mirror.get(prefixOf(clusterId, 'stack') + stack)));
+        const event = eventOfAct(act, service, stack === '' ? [] : mirroredHistory(clusterId, mirror, stack));
         if (event) events.push({ key: `audit/${writer}/${seq}`, event: this.#withStack(event, kv) });
       }
     }

@@ -1,4 +1,4 @@
-// Fetches, builds and writes one commit of a stack. rollout.ts then waits for its services.
+// Fetches and builds one commit of a stack, and stores its deployment. deployments.ts then carries that out.
 // Guarantees: it can be repeated at any point, so another leader continues it. Viewers and alerts read the status, so
 // that gets only the code of an error: each text may quote a variable or a file, and goes into a secret.
 import { describeFinding } from '#compose/file/findings.ts';
@@ -8,18 +8,19 @@ import type { CommitAttempt, GitSource, StackStatus } from '#model/core/generate
 import { follow } from '#ops/core/stream.ts';
 import { deployCommit, putCommitNotes, remoteOf } from '#ops/stacks/commit.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
-import { readVariables } from '#ops/stacks/record.ts';
-import type { Written } from '#ops/store/written.ts';
+import { readHistory, readVariables } from '#ops/stacks/record.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { describeHostAccess } from '#plan/grants/describe-access.ts';
 import {
   type AttemptStep,
   afterRetry,
   afterStep,
+  approvalOf,
   type Followed,
   isFaultOfCommit,
   shortCommit,
 } from '#plan/stacks/following.ts';
+import { originOfFiles } from '#plan/stacks/deployments.ts';
 import type { Guard } from '#platform/ports.ts';
 
 /** One piece of work on a stack. */
@@ -34,12 +35,6 @@ export interface Work {
   save: (change: (status: StackStatus) => StackStatus, ...guards: Guard[]) => Promise<void>;
 }
 
-/** Throws the first error of these records. */
-export function checkWritten(records: readonly Written[]): void {
-  for (const { error, id, kind } of records)
-    if (error) throw new PhotonError(error.code, error.message, { where: `${kind}/${id}` });
-}
-
 /**
  * Attempts a commit, unless it was in progress at repeated kills of this controller. Throws `too_large` then, after it
  * has saved that, and otherwise as `attemptCommit`.
@@ -52,11 +47,7 @@ export async function attemptUnlessFrozen(kills: Kills, work: Work, git: GitSour
 
   const trouble = { code: 'too_large', message: `commit ${shortCommit(commit)} ${why}` } as const;
   await save((status) => {
-    const begun = afterStep(
-      { ...followed, status },
-      { commit, request: git.request, state: 'fetching' },
-      context.clock.now(),
-    );
+    const begun = afterStep(status, { commit, request: git.request, state: 'fetching' }, context.clock.now());
     return afterRetry(begun, commit, trouble, context.clock.now());
   });
   throw new PhotonError(trouble.code, trouble.message);
@@ -68,9 +59,7 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
   const { stack } = record;
   const [errors, notes]: [string[], string[]] = [[], []];
   const step = (next: Omit<AttemptStep, 'commit' | 'request'>) =>
-    save((status) =>
-      afterStep({ ...followed, status }, { commit, request: git.request, ...next }, context.clock.now()),
-    );
+    save((status) => afterStep(status, { commit, request: git.request, ...next }, context.clock.now()));
   /** The outcome must be saved even if the secret can't be. */
   const keptNotes = async (): Promise<Pick<CommitAttempt, 'notes_version'>> => {
     const lines = [
@@ -81,18 +70,18 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
     const version = lines.length === 0 ? undefined : await putCommitNotes(context, stack, lines).catch(() => undefined);
     return version === undefined ? {} : { notes_version: version };
   };
+  const history = await readHistory(context, record);
+  const approval = approvalOf(followed, history);
+  if (approval?.origin.commit === commit) return step({ state: 'deploying', deployment: approval.number });
+
   await step({ state: 'fetching' });
   try {
     const [remote, variables] = [await remoteOf(context, stack, git), await readVariables(context, record)];
     const onBuild = () => step({ state: 'building', has_build_log: true });
-    const written = await follow(
-      deployCommit(context, { record, git, remote, commit, variables, onBuild }),
-      (event) => {
-        if (event.type === 'finding') (event.effect === 'refused' ? errors : notes).push(describeFinding(event));
-        if (event.type === 'warning' || event.type === 'note') notes.push(event.message);
-      },
-    );
-    checkWritten(written);
+    await follow(deployCommit(context, { record, git, remote, commit, variables, onBuild }), (event) => {
+      if (event.type === 'finding') (event.effect === 'refused' ? errors : notes).push(describeFinding(event));
+      if (event.type === 'warning' || event.type === 'note') notes.push(event.message);
+    });
   } catch (thrown) {
     context.signal.throwIfAborted();
     const error = asPhotonError(thrown);
@@ -107,6 +96,7 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
         state: 'needs_grant',
         message: 'it needs host access',
         stack_revision: revision,
+        ...(history[0] && { deployment: history[0].number }),
         ...(await keptNotes()),
       });
     }
@@ -122,5 +112,8 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
     await save((status) => afterRetry(status, commit, trouble, context.clock.now(), kept));
     throw error;
   }
-  await step({ state: 'deploying', ...(await keptNotes()) });
+  // If the commit has changed nothing, that is an earlier deployment of it.
+  const stored = await readHistory(context, record);
+  const deployment = stored.find((kept) => originOfFiles(stored, kept).commit === commit)?.number;
+  await step({ state: 'deploying', ...(deployment !== undefined && { deployment }), ...(await keptNotes()) });
 }

@@ -1,5 +1,5 @@
-// The leading controller polls the repository of each stack that follows one, deploys its commits, and observes their
-// rollouts.
+// The leading controller polls the repository of each stack that follows one, deploys its commits, and reports
+// their outcomes.
 // Guarantees: does so with the rights of a deployer of that stack. A slow stack delays no other. A poll that finds
 // nothing new writes nothing.
 // Callers must: call `close`.
@@ -29,15 +29,16 @@ import {
   longestMessage,
   pollBackoff,
   pollEveryMs,
+  withOutcome,
 } from '#plan/stacks/following.ts';
-import { rolloutStep } from '#plan/stacks/rollout.ts';
+import type { KeptDeployment } from '#model/stacks/deployments.ts';
+import { mirroredHistory } from '#ops/store/mirrored-records.ts';
 import type { ClusterPorts, Guard, KeyValue, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { commitOne } from '#store/commit.ts';
 import { changeStackStatus } from '#store/stack-status.ts';
 import { attemptUnlessFrozen, type Work } from './attempt.ts';
-import { takeStep } from './rollout.ts';
 
 export interface FollowerOptions extends ClusterPorts {
   lead(): Lead | undefined;
@@ -89,7 +90,8 @@ export class Follower {
       const following =
         this.#stacks.get(stack) ?? new Following(this.#options, { stack, git, term: lead.term, fence: lead.fence });
       this.#stacks.set(stack, following);
-      following.advance({ record, revision: kv.modRevision, status: ofStatus && this.#statusIn(ofStatus) });
+      const followed = { record, revision: kv.modRevision, status: ofStatus && this.#statusIn(ofStatus) };
+      following.advance(followed, mirroredHistory(clusterId, lead, stack));
     }
     for (const { key, modRevision } of statuses.values())
       void commitOne(store, { writes: [{ key, expect: modRevision }] }, lead.fence);
@@ -115,7 +117,7 @@ class Following {
   readonly #options: FollowerOptions;
   readonly #stack: string;
   readonly #fence: Guard;
-  readonly #tasks = new Map<'poll' | 'attempt' | 'rollout', Task>();
+  readonly #tasks = new Map<'poll' | 'attempt' | 'outcome', Task>();
   /** Kept, because each read of a secret is audited. */
   #remote: GitRemote | undefined;
   #head: string | undefined;
@@ -139,7 +141,7 @@ class Following {
   }
 
   /** Starts the work that is due, and ends the work that the records no longer ask for. */
-  advance(followed: Followed): void {
+  advance(followed: Followed, history: readonly KeptDeployment[]): void {
     if (this.isStopped) return;
     const { clock } = this.#options;
     const [last, webhookAt] = [this.#lastPoll, followed.status?.webhook_at];
@@ -154,20 +156,16 @@ class Following {
           await attemptUnlessFrozen(this.#options.kills, { ...work, followed: now }, this.git, commit);
       });
 
-    const step = rolloutStep(followed, clock.now());
-    if (step)
-      this.#run('rollout', [step, step.type === 'wait' && followed.revision], async (work) => {
-        const now = await this.#read(work);
-        if (sameJson(rolloutStep(now, work.context.clock.now()), step))
-          await takeStep({ ...work, followed: now }, step);
-      });
+    const { status } = followed;
+    if (status && withOutcome(status, history, clock.now()) !== status)
+      this.#run('outcome', status.attempt, ({ save }) => save((stored) => withOutcome(stored, history, clock.now())));
   }
 
   /**
    * Runs a task unless one of its kind runs, or has just failed with this subject. Ends a running one that has another
    * subject.
    */
-  #run(kind: 'poll' | 'attempt' | 'rollout', subject: unknown, run: (work: Tools) => Promise<void>): void {
+  #run(kind: 'poll' | 'attempt' | 'outcome', subject: unknown, run: (work: Tools) => Promise<void>): void {
     const { clock, log, random } = this.#options;
     const [stack, before] = [this.#stack, this.#tasks.get(kind)];
     const isSame = sameJson(before?.subject, subject);

@@ -3,13 +3,14 @@
 // reads no local file.
 // Its docstring ends with `@role ROLE[ for stacks][, changes][, secret]`: see `OperationRule`.
 // The comment above a group is its name in the reference of the API.
-
 // Stacks
 export { buildLog } from './stacks/build.ts';
 export { restartStack, selectServices, stackVariables, startStack, stopStack } from './stacks/control.ts';
 export { convertBundle } from './stacks/convert.ts';
 export { deleteStack } from './stacks/delete.ts';
-export { deployStack, diffStack, pullStack, waitDeployed } from './stacks/deploy.ts';
+export { deployStack, diffStack } from './stacks/deploy.ts';
+export { pullStack } from './stacks/pull.ts';
+export { waitDeployed } from './stacks/wait.ts';
 export { commitNotes } from './stacks/commit.ts';
 export {
   approveCommit,
@@ -39,7 +40,7 @@ export {
   rolloutHistory,
   rolloutStatus,
 } from '#ops/apps/rollouts.ts';
-export { diffUndo, undoRollout } from '#ops/stacks/undo.ts';
+export { diffUndo, undoRollout } from '#ops/apps/undo.ts';
 export { changeService } from '#ops/stacks/change-service.ts';
 export { scaleServices } from '#ops/apps/scale.ts';
 export { waitGone, waitServices } from '#ops/apps/wait/services.ts';

@@ -1,11 +1,11 @@
 // rollout status|history|pause|resume|promote|undo|restart SERVICE: controls the rollouts of a service.
-import { type Command, Option } from '@commander-js/extra-typings';
+import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import type { ServiceRevision } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { isOfDeployment } from '#model/secrets/secrets.ts';
 import type { Changed } from '#ops/store/change.ts';
-import type { RolloutUndoInput, RolloutUndone } from '#ops/stacks/undo.ts';
+import type { UndoInput, Undone } from '#ops/apps/rollouts.ts';
 import { type Target, targetOf } from '#plan/apps/rollouts/progress.ts';
 import { idArgument, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -50,16 +50,10 @@ export function addRolloutCommands(program: Command): void {
     );
   command('undo')
     .option('--to-revision <revision>', 'roll back to this revision instead: a number or id from rollout history')
-    .addOption(
-      new Option(
-        '--scope <scope>',
-        'stack: also roll back other services and settings; service: leave the stack as it is',
-      ).choices(['service', 'stack'] as const),
-    )
     .addOption(allowFlag())
     .addOption(waitFlag())
-    .runOnService((context, service, { scope, toRevision, wait, ...flags }) =>
-      undo(context, { service, scope, toRevision }, flags, wait),
+    .runOnService((context, service, { toRevision, wait, ...flags }) =>
+      undo(context, { service, toRevision }, flags, wait),
     );
   command('restart')
     .option('--keep-image', 'keep the image that the service has, even if its tag has moved', false)
@@ -95,18 +89,24 @@ function finish(
   return finishChanges(context, result, ({ changed }) => (changed ? texts.done : texts.already), waitMs);
 }
 
-async function undo(context: Context, input: RolloutUndoInput, flags: GrantFlags, waitMs?: number): Promise<number> {
+async function undo(context: Context, input: UndoInput, flags: GrantFlags, waitMs?: number): Promise<number> {
   const result = await withConsent(context, { ...flags, isStored: true }, (consent) =>
     context.ops.undoRollout({ ...input, ...consent }),
   );
-  const { deployed } = result;
-  if (!deployed || waitMs === undefined) return finishChanges(context, result, describeUndone, waitMs);
-  await finishChanges(context, result, describeUndone);
-  return showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs: waitMs }), waitMs);
+  return finishChanges(context, result, describeUndone, waitMs);
 }
 
 /** Returns the text after the name of the service. */
-function describeUndone({ changed, differences, grant, id, notes, resumed, secrets, target }: RolloutUndone): string {
+function describeUndone({
+  changed,
+  differences,
+  grant,
+  id,
+  notes,
+  resumed,
+  secrets,
+  target,
+}: Undone & { notes: string[] }): string {
   const about = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
   const remarks = notes.map((note) => `    ${visible(note)}`);
   if (!changed) return [`is at ${about} already`, ...remarks].join('\n');

@@ -1,7 +1,7 @@
 // app search|show|install|update: installs the apps of catalogs as stacks.
 import { readFile } from 'node:fs/promises';
 import { type Command, Option } from '@commander-js/extra-typings';
-import { collect, defaultWait, waitFlag } from '#cli/core/command.ts';
+import { collect, deploymentFlags, timeoutOf } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, laterFlag } from '#cli/output/host-access.ts';
 import { printTable, printText, printWarnings, progressContext } from '#cli/output/result.ts';
@@ -9,7 +9,6 @@ import { printStackEvent } from '#cli/output/stack.ts';
 import { deploy, preview } from '#cli/stacks/deployment.ts';
 import { parseHostFlag } from '#compose/added-routes.ts';
 import { parseEnvFile } from '#compose/file/env-file.ts';
-import { parseDuration } from '#model/core/duration.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { describeTerms, exampleHost, labelOf, withoutDns } from '#model/stacks/catalogs.ts';
 import { follow } from '#ops/core/stream.ts';
@@ -65,7 +64,7 @@ export function addAppCommands(program: Command): void {
 }
 
 function withOptions(command: Command<[string]>) {
-  return command
+  return deploymentFlags(command)
     .option(
       '--host <host>',
       'host name of the app; HOST=SERVICE:PORT gives one of its ports another; may be given more than once',
@@ -81,8 +80,7 @@ function withOptions(command: Command<[string]>) {
       collect,
     )
     .addOption(allowFlag())
-    .addOption(laterFlag())
-    .addOption(waitFlag());
+    .addOption(laterFlag());
 }
 
 type Answers = Pick<AppInput, 'hosts' | 'variables'>;
@@ -125,12 +123,12 @@ async function ask(
   return { hosts: named, variables };
 }
 
-async function run(context: Context, given: AppInput, { dryRun, wait, ...flags }: Flags): Promise<number> {
+async function run(context: Context, given: AppInput, { dryRun, ...flags }: Flags): Promise<number> {
   const { ops, terminal } = progressContext(context);
   const input = { ...given, seed: context.random.hex(32) };
   if (dryRun) return preview(context, ops.diffApp(input));
   const { stack } = input;
-  const options = { ...flags, isOwn: true, timeoutMs: wait ?? parseDuration(defaultWait, '--wait') };
+  const options = { ...flags, isOwn: true, timeoutMs: timeoutOf(flags) };
   const code = await deploy(context, stack, (consent) => ops.deployApp({ ...input, ...consent }), options);
   if (code !== exitCodes.done && code !== exitCodes.invalid)
     terminal.err(`to wait for its URL, or to change its --host: photoncloud-ctl app update ${stack}\n`);

@@ -70,6 +70,33 @@ export function waitFlag() {
     .argParser((text) => parseDuration(text, '--wait'));
 }
 
+/** Longer than the pulls, the rollout and the rollback of a deployment take. */
+const deploymentWait = '2h';
+
+/** Adds `--detach` and `--wait [timeout]` to a command that deploys, and that waits by default. */
+export function deploymentFlags<Arguments extends unknown[], Options extends Record<string, unknown>>(
+  command: Command<Arguments, Options>,
+) {
+  const wait = new Option(
+    '--wait [timeout]',
+    `wait for its outcome at most this long, or ${defaultWait}; without this flag, ${deploymentWait}`,
+  )
+    .preset(defaultWait)
+    .argParser((text) => parseDuration(text, '--wait'));
+  return command.addOption(wait).addOption(new Option('--detach', 'do not wait for its outcome').conflicts('wait'));
+}
+
+/** The values of `deploymentFlags`. */
+export interface DeploymentFlags {
+  detach?: boolean | undefined;
+  wait?: number | undefined;
+}
+
+/** Returns for how many ms a command waits for its deployment; undefined with `--detach`. */
+export function timeoutOf({ detach, wait }: DeploymentFlags): number | undefined {
+  return detach ? undefined : (wait ?? parseDuration(deploymentWait, '--wait'));
+}
+
 /**
  * Returns the option `--yes`, the only one that confirms. It never overrides a safety check, and never grants host
  * access.

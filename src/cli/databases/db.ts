@@ -10,7 +10,7 @@ import { describeWindow } from '#plan/backups/archives.ts';
 import { parseImage } from '#plan/databases/engines.ts';
 import { describePreviousData } from '#plan/databases/upgrade.ts';
 import { parseRestoreTime } from '#ops/core/time-options.ts';
-import { positiveNumber, trustFlag, waitFlag, yesFlag } from '#cli/core/command.ts';
+import { deploymentFlags, positiveNumber, trustFlag, waitFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, withConfirmation, withConsent } from '#cli/output/host-access.ts';
 import { printPreviousData } from '#cli/output/previous-data.ts';
@@ -107,11 +107,9 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
 
 function addAttach(db: Command): void {
   const command = (name: string) =>
-    db
-      .command(name)
+    deploymentFlags(db.command(name))
       .option('--env <name>', 'the environment variable with its URL', 'DATABASE_URL')
-      .addOption(allowFlag())
-      .addOption(waitFlag());
+      .addOption(allowFlag());
   command('attach')
     .argument('<server>')
     .argument('<service>')

@@ -364,10 +364,12 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
   'database-change': { SERVER: 'service', CHANGE: workOf, STATE: outcomeText },
   stack: {
     STACK: 'stack',
-    DEPLOYMENT: (r) => String(r.deployments?.[0]?.number ?? '-'),
+    DEPLOYMENT: (r) => String(r.deployment ?? '-'),
     VARIABLES: (r) => r.variables?.names.join(',') ?? '-',
   },
   'stack-status': { STACK: 'stack', COMMIT: (r) => r.attempt?.commit ?? '-', STATE: (r) => r.attempt?.state ?? '-' },
+  deployment: { STACK: 'stack', NUMBER: 'number', BY: 'created_by', AGE: since('created_at') },
+  'deployment-status': { STACK: 'stack', NUMBER: 'number', STATE: 'state' },
   takeover: {
     STACK: 'stack',
     NODE: 'node_id',

@@ -31,7 +31,10 @@ export function printStackEvent(terminal: Terminal, event: ChangeEvent): void {
       // The plan has named all other records.
       printDone(
         terminal,
-        event.records.filter(({ action, kind }) => kind === 'grant' || (kind === 'job-run' && action === 'created')),
+        event.records.filter(
+          ({ action, kind }) =>
+            kind === 'grant' || kind === 'deployment' || (kind === 'job-run' && action === 'created'),
+        ),
       );
       return printWriteErrors(terminal, event.records);
     case 'deleted':

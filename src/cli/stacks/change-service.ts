@@ -1,7 +1,7 @@
 // env set|unset and domain add|remove|check: change one service so that later deployments of its stack keep it.
 // Guarantees: the value of an environment variable never comes from the arguments.
 import type { Command } from '@commander-js/extra-typings';
-import { positiveNumber, waitFlag } from '#cli/core/command.ts';
+import { deploymentFlags, positiveNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag } from '#cli/output/host-access.ts';
 import { printText } from '#cli/output/result.ts';
@@ -10,7 +10,7 @@ import { deployFlags, type Flags, readValue, type StackHost } from './redeploy.t
 import { exitCodes } from '#model/core/errors.ts';
 import type { ChangeInput } from '#ops/stacks/change-service.ts';
 
-/** Changes a service, which may have its short name, and with `--wait` waits for its rollout. Returns the exit code. */
+/** Changes a service, which may have its short name, and waits for its rollout. Returns the exit code. */
 export async function changeServiceFrom(context: Context, input: ChangeInput, flags: Flags): Promise<number> {
   const service = await context.ops.completeName({ name: input.service });
   return deploy(
@@ -22,7 +22,7 @@ export async function changeServiceFrom(context: Context, input: ChangeInput, fl
 }
 
 const command = (group: Command, name: string) =>
-  group.command(name).argument('<service>').addOption(allowFlag()).addOption(waitFlag());
+  deploymentFlags(group.command(name).argument('<service>').addOption(allowFlag()));
 const removing = (keys: readonly string[]): Record<string, null> => Object.fromEntries(keys.map((key) => [key, null]));
 
 export function addChangeCommands(program: Command, stdin: StackHost['stdin']): void {

@@ -15,7 +15,6 @@ import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/
 import { printResult, printText, progressContext } from '#cli/output/result.ts';
 import { followCompose, printPublished, printStackEvent, printUnproven, printUrls } from '#cli/output/stack.ts';
 import { followWait } from '#cli/output/wait.ts';
-import { exitCodeOf } from '#cli/output/written.ts';
 import type { ComposeFlags } from './compose-bundle.ts';
 import { preview } from './deployment.ts';
 
@@ -58,6 +57,7 @@ interface GitFlags extends Omit<ComposeFlags, 'envFile'> {
   newKey?: boolean | undefined;
   dryRun?: boolean | undefined;
   prune: boolean;
+  detach?: boolean | undefined;
   wait?: number | undefined;
 }
 
@@ -109,7 +109,7 @@ export async function deployFrom(
   terminal.err(
     `The cluster looks for a new commit every ${pollEveryMs / 1000} s. To deploy each push at once: photoncloud-ctl stack webhook ${stack}\n`,
   );
-  return showCommit(context, stack, request, flags.wait);
+  return flags.detach ? exitCodes.done : showCommit(context, stack, request, flags.wait);
 }
 
 /** Shows the build and the deployment of a commit, and returns the exit code. */
@@ -194,9 +194,7 @@ async function approve(context: Context, stack: string, commit: string, flags: G
     followCompose(terminal, context.ops.approveCommit({ stack, commit, ...consent }), consent.confirmed !== undefined),
   );
   if (!approved) return exitCodes.invalid;
-  const { written, ...request } = approved;
-  const code = exitCodeOf(written);
-  return code === exitCodes.done ? showCommit(context, stack, request) : code;
+  return showCommit(context, stack, approved);
 }
 
 /** Adds these commands below `stack`. */

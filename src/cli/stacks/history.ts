@@ -1,5 +1,6 @@
 // stack history|diff|export: shows the kept deployments of a stack.
 import type { Command } from '@commander-js/extra-typings';
+import { age } from '#model/core/duration.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { listed } from '#model/core/phrases.ts';
 import { shellWord } from '#model/core/shell-word.ts';
@@ -11,30 +12,34 @@ import { ageOf } from '#cli/output/columns.ts';
 import { printResult, printTable, printText, printWarnings } from '#cli/output/result.ts';
 import { composeOptions } from './compose.ts';
 
-/** The stored values describe the records, and are a part of the format. */
-const stateWords = { written: 'applied', writing: 'applying', incomplete: 'incomplete', failed: 'failed' };
-
 /** Adds these commands below `stack`. */
 export function addStackHistory(stacks: Command, env: Environment): void {
   stacks.command('history <stack>').run(async (context, stack) => {
     printTable(
       context,
       await context.ops.stackHistory({ stack }),
-      ['NUMBER', 'AGE', 'BY', 'STATE', 'FROM', 'CHANGED'],
+      ['NUMBER', 'AGE', 'BY', 'STATE', 'TOOK', 'FROM', 'CHANGED'],
       (one) => [
         String(one.number),
         ageOf(one.created_at, context.clock.now()),
         one.created_by,
-        `${stateWords[one.state]}${one.version === undefined ? ', not kept' : ''}`,
+        [one.state, ...(one.is_current ? ['current'] : []), ...(one.version === undefined ? ['not kept'] : [])].join(
+          ', ',
+        ),
+        one.duration_s === undefined ? '-' : age(1000 * one.duration_s),
         one.description,
-        listed([...(one.services ?? []), ...(one.dropped ?? [])].map((name) => name.replace(`${stack}-`, ''))),
+        listed((one.changed ?? []).map((name) => name.replace(`${stack}-`, ''))),
       ],
     );
   });
   composeOptions(stacks.command('diff <stack>'))
-    .argument('[from]', 'the number of a deployment; by default the one before the latest', positiveNumber)
-    .argument('[to]', 'the number of another one; by default the latest', positiveNumber)
-    .option('--local', 'compare the latest deployment, or FROM, with the files in this directory; -f implies it', false)
+    .argument('[from]', 'the number of a deployment; by default the one before the current one', positiveNumber)
+    .argument('[to]', 'the number of another one; by default the current one', positiveNumber)
+    .option(
+      '--local',
+      'compare the current deployment, or FROM, with the files in this directory; -f implies it',
+      false,
+    )
     .run(async (context, stack, from, to, { local, ...flags }) => {
       const isLocal = local || Object.values(flags).some(Array.isArray);
       if (isLocal && to !== undefined)
@@ -49,7 +54,7 @@ export function addStackHistory(stacks: Command, env: Environment): void {
     });
   stacks
     .command('export <stack> [dir]')
-    .option('--deployment <number>', 'export this deployment instead of the latest', positiveNumber)
+    .option('--deployment <number>', 'export this deployment instead of the current one', positiveNumber)
     .run(async (context, stack, given, { deployment }) => {
       const { writeProject } = await import('./write-project.ts');
       const { number, ...project } = await context.ops.exportStack({ stack, number: deployment });

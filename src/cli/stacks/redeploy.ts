@@ -9,7 +9,7 @@ import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { isVariableName } from '#model/stacks/rules.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { visible } from '#platform/terminal.ts';
-import { collect, positiveNumber, waitFlag } from '#cli/core/command.ts';
+import { collect, type DeploymentFlags, deploymentFlags, positiveNumber, timeoutOf } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { allowFlag, type GrantFlags } from '#cli/output/host-access.ts';
@@ -22,16 +22,19 @@ export interface StackHost {
   stdin: () => Promise<Uint8Array>;
 }
 
-export type Flags = GrantFlags & { wait?: number | undefined };
+export type Flags = GrantFlags & DeploymentFlags;
 
 const pruneFlag = () =>
   new Option('--prune', 'delete services of the stack that are not in the compose files').default(false);
-export const deployFlags = ({ wait, allowHostAccess }: Flags) => ({ allowHostAccess, isStored: true, timeoutMs: wait });
+export const deployFlags = ({ allowHostAccess, ...flags }: Flags) => ({
+  allowHostAccess,
+  isStored: true,
+  timeoutMs: timeoutOf(flags),
+});
 
 /** Adds these commands below `stack`. */
 export function addStackRedeploy(stacks: Command, { env, stdin }: StackHost): void {
-  const command = (name: string) =>
-    stacks.command(name).argument('<stack>').addOption(allowFlag()).addOption(waitFlag());
+  const command = (name: string) => deploymentFlags(stacks.command(name).argument('<stack>').addOption(allowFlag()));
   command('edit')
     .argument('[name]', 'a path from the first compose file, such as .env; by default that compose file')
     .addOption(pruneFlag())

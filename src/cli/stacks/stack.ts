@@ -6,7 +6,7 @@ import { parseDuration } from '#model/core/duration.ts';
 import { follow } from '#ops/core/stream.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
-import { collect, defaultWait, waitFlag, yesFlag } from '#cli/core/command.ts';
+import { collect, defaultWait, deploymentFlags, timeoutOf, waitFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, laterFlag, withConfirmation } from '#cli/output/host-access.ts';
 import { withLocalDocker } from '#cli/images/local-docker.ts';
@@ -20,7 +20,7 @@ import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 import { deploy, preview } from './deployment.ts';
 import { addFollowingCommands, deployFrom, gitOptions, printCommitNotes, refuseGitFlags } from './following.ts';
 import { addStackHistory } from './history.ts';
-import { addStackRedeploy, type StackHost } from './redeploy.ts';
+import { addStackRedeploy, deployFlags, type StackHost } from './redeploy.ts';
 import { addStackControl } from './stack-control.ts';
 
 /** Adds the commands below `stack`. Those that read compose files load their code on demand: its schema is large. */
@@ -59,7 +59,7 @@ export function addStackCommands(program: Command, host: StackHost): void {
 }
 
 function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
-  gitOptions(composeOptions(stacks.command('deploy <stack>')))
+  deploymentFlags(gitOptions(composeOptions(stacks.command('deploy <stack>'))))
     .option('--build', "build images with this machine's Docker, and send them to the nodes", false)
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
@@ -68,7 +68,7 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
       new Option(
         '--take-over',
         'replace the containers of Docker Compose, and start them again if the stack does not get ready',
-      ).conflicts('build'),
+      ).conflicts(['build', 'detach']),
     )
     .option('--data-on <node>', 'use the existing data that this node reports; may be given more than once', collect)
     .option(
@@ -78,7 +78,6 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
     )
     .addOption(allowFlag())
     .addOption(laterFlag())
-    .addOption(waitFlag())
     .run(
       async (
         context,
@@ -112,7 +111,7 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
             laterRevisions,
             isOwn: true,
             isTakeover: takeOver !== undefined,
-            timeoutMs: takeOver?.timeoutMs ?? wait,
+            timeoutMs: takeOver?.timeoutMs ?? timeoutOf({ ...flags, wait }),
           });
         });
       },
@@ -120,13 +119,11 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
 }
 
 function addPull(stacks: Command): void {
-  stacks
-    .command('pull <stack> [service...]')
+  deploymentFlags(stacks.command('pull <stack> [service...]'))
     .addOption(allowFlag())
-    .addOption(waitFlag())
-    .run((context, stack, services, { wait, ...flags }) => {
+    .run((context, stack, services, flags) => {
       const run = (consent: Consent) => context.ops.pullStack({ stack, services, ...consent });
-      return deploy(context, stack, run, { ...flags, isStored: true, timeoutMs: wait });
+      return deploy(context, stack, run, deployFlags(flags));
     });
 }
 

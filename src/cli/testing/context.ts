@@ -48,6 +48,14 @@ export function ctl(context: DirectContext, ...args: string[]): Promise<number> 
   return ctlWith(context, {}, ...args);
 }
 
+const deploys = /^(stack (deploy|edit|pull|rollback|(un)?set-env)|env (un)?set|domain (add|remove)|db (at|de)tach) /;
+
+/** No node runs in these tests, so a command waits for its deployment only if it asks for that. */
+function detached(args: string[]): string[] {
+  const waits = args.some((arg) => /^--(wait|detach|take-over|from|help)/.test(arg));
+  return deploys.test(args.join(' ')) && !waits ? [...args, '--detach'] : args;
+}
+
 /** Runs a command as `ctl` does, with environment variables and a text on stdin. */
 export function ctlWith(
   context: DirectContext,
@@ -63,7 +71,7 @@ export function ctlWith(
   });
   const streams = { stdin: Readable.from([input]), stdout, stderr: new Writable() };
   const host = {
-    args,
+    args: detached(args),
     env,
     terminal,
     operator,

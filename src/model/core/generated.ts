@@ -672,6 +672,8 @@ export interface Records {
   Controller?: Controller;
   Credential?: Credential;
   DatabaseChange?: DatabaseChange;
+  DeploymentStatus?: DeploymentStatus;
+  Deployment?: Deployment;
   Event?: Event;
   Grant?: Grant;
   IngressTable?: IngressTable;
@@ -3614,6 +3616,363 @@ export interface DatabaseChange {
    * Items: A line.
    */
   output?: string[];
+}
+/**
+ * The progress and the outcome of a deployment: key `status/deployments/{stack}/{number}`. Only the controller writes it.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "DeploymentStatus".
+ */
+export interface DeploymentStatus {
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  stack: string;
+  /**
+   * Counts the deployments of the stack.
+   */
+  number: number;
+  /**
+   * That of the deployment.
+   */
+  uid: string;
+  /**
+   * `preparing`: nodes pull its images. `rolling_out`: the controller writes its records. `verifying`: it waits for its services. `paused`: they wait for `rollout promote` or `rollout resume`. `rolling_back` and `verifying_rollback`: the same for the previous records. The last five states are outcomes, and stay.
+   */
+  state:
+    | 'preparing'
+    | 'rolling_out'
+    | 'verifying'
+    | 'paused'
+    | 'rolling_back'
+    | 'verifying_rollback'
+    | 'succeeded'
+    | 'failed'
+    | 'rolled_back'
+    | 'superseded'
+    | 'cancelled';
+  /**
+   * When the controller began.
+   */
+  started_at: string;
+  /**
+   * When it got this state.
+   */
+  since: string;
+  /**
+   * What it waits for, or how it has ended.
+   */
+  message?: string;
+  /**
+   * What the user can do about its failure.
+   */
+  advice?: string;
+  /**
+   * Why it has failed.
+   */
+  failure?: {
+    /**
+     * The cause.
+     */
+    message: string;
+    /**
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     */
+    service?: string;
+  };
+  /**
+   * The services have its records, and no rollback has replaced them.
+   */
+  applied?: boolean;
+  /**
+   * The stack has only some of its records.
+   */
+  partial?: boolean;
+  /**
+   * The probe of a route was waived, because the previous revision had failed it too.
+   */
+  unverified?: boolean;
+  /**
+   * The services that it waits for.
+   *
+   * @maxItems 10000
+   */
+  services?: DnsLabel[];
+  /**
+   * As in the deployment, and the services whose images declare volumes.
+   *
+   * @maxItems 10000
+   */
+  uses_data?: DnsLabel[];
+  /**
+   * While it prepares: the images that must be there before it changes a service.
+   *
+   * @maxItems 10000
+   */
+  pulls?: DeploymentPull[];
+  baseline?: DeploymentBaseline;
+}
+/**
+ * One image.
+ */
+export interface DeploymentPull {
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  service: string;
+  /**
+   * As the service names it.
+   */
+  image: string;
+  /**
+   * The digest to which it is pinned.
+   */
+  image_digest?: string;
+  /**
+   * As in the run spec.
+   */
+  by_deployer?: boolean;
+  /**
+   * One of these nodes must have it.
+   *
+   * @maxItems 10000
+   */
+  nodes: NodeId[];
+}
+/**
+ * Until it ends: what it changes, as it was when the controller began.
+ */
+export interface DeploymentBaseline {
+  /**
+   * By name, the record of each service that it changes or deletes, as JSON; empty if it creates the service.
+   */
+  services: {
+    [k: string]: string;
+  };
+  /**
+   * The same for policies.
+   */
+  policies: {
+    [k: string]: string;
+  };
+  /**
+   * By service, the digest of the terms of its grant.
+   */
+  grants: {
+    [k: string]: Sha256;
+  };
+  /**
+   * By service with data, the ids of its instances.
+   */
+  instances: {
+    /**
+     * @maxItems 10000
+     */
+    [k: string]: DnsLabel[];
+  };
+  /**
+   * The stack has worked before, so a failure rolls back.
+   */
+  has_worked?: boolean;
+}
+/**
+ * One change of a stack, with all that the controller needs to carry it out: key `deployments/{stack}/{number}`. It never changes. The last 20 are kept.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "Deployment".
+ */
+export interface Deployment {
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  stack: string;
+  /**
+   * Counts the deployments of the stack.
+   */
+  number: number;
+  /**
+   * Distinguishes it from a deployment of a deleted stack with the same name.
+   */
+  uid: string;
+  /**
+   * When it was stored.
+   */
+  created_at: string;
+  /**
+   * The user, who is also the actor of its writes in the audit log.
+   */
+  created_by: string;
+  /**
+   * The roles of that user with which the controller writes its records.
+   *
+   * @maxItems 1024
+   *
+   * Items: A role.
+   */
+  roles: {
+    /**
+     * Its name.
+     */
+    role: 'deployer' | 'operator';
+    /**
+     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     */
+    stack?: string;
+  }[];
+  origin: DeploymentOrigin;
+  /**
+   * The version of the secret `stack:deployments` with its files and variables. Absent if they were not kept.
+   */
+  version?: string;
+  /**
+   * By name, the record of each service and job, as JSON.
+   */
+  services: {
+    [k: string]: string;
+  };
+  /**
+   * By id, the record of each policy, as JSON.
+   */
+  policies?: {
+    [k: string]: string;
+  };
+  /**
+   * By name, the record that the files alone describe, as JSON, if `services` also has changes of a user, such as `scale`.
+   */
+  converted?: {
+    [k: string]: string;
+  };
+  /**
+   * The services that it creates, changes or deletes.
+   *
+   * @maxItems 10000
+   */
+  changed?: DnsLabel[];
+  /**
+   * The jobs that must run.
+   *
+   * @maxItems 10000
+   */
+  jobs?: DnsLabel[];
+  /**
+   * The services that it deletes first, because another one needs their port or their data.
+   *
+   * @maxItems 10000
+   */
+  replaced?: DnsLabel[];
+  /**
+   * The services that it deletes when the others are ready.
+   *
+   * @maxItems 10000
+   */
+  dropped?: DnsLabel[];
+  /**
+   * The policies that it deletes then.
+   *
+   * @maxItems 10000
+   */
+  dropped_policies?: string[];
+  /**
+   * The secrets of earlier deployments that it deletes then, unless a record needs them.
+   *
+   * @maxItems 10000
+   */
+  unused_secrets?: string[];
+  /**
+   * The services with a volume, or with access to a database.
+   *
+   * @maxItems 10000
+   */
+  uses_data?: DnsLabel[];
+  /**
+   * By service, the digest of the terms of the grant that the operator has confirmed.
+   */
+  grants?: {
+    [k: string]: Sha256;
+  };
+  /**
+   * These grants hold for later revisions.
+   */
+  later_revisions?: boolean;
+  /**
+   * The ids of the images that were built for it.
+   *
+   * @maxItems 10000
+   */
+  built_images?: string[];
+  /**
+   * By service, the image that it replaced, as `TAG@DIGEST`. A rollback to an earlier deployment uses it.
+   */
+  previous_images?: {
+    [k: string]: string;
+  };
+  /**
+   * Its files have `x-photoncloud.backup`. If the next files lack that, `backup` is removed.
+   */
+  sets_backup?: boolean;
+  /**
+   * What the stack had before. An automatic rollback restores it.
+   */
+  previous?: {
+    /**
+     * The number of its current deployment.
+     */
+    deployment?: number;
+    /**
+     * The fields `variables`, `overrides`, `backup` and `source` of its record, as JSON.
+     */
+    settings: string;
+    /**
+     * By name, the current version of each secret that the deployment has replaced.
+     */
+    secrets?: {
+      [k: string]: SecretVersion;
+    };
+  };
+}
+/**
+ * Where it came from, as its user has reported.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "deployment_origin".
+ */
+export interface DeploymentOrigin {
+  /**
+   * The files of a machine, `stack edit`, `stack set-env`, a change of `overrides`, `stack pull`, `stack rollback`, a commit, or a template.
+   */
+  type: 'files' | 'edit' | 'variables' | 'overrides' | 'pull' | 'rollback' | 'commit' | 'template';
+  /**
+   * Host name of the machine with the files.
+   */
+  machine?: string;
+  /**
+   * Their directory.
+   */
+  directory?: string;
+  /**
+   * The commit of the repository or of the catalog.
+   */
+  commit?: string;
+  /**
+   * The author of the commit, as git has recorded it.
+   */
+  author?: string;
+  /**
+   * The subject of the commit, or the names of the changed files, variables or domains.
+   */
+  subject?: string;
+  /**
+   * Name of the template.
+   */
+  template?: string;
+  /**
+   * The deployment that a rollback has restored.
+   */
+  to?: number;
+  /**
+   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   */
+  rolled_back?: string;
 }
 /**
  * Something that happened: key `events/{kind}/{id}/{reason}`, for agents below `reports/{node_id}/`, bound to a lease. A repeated reason raises the count instead of adding a record.
@@ -7576,11 +7935,6 @@ export interface StackStatus {
   stack: DnsLabel;
   attempt?: CommitAttempt;
   /**
-   * The last deployment before the commits that have not become ready; 0 if there is none. Only later commits are rolled back.
-   */
-  restore_to?: number;
-  failure?: RolloutFailure;
-  /**
    * Set while the controller cannot read the ref.
    */
   poll?: {
@@ -7623,9 +7977,9 @@ export interface CommitAttempt {
    */
   request: string;
   /**
-   * `deploying`: its records are written. `restoring`: it has failed, and the stack rolls back. `deployed`: the services that it changed became ready.
+   * `deploying`: the controller carries out its deployment. `deployed`: that has succeeded.
    */
-  state: 'fetching' | 'building' | 'deploying' | 'restoring' | 'deployed' | 'failed' | 'needs_grant';
+  state: 'fetching' | 'building' | 'deploying' | 'deployed' | 'failed' | 'needs_grant';
   /**
    * RFC 3339 date and time with zone.
    */
@@ -7671,34 +8025,13 @@ export interface CommitAttempt {
      */
     is_lasting: boolean;
   };
-}
-/**
- * The last commit whose services have failed, until those of a commit become ready.
- */
-export interface RolloutFailure {
-  /**
-   * Its id.
-   */
-  commit: string;
   /**
    * The number of its deployment.
    */
-  deployment: number;
-  /**
-   * Why it has failed, and whether a rollback was started.
-   */
-  message: string;
-  /**
-   * RFC 3339 date and time with zone.
-   */
-  since: string;
-  /**
-   * The controller has not written the rollback yet.
-   */
-  is_restoring: boolean;
+  deployment?: number;
 }
 /**
- * The source, settings and deployments of a stack: key `stacks/{stack}`. The commands below `stack` write it; `edit` and `apply` change its settings.
+ * The source, the settings and the current deployment of a stack: key `stacks/{stack}`. The commands below `stack` write it; `edit` and `apply` change its settings.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "Stack".
@@ -7708,6 +8041,14 @@ export interface Stack {
    * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
    */
   stack: string;
+  /**
+   * The number of its current deployment. After an automatic rollback, that is the previous one again.
+   */
+  deployment?: number;
+  /**
+   * The controller does not continue the deployments up to this number. `stack delete` sets it.
+   */
+  cancelled?: number;
   /**
    * Where its files come from. Absent: from the machine of each `stack deploy`.
    */
@@ -7757,7 +8098,7 @@ export interface Stack {
    */
   by_deployer?: boolean;
   /**
-   * Of a stack that follows a repository: by service, the revision that its last deployment wrote, or `stopped`. A service that differs was changed by a user.
+   * Only in format 3: by service, the revision that its last deployment wrote.
    */
   revisions?: {
     [k: string]: string;
@@ -7791,11 +8132,11 @@ export interface Stack {
     [k: string]: ServiceOverrides;
   };
   /**
-   * The last deployments, newest first.
+   * The history in format 3, newest first. After `upgrade --finish`, the controller turns it into Deployment records.
    *
    * @maxItems 20
    */
-  deployments?: Deployment[];
+  deployments?: ListedDeployment[];
 }
 /**
  * The repository that the cluster follows. `stack deploy --from` sets it.
@@ -8000,7 +8341,7 @@ export interface ServiceOverrides {
 /**
  * One deployment of a stack.
  */
-export interface Deployment {
+export interface ListedDeployment {
   /**
    * Counts the deployments of the stack.
    */
@@ -8015,7 +8356,7 @@ export interface Deployment {
   created_by: string;
   origin: DeploymentOrigin;
   /**
-   * `writing`: no other deployment may begin. `written`: all records were written; the services may not be ready yet. `incomplete`: not all records were written. `failed`: a service that it changed had failed when the next deployment began.
+   * `written`: all its records were written.
    */
   state: 'writing' | 'written' | 'incomplete' | 'failed';
   /**
@@ -8029,7 +8370,7 @@ export interface Deployment {
    */
   services?: DnsLabel[];
   /**
-   * The services that its commit no longer has. They are deleted when the others are ready.
+   * The services that its commit no longer has.
    *
    * @maxItems 10000
    */
@@ -8047,7 +8388,7 @@ export interface Deployment {
     [k: string]: string;
   };
   /**
-   * By service, how it changed the spec. `rollout undo` finds the deployments to undo by these digests, which ignore restarts and pulls.
+   * By service, how it changed the spec.
    */
   changed_specs?: {
     /**
@@ -8068,47 +8409,6 @@ export interface Deployment {
    * Its files have `x-photoncloud.backup`. If the next files lack that, `backup` is removed.
    */
   sets_backup?: boolean;
-}
-/**
- * Where it came from, as its user has reported.
- */
-export interface DeploymentOrigin {
-  /**
-   * The files of a machine, `stack edit`, `stack set-env`, a change of `overrides`, `stack pull`, `stack rollback`, a commit, or a template.
-   */
-  type: 'files' | 'edit' | 'variables' | 'overrides' | 'pull' | 'rollback' | 'commit' | 'template';
-  /**
-   * Host name of the machine with the files.
-   */
-  machine?: string;
-  /**
-   * Their directory.
-   */
-  directory?: string;
-  /**
-   * The commit of the repository or of the catalog.
-   */
-  commit?: string;
-  /**
-   * The author of the commit, as git has recorded it.
-   */
-  author?: string;
-  /**
-   * The subject of the commit, or the names of the changed files, variables or domains.
-   */
-  subject?: string;
-  /**
-   * Name of the template.
-   */
-  template?: string;
-  /**
-   * The deployment that a rollback has restored.
-   */
-  to?: number;
-  /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
-   */
-  rolled_back?: string;
 }
 /**
  * The controllers that changed this cluster: key `history`, written by the leader soon after each change. Programs remember the last entry; a store without it was restored from an older state, and is frozen until `epoch` in `meta` is raised.

@@ -15,6 +15,8 @@ export interface RecordByKind {
   quota: t.Quota;
   stack: t.Stack;
   'stack-status': t.StackStatus;
+  deployment: t.Deployment;
+  'deployment-status': t.DeploymentStatus;
   'service-status': t.ServiceStatus;
   'call-target': t.CallTarget;
   instance: t.ServiceInstance;
@@ -101,6 +103,8 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
   quota: { title: 'Quota', path: 'quotas/{stack}', aliases: ['quotas'], operator: true },
   stack: { title: 'Stack', path: 'stacks/{stack}', aliases: ['stacks'], operator: true },
   'stack-status': { title: 'StackStatus', path: 'status/stacks/{stack}', aliases: ['stackstatus'] },
+  deployment: { title: 'Deployment', path: 'deployments/{stack}/{number}' },
+  'deployment-status': { title: 'DeploymentStatus', path: 'status/deployments/{stack}/{number}' },
   'service-status': { title: 'ServiceStatus', path: 'status/services/{service}', aliases: ['servicestatus', 'status'] },
   'call-target': { title: 'CallTarget', path: 'targets/{service}', aliases: ['targets'] },
   instance: {

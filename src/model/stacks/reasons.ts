@@ -9,23 +9,23 @@ const deployment = {
   origin: 'text',
   commit: 'text?',
   to: 'number?',
-  service: 'text?',
+  /** As `describeStatus` words it. Absent in the events of format 3. */
+  outcome: 'text?',
 } as const;
 
-function deploymentText({ commit, number, origin, service, to, user }: Details<typeof deployment>): string {
-  const given = { type: origin, commit, to, rolled_back: service } as DeploymentOrigin;
-  return `deployment ${number} by ${user} (${describeOrigin(given)})`;
+function deploymentText({ commit, number, origin, outcome, to, user }: Details<typeof deployment>): string {
+  const given = { type: origin, commit, to } as DeploymentOrigin;
+  return `deployment ${number} by ${user} (${describeOrigin(given)})${outcome === undefined ? '' : ` ${outcome}`}`;
 }
 
 export const stackReasons = {
-  deployed: fact(deployment, (one) => `${deploymentText(one)} was applied`),
-  deployment_incomplete: fact(
-    deployment,
-    (one) => `${deploymentText(one)} did not report success, so its changes may be missing`,
-  ),
-  deployment_failed: fact(
-    deployment,
-    (one) => `${deploymentText(one)} was applied, but the rollout of a service has failed`,
+  deployed: fact(deployment, deploymentText),
+  deployment_failed: fact(deployment, deploymentText),
+  deployment_partial: row(
+    { stack: 'text', number: 'number', problem: 'text' },
+    ({ number, problem }) => `the stack has only a part of deployment ${number}, which ${problem}`,
+    (_about, { stack }) => `fix the cause, and deploy again; or roll back: photoncloud-ctl stack rollback ${stack}`,
+    'critical',
   ),
   held_for_takeover: row(
     { stack: 'text', node: 'text' },

@@ -49,7 +49,8 @@ export function idsOf(kind: Kind, record: AnyRecord): string[] {
   const fields = record as unknown as Record<string, unknown>;
   return idFields(kind).map((field) => {
     const id = fields[field];
-    if (typeof id !== 'string') throw new TypeError(`${kinds[kind].title} has no field ${field}`);
-    return id;
+    if (typeof id !== 'string' && typeof id !== 'number')
+      throw new TypeError(`${kinds[kind].title} has no field ${field}`);
+    return String(id);
   });
 }

@@ -91,7 +91,8 @@ export function idProblems(
   for (const field of new Set([...idFields(kind), ...Object.keys(ids)])) {
     const expected = ids[field] ?? '';
     if (schemaOf(kind).properties?.[field]) {
-      if (fields[field] !== expected) disagree(childPath('$', field), fields[field], expected);
+      const id = typeof fields[field] === 'number' ? String(fields[field]) : fields[field];
+      if (id !== expected) disagree(childPath('$', field), fields[field], expected);
     } else if (expected.length > 63 || !idPattern(field).test(expected)) {
       problems.push({
         path: '$',

@@ -7,14 +7,15 @@ import type { Side } from '#compose/templates/merge.ts';
 import type { AppSummary, Rendered, RenderInput } from '#compose/templates/render.ts';
 import type { TemplateTexts } from '#compose/templates/template.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Catalog, Stack } from '#model/core/generated.ts';
+import type { Catalog, Deployment, Stack } from '#model/core/generated.ts';
 import { describeTerms, exampleHost, labelOf } from '#model/stacks/catalogs.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
-import { deployBundle, type DeployInput, diffBundle } from '#ops/stacks/deploy.ts';
+import { deployBundle, diffBundle } from '#ops/stacks/deploy.ts';
+import type { Basis, DeployInput } from '#ops/stacks/stored-input.ts';
+import { currentNumber } from '#plan/stacks/deployments.ts';
+import { readContent, readStackRecord, readStackState, readVariables } from '#ops/stacks/record.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
 import type { StackEvent } from '#ops/stacks/events.ts';
-import { readContent, readStackRecord, readVariables } from '#ops/stacks/record.ts';
-import type { Basis } from '#ops/stacks/stored-input.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { parse } from '#ops/write/parsers.ts';
@@ -107,7 +108,8 @@ async function checkInstall(context: AgentsContext, stack: string, { app, unsear
 
 /** Returns the files of a deleted stack, whose data has their passwords. Throws as `readContent`. */
 async function readDeleted(context: StackContext, record: Stack): Promise<RenderInput['previous']> {
-  const kept = record.deployments?.filter(({ version }) => version !== undefined) ?? [];
+  const { lineage } = await readStackState(context, record.stack);
+  const kept = lineage.filter(({ version }) => version !== undefined);
   // An edit has the files of its template too.
   const last = kept.find(({ origin }) => origin.type === 'template') ?? kept[0];
   if (!last) return undefined;
@@ -198,11 +200,11 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
     ...options,
     bundle: { ...bundle, image_volumes: await found.repository.imageVolumes(summary.images) },
     setVariables: { ...given, ...variables },
-    basedOn: record?.deployments?.[0]?.number ?? 0,
+    basedOn: currentNumber(record),
     origin: { type: 'template', template: `${catalog.name}/${app.name}`, commit: catalog.commit },
     source: { template: { catalog: catalog.name, name: app.name, commit: catalog.commit, hosts } },
   };
-  const warnings = warningsOf(input, rendered, record);
+  const warnings = warningsOf(input, rendered, (await readStackState(context, input.stack)).lineage);
   if (template !== undefined || !previous) return [deployment, { type: 'template' }, warnings];
   const changed = Object.keys(bundle.files).filter(
     (path) => bundle.files[path]?.text !== previous.bundle.files[path]?.text,
@@ -212,15 +214,15 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
 }
 
 /** Returns what the user must check after a deployment. */
-function warningsOf(input: AppInput, rendered: Rendered, record: Stack | undefined): string[] {
+function warningsOf(input: AppInput, rendered: Rendered, lineage: readonly Deployment[]): string[] {
   const { diverging, summary, variables } = rendered;
   const { hosts = [], stack, template, variables: given = {} } = input;
   const warning = (names: string[], text: string): string[] =>
     names.length > 0 ? [`${text}: ${names.join(', ')}`] : [];
   const partial = diverging.filter((name) => Object.hasOwn(given, name));
   const unrouted = summary.routes.length === 0 ? hosts.map(({ host }) => `--host ${host}=SERVICE:PORT`) : [];
-  const isEdited = template !== undefined && record?.deployments?.some(({ origin }) => origin.type === 'edit');
-  const rollback = isEdited ? [`photoncloud-ctl stack rollback ${stack} --to ${record?.deployments?.[0]?.number}`] : [];
+  const isEdited = template !== undefined && lineage.some(({ origin }) => origin.type === 'edit');
+  const rollback = isEdited ? [`photoncloud-ctl stack rollback ${stack} --to ${lineage[0]?.number}`] : [];
   return [
     warning(rollback, `The app starts without the edits that ${stack} had. To restore them`),
     warning(unrouted, 'The template names no port for HTTP, so the app gets no route. To add one'),

@@ -9,6 +9,7 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
 import { hostCertificates } from '#plan/explain/why/https.ts';
 import type { Explanation, WhySubject } from '#plan/explain/why/parts.ts';
+import { explainStack } from '#plan/explain/why/stack.ts';
 import { explain } from '#plan/explain/why/why.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
 import { isStoreFull } from '#ops/store/inspect.ts';
@@ -18,7 +19,7 @@ import { checkExists } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 
 /**
- * Explains any subject of events, such as `web` or `node/node-1`. Throws `not_found`, and `invalid_argument` for a
+ * Explains a stack, or any subject of events, such as `web` or `node/node-1`. Throws `not_found`, and `invalid_argument` for a
  * malformed subject or if the cluster does not exist.
  * @role viewer for stacks
  */
@@ -27,15 +28,28 @@ export async function explainSubject(context: OpContext, input: { subject: strin
   const { all, snapshot, events, leader } = await readSnapshot(context, (stored, nowMs) =>
     withoutOverdue(stored, nowMs, storeFull),
   );
-  const subject = subjectOf(snapshot.tables, input.subject);
   const denied = deniedCalls(all, snapshot.nowMs);
   const certificates = hostCertificates(all, snapshot.nowMs);
-  const explanation = await compute(context, () =>
-    explain({ snapshot, plan: planCluster(snapshot), events, leader, storeFull, denied, certificates }, subject),
-  );
+  const facts = { snapshot, events, leader, storeFull, denied, certificates };
+  const stack = stackIn(snapshot.tables, input.subject);
+  const ofStack =
+    stack && (await compute(context, () => explainStack({ ...facts, plan: planCluster(snapshot) }, stack)));
+  if (ofStack) return ofStack;
+
+  const subject = subjectOf(snapshot.tables, input.subject);
+  const explanation = await compute(context, () => explain({ ...facts, plan: planCluster(snapshot) }, subject));
   if (explanation) return explanation;
   await checkExists(context);
   throw missing(snapshot.tables, subject);
+}
+
+/** Returns the stack that `stack/NAME` names, or a name that no service has. Throws `not_found` for the first form. */
+function stackIn({ clusterId, services, stacks }: ClusterTables, text: string): string | undefined {
+  const name = text.replace(/^stack\//, '');
+  const exists = stacks.has(name) || [...services.values()].some(({ record }) => record.stack === name);
+  if (name === text) return exists && !services.has(name) ? name : undefined;
+  if (exists) return name;
+  throw new PhotonError('not_found', `there is no stack/${name} in cluster ${clusterId}`);
 }
 
 /**
@@ -67,7 +81,8 @@ const subjectKinds: Partial<Record<Kind, WhySubject['kind']>> = {
 
 function unclear(text: string): PhotonError {
   return new PhotonError('invalid_argument', `${JSON.stringify(text)} can't be explained`, {
-    expected: 'SERVICE, service/ID, instance/ID, node/ID, job-run/SERVICE/RUN, policy/ID or cluster/ID',
+    expected:
+      'SERVICE, STACK, service/ID, stack/ID, instance/ID, node/ID, job-run/SERVICE/RUN, policy/ID or cluster/ID',
   });
 }
 

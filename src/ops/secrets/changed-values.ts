@@ -1,10 +1,11 @@
 // Gives a difference the values of encrypted environment variables, of which a record has only fingerprints.
 // Guarantees: reads with the user's own rights, and each read is audited. Returns no value that looks like a password.
-import type { Run } from '#model/core/generated.ts';
+import type { Run, Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { decodeVariables, type SecretContent, secretScopeOf, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { type Difference, differences, isPasswordName, withoutUrlPasswords } from '#ops/store/differences.ts';
+import { type Change, isService } from '#ops/write/change.ts';
 
 const encryptedIn = (run: Run | undefined) => run?.secrets?.find(({ variables }) => variables);
 
@@ -41,4 +42,22 @@ export function changedValues(
     const [from, to] = [await read(before, names), await read(after, names)];
     return from && to ? differences(from, to, '$.run.env') : [];
   };
+}
+
+/** Returns the changes with the differences of `changedValues`. */
+export async function withValues(
+  context: SecretsContext,
+  stack: string | undefined,
+  changes: readonly Change[],
+  planned?: Parameters<typeof changedValues>[2],
+): Promise<Change[]> {
+  const valuesOf = changedValues(context, stack, planned);
+  const shown: Change[] = [];
+  for (const change of changes) {
+    const values = isService(change)
+      ? await valuesOf((change.base as Service | undefined)?.run, (change.record as Service).run)
+      : [];
+    shown.push({ ...change, differences: [...change.differences, ...values] });
+  }
+  return shown;
 }

@@ -9,8 +9,8 @@ import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { checkHostName } from '#ops/ingress/dns.ts';
 import { applyRecords, diffRecords } from '#ops/records/apply.ts';
 import type { ChangeEvent, DryRun } from './events.ts';
-import { refuseChanged } from './claim.ts';
-import { changeStackRecord, type Content, readContent, readStackRecord } from './record.ts';
+import { currentNumber } from '#plan/stacks/deployments.ts';
+import { changeStackRecord, type Content, readContent, readStackRecord, refuseChanged } from './record.ts';
 import { redeploy, subjectOf } from './redeploy.ts';
 import { checkChange, readValid } from '#ops/store/change.ts';
 import { readOne, readRecords } from '#ops/store/read.ts';
@@ -55,7 +55,7 @@ export async function* changeService(context: ChangeContext, input: ChangeInput)
   for (const host of Object.keys(domains)) checkHostName(host);
   checkChanges(service, changes);
   const stack = service.stack === undefined ? undefined : await readStackRecord(context, service.stack);
-  const kept = stack?.deployments && (await readContent(context, stack));
+  const kept = stack && currentNumber(stack) > 0 && (await readContent(context, stack));
   if (stack && kept && (await isInFiles(context, stack.stack, kept.content, service)))
     return yield* changeInStack(context, { record: stack, ...kept }, service, changes, options);
   const hosts = Object.keys(domains).filter((host) => domains[host]);
@@ -117,7 +117,7 @@ async function* removeLeft(
   const overrides = overridesWith(read.overrides, name, changedLists(undefined, before, changes) as ServiceOverrides);
   if (!dryRun)
     await changeStackRecord(context, read.stack, (record) => {
-      refuseChanged(context, record, read);
+      refuseChanged(record, read);
       return { ...record, overrides: Object.keys(overrides).length > 0 ? overrides : undefined };
     });
   yield {

@@ -4,22 +4,16 @@ import { withRoutes } from '#compose/added-routes.ts';
 import type { GitSource, Stack } from '#model/core/generated.ts';
 import { gitSecret, type SecretId } from '#model/secrets/secrets.ts';
 import { type GitRemote, parseGitUrl } from '#model/stacks/git.ts';
-import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import { runsOf } from '#ops/jobs/runs.ts';
 import { hasSecret } from '#ops/store/change.ts';
-import { readEntries, readRecord } from '#ops/store/read.ts';
-import type { Wait } from '#ops/store/wait-rows.ts';
+import { readRecord } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import type { DeployKey } from '#pki/deploy-key.ts';
-import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
-import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { plainText } from '#plan/explain/problems/alert-texts.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
-import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { buildProject } from './build.ts';
-import { deployBundle, waitDeployed } from './deploy.ts';
+import { currentNumber } from '#plan/stacks/deployments.ts';
+import { deployBundle } from './deploy.ts';
 import type { StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { openRepository, type Repository } from './repository.ts';
@@ -98,49 +92,14 @@ export function readCommit(repository: Repository, git: GitSource, commit: strin
 /** Reads a commit, builds its images, and deploys it. Throws as `readProject`, `buildProject` and `deployStack`. */
 export async function* deployCommit(
   context: StackContext,
-  { commit, git, onBuild, record: { deployments, stack }, remote, variables, ...consent }: CommitInput,
+  { commit, git, onBuild, record, remote, variables, ...consent }: CommitInput,
 ): AsyncGenerator<StackEvent, Written[]> {
+  const { stack } = record;
   const repository = await openRepository(context, { stack, remote });
   const project = await readCommit(repository, git, commit, variables);
   if (project.builds.length > 0) await onBuild?.();
   const bundle = withRoutes(await buildProject(context, { stack, remote, project, variables }), git.routes ?? []);
   const origin = { type: 'commit', commit, author: project.author, subject: plainText(project.subject, 200) } as const;
-  const input = { ...consent, stack, bundle, origin, basedOn: deployments?.[0]?.number ?? 0, prune: true };
+  const input = { ...consent, stack, bundle, origin, basedOn: currentNumber(record), prune: true };
   return yield* deployBundle({ ...context, directories: repository.directories(commit) }, input, { type: 'commit' });
-}
-
-/**
- * Waits as `waitDeployed` for the present records of a stack, or of these of its services, and for the runs that it has
- * started.
- */
-export async function* waitStack(
-  context: OpContext,
-  {
-    services,
-    stack,
-    ...input
-  }: { stack: string; services?: readonly string[]; leaving?: readonly string[]; timeoutMs: number },
-): Wait {
-  const deployed: Written[] = [];
-  for (const { key, modRevision, record } of await readEntries(context, 'service')) {
-    const { name } = record;
-    if (
-      record.stack !== stack ||
-      isOneOff(record) ||
-      services?.includes(name) === false ||
-      input.leaving?.includes(name)
-    )
-      continue;
-    deployed.push({
-      kind: 'service',
-      id: name,
-      key,
-      action: 'unchanged',
-      mod_revision: modRevision,
-      request: requestIn(record),
-    });
-    const run = awaitedOf(record) === 'run' ? lastRun(await runsOf(context, name)) : undefined;
-    if (run) deployed.push({ kind: 'job-run', id: `${name}/${run.run_id}`, key, action: 'unchanged' });
-  }
-  return yield* waitDeployed(context, { ...input, deployed });
 }

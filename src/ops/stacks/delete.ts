@@ -8,19 +8,21 @@ import { deploymentsSecret, isOfDeployment, secretCommand, variablesSecret } fro
 import { refuseServerInUse } from '#ops/write/database-guards.ts';
 import { recordOfSecret } from '#ops/secrets/change.ts';
 import { deleteFound } from '#ops/write/delete.ts';
-import { readOne, readRecord, readRecords } from '#ops/store/read.ts';
+import { listKind, readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import { isComplete, type Written } from '#ops/store/written.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { stackInName } from '#plan/access/claims.ts';
 import { databasesOn, jobNameOf, sqlNameOf } from '#plan/databases/records.ts';
 import { builtImagesOf } from '#plan/stacks/built-images.ts';
 import type { KeptData } from '#plan/access/kept-data.ts';
-import { refuseOthers } from './claim.ts';
+import { currentNumber } from '#plan/stacks/deployments.ts';
+import type { KeptDeployment } from '#model/stacks/deployments.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
+import { follow } from '#ops/core/stream.ts';
 import { forgetBuilds } from './build.ts';
 import type { StackEvent } from './events.ts';
 import { disconnectStack } from './following.ts';
-import { changeStackRecord } from './record.ts';
+import { changeStackRecord, readHistory } from './record.ts';
 import { findStack, readStack } from './records.ts';
 import { deleteWithSecrets, readKeptData, secretNames } from './secrets.ts';
 import { keyIdsOf, recordsIn } from '#plan/core/entries.ts';
@@ -45,7 +47,7 @@ export async function* deleteStack(
   const isLeft =
     purge &&
     ((await readOne(context, 'stack', [stack])) ?? (await secretNames(context, stack)).some(isOfRecord(stack)));
-  const { policies, services } = yield* (isLeft ? readStack : findStack)(context, stack);
+  const { services } = yield* (isLeft ? readStack : findStack)(context, stack);
   const names = services.map((one) => keyIdsOf(one)[0] ?? '');
   // Even with `confirm`: it covers only the deletion of this stack.
   await refuseServerInUse(context, names);
@@ -78,16 +80,18 @@ export async function* deleteStack(
       },
     );
   }
-  if (record) refuseOthers(context, record, undefined);
+  const deployments = record ? await readHistory(context, record) : [];
   // First, so that the source does not deploy the services again.
   await disconnectStack(context, { stack });
-  if (record?.source) await changeStackRecord(context, stack, (one) => ({ ...one, source: undefined }));
+  if (record) await changeStackRecord(context, stack, (one) => withoutDeployments(one, deployments));
+  // A deployment may have written further records until now.
+  const present = await follow(readStack(context, stack), () => undefined);
   const secrets = await secretNames(context, stack);
-  const records = yield* deleteWithSecrets(context, stack, [...services, ...policies], secrets);
+  const records = yield* deleteWithSecrets(context, stack, [...present.services, ...present.policies], secrets);
   const failure = isComplete(records) && !hasData ? await deleteRecord(context, stack, secrets) : undefined;
   if (failure && purge) records.push(failure);
   yield { type: 'deleted', records };
-  if ('openAgents' in context && isOfGit(record)) yield* forgetBuilds(context, stack);
+  if ('openAgents' in context && isOfGit(record, deployments)) yield* forgetBuilds(context, stack);
   const stays = `Its history and variables stay with its data. To delete them after the data: ${purgeCommand(stack)}`;
   if (failure && !purge)
     yield {
@@ -111,7 +115,7 @@ export async function* deleteStack(
   const kept = volumes.filter(({ service }) => names.includes(service));
   if (kept.length > 0) for (const message of describeData(kept, recordsIn(services))) yield { type: 'note', message };
   const built = [...builtImagesOf(recordsIn(services)).keys()];
-  if (built.length > 0 && !isOfGit(record))
+  if (built.length > 0 && !isOfGit(record, deployments))
     yield { type: 'note', message: `To deploy the stack again, add --build if its files build ${built.join(', ')}` };
   const shared = sharedWithOthers(kept, volumes);
   if (shared.length > 0)
@@ -126,6 +130,12 @@ export async function* deleteStack(
     }),
   );
   return [...records, ...places];
+}
+
+/** Returns the record of a stack for which the controller deploys nothing more. */
+function withoutDeployments(record: Stack, [latest]: readonly KeptDeployment[]) {
+  const cancelled = Math.max(currentNumber(record), latest?.number ?? 0);
+  return { ...record, source: undefined, ...(cancelled > 0 && { cancelled }) };
 }
 
 const isOfRecord = (stack: string) => (name: string) =>
@@ -170,15 +180,17 @@ async function describeDatabases(context: SecretsContext, stack: string): Promis
   return [...ofSeen, ...hidden];
 }
 
-/** Deletes the record of a stack, and then its secrets. Returns the failure, if there is one. */
+/** Deletes the deployments and the record of a stack, and then its secrets. Returns the failure, if there is one. */
 async function deleteRecord(
   context: SecretsContext,
   stack: string,
   secrets: readonly string[],
 ): Promise<Written | undefined> {
-  const found = await readOne(context, 'stack', [stack]);
-  const deleted = found && (await deleteFound(context, found));
-  if (deleted?.error) return deleted;
+  for (const kind of ['deployment', 'stack'] as const) {
+    const found = await listKind(context, kind, [stack]);
+    const failure = (await Promise.all(found.map((one) => deleteFound(context, one)))).find(({ error }) => error);
+    if (failure) return failure;
+  }
   for (const id of secrets.filter(isOfRecord(stack)).map((name) => ({ scope: stack, name }))) {
     const failure = await withSecrets(context, (port) => port.delete(id)).then(() => undefined, asPhotonError);
     if (failure)
@@ -192,10 +204,8 @@ async function deleteRecord(
 }
 
 /** Checks whether a builder may have built for the stack. */
-function isOfGit(record: Stack | undefined): boolean {
-  return (
-    record?.source?.git !== undefined || (record?.deployments ?? []).some(({ origin }) => origin.type === 'commit')
-  );
+function isOfGit(record: Stack | undefined, deployments: readonly KeptDeployment[]): boolean {
+  return record?.source?.git !== undefined || deployments.some(({ origin }) => origin.type === 'commit');
 }
 
 /** Lists the data of other services in the same volumes or directories of a node. */

@@ -27,7 +27,7 @@ export interface DryRun {
 /** The progress of an operation with `dryRun`. */
 export type ChangeEvent = StackEvent | { type: 'preview'; preview: StackPreview };
 
-/** `planned` comes before the first write; `written` and `deleted` have the records of one step. */
+/** `planned` comes before the first write; `written` and `deleted` have the records that the operation has changed. */
 export type StackEvent =
   | MessageEvent
   | FindingEvent

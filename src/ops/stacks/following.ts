@@ -19,7 +19,6 @@ import { hasSecret, readValid, validated } from '#ops/store/change.ts';
 import { mirroredEntry } from '#ops/store/mirrored-records.ts';
 import { readOne, readRecord, readRecords } from '#ops/store/read.ts';
 import { type Row, type WaitEvent, type WaitResult, waitRows } from '#ops/store/wait-rows.ts';
-import type { Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { createDeployKey } from '#pki/deploy-key.ts';
 import { recordIn } from '#plan/core/entries.ts';
@@ -30,12 +29,13 @@ import {
   followingObstacles,
   shortCommit,
 } from '#plan/stacks/following.ts';
-import { rolloutMs } from '#plan/stacks/rollout.ts';
+import { lineageOf } from '#plan/stacks/deployments.ts';
 import { diffBundle } from './deploy.ts';
-import { deployCommit, putText, readCommit, readDeployKey, readText, remoteOf, waitStack } from './commit.ts';
+import { deployCommit, putText, readCommit, readDeployKey, readText, remoteOf } from './commit.ts';
+import { stackRows } from './wait.ts';
 import type { StackContext } from './directories.ts';
 import type { DryRun, StackEvent, StackPreview } from './events.ts';
-import { changeStackRecord, readStackRecord, readVariables, recordOrEmpty } from './record.ts';
+import { changeStackRecord, readHistory, readStackRecord, readVariables, recordOrEmpty } from './record.ts';
 import { readStack } from './records.ts';
 import { storeVariables } from './redeploy.ts';
 import { openRepository } from './repository.ts';
@@ -253,7 +253,8 @@ export async function* describeFollowing(
   const status = await readRecord(context, 'stack-status', [stack]);
   const note = (message: string) => ({ type: 'note', message }) as const;
   yield note(describeSource(stack, git, services));
-  yield note(describeDeployed(record));
+  const history = await readHistory(context, record);
+  yield note(describeDeployed(history, lineageOf(record, history)[0]));
   for (const { details, message, reason } of followingObstacles(stack, git, status)) {
     yield note(message);
     yield note(`  do: ${adviceOn(reason, {}, details)}`);
@@ -261,10 +262,6 @@ export async function* describeFollowing(
   if (!git.paused) {
     const { state, text } = commitProgress({ record, revision, status }, git);
     if (state === 'waiting') yield note(text);
-    if (status?.attempt?.state === 'deploying' && status.restore_to)
-      yield note(
-        `  the stack rolls back by itself if a job fails, if an app keeps crashing (that takes a minute or two), or after ${rolloutMs / 60_000} minutes without success. To roll back now: photoncloud-ctl stack rollback ${stack}`,
-      );
   }
   if (status?.webhook_at !== undefined) yield note(`last webhook: ${status.webhook_at}`);
 }
@@ -339,7 +336,7 @@ export async function stackWebhook(
 export async function* approveCommit(
   context: StackContext,
   { commit, stack, ...consent }: { stack: string; commit: string } & Consent,
-): AsyncGenerator<StackEvent, CommitRequest & { written: Written[] }> {
+): AsyncGenerator<StackEvent, CommitRequest> {
   if (!isCommitId(commit))
     throw new PhotonError(
       'invalid_argument',
@@ -359,9 +356,8 @@ export async function* approveCommit(
       next: `See: photoncloud-ctl stack status ${stack}`,
     });
   const [remote, variables] = [await remoteOf(context, stack, git), await readVariables(context, record)];
-  const written = yield* deployCommit(context, { ...consent, record, git, remote, variables, commit });
-  // The controller waits for the services, and rolls back if they fail.
-  return { request: git.request, commit, written };
+  yield* deployCommit(context, { ...consent, record, git, remote, variables, commit });
+  return { request: git.request, commit };
 }
 
 /**
@@ -389,18 +385,23 @@ export async function* waitCommit(
       return { state: 'done', text: `commit ${shortCommit(attempt.commit)}: building` };
     const entry = mirroredEntry(clusterId, mirror, 'stack', stack);
     const progress = commitProgress(entry && { record: entry.record, revision: entry.modRevision, status }, request);
-    const changed =
-      progress.state === 'waiting' && attempt?.state === 'deploying'
-        ? entry?.record.deployments?.[0]?.services
-        : undefined;
-    const [obstacle] = (changed ?? []).flatMap((service) => describeObstacle(clusterId, mirror, service) ?? []);
+    const number = progress.state === 'waiting' && attempt?.state === 'deploying' ? attempt.deployment : undefined;
+    if (number === undefined) return progress;
+
+    const deployment = mirroredEntry(clusterId, mirror, 'deployment-status', stack, String(number))?.record;
+    const awaited = deployment?.state === 'verifying' ? (deployment.services ?? []) : [];
+    const [obstacle = deployment?.message] = awaited.flatMap((name) => describeObstacle(clusterId, mirror, name) ?? []);
     return obstacle === undefined ? progress : { ...progress, text: `${progress.text}; ${obstacle}` };
   };
-  const ofServices = [prefixOf(clusterId, 'instance'), ...routePrefixes(clusterId)];
+  const ofServices = [
+    prefixOf(clusterId, 'deployment-status', stack),
+    prefixOf(clusterId, 'instance'),
+    ...routePrefixes(clusterId),
+  ];
   const watched = [keyOf(clusterId, 'stack', stack), keyOf(clusterId, 'stack-status', stack), ...ofServices];
   let result = yield* waitRows(context, { rows: [{ name: stack, evaluate }], watched }, timeoutMs);
   // The controller waits only for the changed services: the others are no reason to roll back.
   if (result.outcome === 'done' && !(untilBuild === true && attempt?.has_build_log))
-    result = yield* waitStack(context, { stack, timeoutMs: Math.max(1, untilMs - clock.monotonic()) });
+    result = yield* waitRows(context, await stackRows(context, { stack }), Math.max(1, untilMs - clock.monotonic()));
   return { ...result, ...(attempt && { attempt }) };
 }

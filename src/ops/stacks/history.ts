@@ -5,22 +5,52 @@ import type { FileChange } from '#compose/compare.ts';
 import type { ExportedProject } from '#compose/export.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Deployment } from '#model/core/generated.ts';
+import { describeStatus, durationOf, stateName } from '#model/stacks/deployments.ts';
 import { describeOrigin } from '#model/stacks/origin.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { parse } from '#ops/write/parsers.ts';
 import { originOfFiles } from '#plan/stacks/deployments.ts';
-import { withOutcome } from './claim.ts';
-import { readContent, readVariables, recordOrEmpty } from './record.ts';
+import { readContent, readStackState, readVariables, recordOrEmpty } from './record.ts';
+
+/** A deployment in the history of its stack. */
+export interface ListedOutcome
+  extends Pick<Deployment, 'changed' | 'created_at' | 'created_by' | 'number' | 'origin' | 'version'> {
+  /** Where it came from. */
+  description: string;
+  /** Such as `verifying`, `succeeded`, `unverified`, `failed` or `rolled back`. */
+  state: string;
+  /** The state in a sentence, with the cause of a failure. */
+  summary: string;
+  /** Absent until it has ended. */
+  duration_s?: number;
+  /** The stack has its files and its variables. */
+  is_current: boolean;
+  has_built_images: boolean;
+}
 
 /** Returns the kept deployments, newest first. Needs no controller. Throws `not_found`. @role viewer for stacks */
-export async function stackHistory(
-  context: OpContext,
-  { stack }: { stack: string },
-): Promise<(Deployment & { description: string })[]> {
-  const record = await recordOrEmpty(context, stack);
-  if (record.deployments)
-    return (await withOutcome(context, record)).map((one) => ({ ...one, description: describeOrigin(one.origin) }));
+export async function stackHistory(context: OpContext, { stack }: { stack: string }): Promise<ListedOutcome[]> {
+  const { history, lineage } = await readStackState(context, stack);
+  if (history.length > 0)
+    return history.map((deployment) => {
+      const { changed, created_at, created_by, number, origin, status, version } = deployment;
+      const durationMs = durationOf(status);
+      return {
+        number,
+        created_at,
+        created_by,
+        origin,
+        ...(changed && { changed }),
+        ...(version !== undefined && { version }),
+        description: describeOrigin(origin),
+        state: stateName(status),
+        summary: describeStatus(status),
+        ...(durationMs !== undefined && { duration_s: Math.round(durationMs / 1000) }),
+        is_current: deployment === lineage[0],
+        has_built_images: deployment.built_images !== undefined,
+      };
+    });
   throw new PhotonError('not_found', `no stack ${stack} was deployed in cluster ${context.clusterId}`, {
     next: 'To list all stacks: photoncloud-ctl stack list',
   });
@@ -29,9 +59,9 @@ export async function stackHistory(
 /** The input of `compareDeployments`. */
 export interface CompareInput {
   stack: string;
-  /** Default: the deployment before `to`; with a bundle, the latest one. */
+  /** Default: the deployment that `to` has replaced; with a bundle, the current one. */
   from?: number | undefined;
-  /** Default: the latest deployment. */
+  /** Default: the current deployment. */
   to?: number | undefined;
   /** Files that are not deployed yet, instead of `to`. */
   bundle?: ComposeBundle | undefined;
@@ -58,17 +88,17 @@ export async function compareDeployments(
   context: SecretsContext,
   { bundle, stack, ...input }: CompareInput,
 ): Promise<Compared> {
-  const record = await recordOrEmpty(context, stack);
+  const { history, record } = await readStackState(context, stack);
   if (bundle) (await import('#compose/bundle.ts')).checkBundle(bundle);
   const next = bundle
     ? { content: { bundle, variables: await readVariables(context, record), overrides: record.overrides } }
     : await readContent(context, record, input.to);
   const to = 'deployment' in next ? next.deployment.number : undefined;
-  const previous =
-    to === 1 && input.from === undefined ? undefined : await readContent(context, record, input.from ?? (to && to - 1));
+  const from = input.from ?? ('deployment' in next ? next.deployment.previous?.deployment : undefined);
+  const previous = to !== undefined && from === undefined ? undefined : await readContent(context, record, from);
   const changes = await parse(context, 'comparison', stack, previous?.content, next.content);
   const commits = [previous?.deployment, 'deployment' in next ? next.deployment : undefined].flatMap((one) => {
-    const origin = one && originOfFiles(record.deployments ?? [], one);
+    const origin = one && originOfFiles(history, one);
     return origin?.type === 'commit' ? `deployment ${one?.number} has ${describeOrigin(origin)}` : [];
   });
   const sides = { ...(previous && { from: previous.deployment.number }), ...(to !== undefined && { to }) };
@@ -76,7 +106,7 @@ export async function compareDeployments(
 }
 
 /**
- * Returns a deployment, by default the latest one, as a project of Docker Compose, with all its passwords.
+ * Returns a deployment, by default the current one, as a project of Docker Compose, with all its passwords.
  * @role deployer for stacks, secret
  */
 export async function exportStack(

@@ -1,6 +1,12 @@
 // Shows the state of stacks.
-import type { OpContext } from '#ops/core/context.ts';
-import { type Found, listKind } from '#ops/store/read.ts';
+import type { Service } from '#model/core/generated.ts';
+import { listed } from '#model/core/phrases.ts';
+import { describeStatus } from '#model/stacks/deployments.ts';
+import { lineageOf } from '#plan/stacks/deployments.ts';
+import { driftedFields, driftOf } from '#plan/stacks/drift.ts';
+import { readHistory } from './record.ts';
+import { compute, type OpContext } from '#ops/core/context.ts';
+import { type Found, listKind, readRecord } from '#ops/store/read.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { describeFollowing } from './following.ts';
 import { findStack, servicesByStack } from './records.ts';
@@ -53,7 +59,7 @@ function worstOf(states: readonly ServiceState[]): StackSummary['state'] {
 }
 
 /**
- * Returns the services of a stack, and what they wait for. Its notes name the deployed commit. Throws `not_found`.
+ * Returns the services of a stack, and what they wait for. Its notes have the latest deployment, and drift. Throws `not_found`.
  * @role viewer for stacks
  */
 export async function* stackStatus(
@@ -61,10 +67,27 @@ export async function* stackStatus(
   { stack }: { stack: string },
 ): AsyncGenerator<MessageEvent, ServiceState[]> {
   const { services } = yield* findStack(context, stack);
+  yield* describeDeployment(context, stack, recordsIn(services));
   yield* describeFollowing(context, stack, recordsIn(services));
   const shown = new Set(recordsIn(withoutInternal(services)).map(({ name }) => name));
   // An internal job that has not succeeded explains what a service waits for.
   return (await readStates(context, services)).filter((one) => shown.has(one.service) || !isDone(one));
+}
+
+/** Says how the latest deployment of a stack has ended, and what users have changed since the current one. */
+async function* describeDeployment(context: OpContext, stack: string, services: readonly Service[]) {
+  const record = await readRecord(context, 'stack', [stack]);
+  const history = record ? await readHistory(context, record) : [];
+  const [latest] = history;
+  if (!record || !latest) return;
+
+  const note = (message: string): MessageEvent => ({ type: 'note', message });
+  yield note(`deployment ${latest.number} by ${latest.created_by}: ${describeStatus(latest.status)}`);
+  if (latest.status?.failure && latest.status.advice !== undefined) yield note(`  do: ${latest.status.advice}`);
+  for (const [name, drift] of await compute(context, () => driftOf(lineageOf(record, history)[0], services))) {
+    const fields = driftedFields(drift);
+    if (fields.length > 0) yield note(`${name} has drifted from the files of the stack: ${listed(fields)}`);
+  }
 }
 
 /** A service or job, of a stack or not. */

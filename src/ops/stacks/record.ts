@@ -1,11 +1,11 @@
-// The record of a stack, and the two secrets whose versions it names: the variables that are set in the cluster, and
+// The record of a stack, its deployments, and the two secrets whose versions they name: the variables that are set in the cluster, and
 // the content of each deployment.
 // Guarantees: content is checked when it is read, because any deployer of the stack may have written it.
 import { gunzipSync, gzipSync } from 'node:zlib';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Deployment, Stack } from '#model/core/generated.ts';
+import type { Stack } from '#model/core/generated.ts';
 import { isObject, parseJson, sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
@@ -14,10 +14,14 @@ import { checkStackName } from '#model/stacks/rules.ts';
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import { changeOf, commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
+import { changeOf, commitAudited, type OwnAct, retryOnConflict } from '#ops/store/audited-commit.ts';
 import { checkChange, validOf } from '#ops/store/change.ts';
-import { checkExists, readOne } from '#ops/store/read.ts';
+import { checkExists, readOne, readRecords } from '#ops/store/read.ts';
 import { modRevisionOf } from '#plan/core/entries.ts';
+import { type KeptDeployment, withStatuses } from '#model/stacks/deployments.ts';
+import { currentNumber, lineageOf } from '#plan/stacks/deployments.ts';
+import { convertHistory } from '#plan/stacks/format-3.ts';
+import type { Write } from '#store/commit.ts';
 
 /** What a deployment keeps, so that it can be repeated without the machine that had its files. */
 export interface Content {
@@ -56,14 +60,63 @@ export async function recordOrEmpty(context: OpContext, stack: string): Promise<
   return (await readStackRecord(context, stack)) ?? { stack };
 }
 
+/** Returns the kept deployments of a stack with their statuses, newest first. */
+export async function readHistory(context: OpContext, record: Stack): Promise<KeptDeployment[]> {
+  if (record.deployments) return convertHistory(record);
+  const [deployments, statuses] = await Promise.all([
+    readRecords(context, 'deployment', [record.stack]),
+    readRecords(context, 'deployment-status', [record.stack]),
+  ]);
+  return withStatuses(deployments, statuses);
+}
+
+/** The record of a stack, with its deployments. Both lists are newest first. */
+export interface StackState {
+  record: Stack;
+  history: KeptDeployment[];
+  /** The current deployment, and those on which it builds. */
+  lineage: KeptDeployment[];
+}
+
+/** Reads a stack that need not exist. Throws as `recordOrEmpty`. */
+export async function readStackState(context: OpContext, stack: string): Promise<StackState> {
+  const record = await recordOrEmpty(context, stack);
+  const history = await readHistory(context, record);
+  return { record, history, lineage: lineageOf(record, history) };
+}
+
+function conflictError(stack: string, problem: string): PhotonError {
+  return new PhotonError('conflict', `${problem}; no service was changed`, {
+    where: `stack ${stack}`,
+    next: `See what has changed with photoncloud-ctl stack history ${stack}, and run the command again`,
+  });
+}
+
+/** Throws `conflict` unless the current deployment has the number `basedOn`, if that is given. */
+export function refuseOtherBase({ lineage: [current], record }: StackState, basedOn: number | undefined): void {
+  if (basedOn === undefined || basedOn === currentNumber(record)) return;
+  if (!current) throw conflictError(record.stack, 'it was deleted meanwhile');
+  if (current.number < basedOn) throw conflictError(record.stack, `deployment ${basedOn} was rolled back meanwhile`);
+  throw conflictError(record.stack, `${current.created_by} has made deployment ${current.number} meanwhile`);
+}
+
+/** Throws `conflict` if the current deployment, the variables or the domains have changed since `read`. */
+export function refuseChanged(record: Stack, read: Stack): void {
+  if (currentNumber(record) !== currentNumber(read) || record.cancelled !== read.cancelled)
+    throw conflictError(record.stack, 'it was deployed, rolled back or deleted meanwhile');
+  if (!sameJson(record.variables, read.variables) || !sameJson(record.overrides, read.overrides))
+    throw conflictError(record.stack, 'its variables or domains were changed meanwhile');
+}
+
 /**
- * Changes or creates the record, and returns it; may call `change` several times. Undefined fields are removed. Throws
- * `invalid_record`.
+ * Changes or creates the record, and returns it; may call `change` several times. Undefined fields are removed.
+ * `together`: further writes of the same transaction. Throws `invalid_record`.
  */
 export function changeStackRecord(
   context: OpContext,
   stack: string,
   change: (record: Stack) => Loose<Stack>,
+  together: { writes: Write[]; acts: OwnAct[] } = { writes: [], acts: [] },
 ): Promise<Stack> {
   return retryOnConflict(async () => {
     const found = await readOne(context, 'stack', [stack]);
@@ -76,18 +129,13 @@ export function changeStackRecord(
       expect: modRevisionOf(found),
       value: encodeRecord(after),
     };
-    const act = changeOf(context, { ...write, value: auditedPart(after) }, before && auditedPart(before));
-    await commitAudited(context, { writes: [write] }, [act]);
+    const act = changeOf(context, write, before && encodeRecord(before));
+    await commitAudited(context, { writes: [write, ...together.writes] }, [act, ...together.acts]);
     return after;
   });
 }
 
 type Loose<T> = { [Field in keyof T]: T[Field] | undefined };
-
-/** Each deployment moves all others in the list, and its services have their own entries. */
-function auditedPart({ deployments: [latest] = [], revisions: _ofServices, ...record }: Stack): string {
-  return JSON.stringify({ ...record, deployment: latest && { number: latest.number, state: latest.state } });
-}
 
 /**
  * Returns the variables that are set in the cluster. Needs a controller only if there are some. Throws as
@@ -130,15 +178,17 @@ export function encodeContent({ bundle: { archives = {}, ...bundle }, ...content
 }
 
 /**
- * Reads a deployment, by default the latest one. Throws `not_found` unless it is kept, `invalid_record`, and as
+ * Reads a deployment, by default the current one. Throws `not_found` unless it is kept, `invalid_record`, and as
  * `Secrets.read`.
  */
 export async function readContent(
   context: SecretsContext,
-  { deployments = [], stack }: Stack,
+  record: Stack,
   number?: number,
-): Promise<{ deployment: Deployment; content: Content }> {
-  const deployment = deployments.find((one) => one.number === (number ?? one.number));
+): Promise<{ deployment: KeptDeployment; content: Content }> {
+  const { stack } = record;
+  const history = await readHistory(context, record);
+  const deployment = history.find((kept) => kept.number === (number ?? currentNumber(record)));
   const version = deployment?.version;
   if (!deployment || version === undefined) {
     const which = number === undefined ? 'no deployment' : `no deployment ${number}`;

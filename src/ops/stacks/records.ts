@@ -18,8 +18,9 @@ function stackOf(found: Found<'service' | 'policy'>): string | undefined {
 }
 
 /** Checks whether a stack exists even without services. The record of a deleted one may stay with its data. */
-function isExpected({ deployments, source }: Stack): boolean {
-  return source !== undefined || deployments === undefined;
+function isExpected(record: Stack): boolean {
+  const { cancelled = 0, deployment = Infinity, deployments, source } = record;
+  return source !== undefined || (deployments === undefined && deployment > cancelled);
 }
 
 /** Returns the services of each stack. Throws `invalid_argument` if the cluster does not exist. */

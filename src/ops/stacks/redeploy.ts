@@ -4,19 +4,34 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
 import { listed } from '#model/core/phrases.ts';
+import { hasOutcome } from '#model/stacks/deployments.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
-import { isComplete, type Written } from '#ops/store/written.ts';
+import type { Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { parse } from '#ops/write/parsers.ts';
-import { imagesAfter, lastChangeAt, onlyVariablesSince, rollbackTarget } from '#plan/stacks/deployments.ts';
-import { refuseChanged, refuseOthers } from './claim.ts';
-import { deployBundle, type DeployInput, diffBundle } from './deploy.ts';
+import {
+  currentNumber,
+  imagesAfter,
+  lastChange,
+  onlyVariablesSince,
+  rollbackTarget,
+} from '#plan/stacks/deployments.ts';
+import { deployBundle, diffBundle } from './deploy.ts';
 import { keptDirectories } from './directories.ts';
 import type { ChangeEvent, DryRun } from './events.ts';
-import { changeStackRecord, type Content, readContent, readVariables, recordOrEmpty } from './record.ts';
+import {
+  changeStackRecord,
+  type Content,
+  readContent,
+  readStackState,
+  readVariables,
+  recordOrEmpty,
+  refuseChanged,
+  refuseOtherBase,
+} from './record.ts';
 import { findStack, readStack } from './records.ts';
-import type { Basis } from './stored-input.ts';
+import type { Basis, DeployInput } from './stored-input.ts';
 import { planVariables, putVariables } from './variables.ts';
 
 type RedeployContext = AgentsContext & SecretsContext;
@@ -41,7 +56,7 @@ export async function* redeploy(
   return [];
 }
 
-/** A file of the latest deployment. */
+/** A file of the current deployment. */
 export interface StackFile {
   /** Of the deployment: `basedOn` of `editStack`. */
   number: number;
@@ -81,7 +96,7 @@ function fileIn({ bundle, directories }: Content, stack: string, name: string | 
 }
 
 /**
- * Returns a file of the latest deployment, by default its first compose file. The read is audited.
+ * Returns a file of the current deployment, by default its first compose file. The read is audited.
  * @role deployer for stacks, secret
  */
 export async function readStackFile(
@@ -94,7 +109,7 @@ export async function readStackFile(
 }
 
 /**
- * Deploys the latest deployment with another text of one file, or with one more file. Throws `conflict` unless
+ * Deploys the current deployment with another text of one file, or with one more file. Throws `conflict` unless
  * `basedOn` is its number.
  * @role deployer for stacks, changes, secret
  */
@@ -106,10 +121,10 @@ export async function* editStack(
     ...input
   }: { stack: string; basedOn: number; file: string; text: string; prune?: boolean } & Consent & DryRun,
 ): Redeployed {
-  const record = await recordOrEmpty(context, input.stack);
-  refuseOthers(context, record, input.basedOn);
+  const state = await readStackState(context, input.stack);
+  refuseOtherBase(state, input.basedOn);
   yield* findStack(context, input.stack);
-  const { content } = await readContent(context, record);
+  const { content } = await readContent(context, state.record);
   const {
     file,
     found: { base64: _previous, ...found } = { kind: 'file', mode: '0644' },
@@ -118,23 +133,29 @@ export async function* editStack(
   const seen = { [path]: { ...found, text } };
   const bundle = { ...content.bundle, files: { ...content.bundle.files, ...seen } };
   const origin = { type: 'edit', subject: subjectOf([file]) } as const;
-  const written = yield* redeploy(
-    context,
-    content,
-    { ...input, bundle, origin },
-    { type: 'edit', seen, changed: [path] },
-  );
-  if (!input.dryRun && isUnchanged(written))
-    yield { type: 'warning', message: `The edit of ${file} has changed no service` };
-  return written;
+  const basis: Basis = { type: 'edit', seen, changed: [path] };
+  const editing = redeploy(context, content, { ...input, bundle, origin }, basis);
+  return yield* warnIfUnchanged(editing, `The edit of ${file} changes no service`);
 }
 
-const isUnchanged = (written: readonly Written[]): boolean =>
-  written.every(({ action, kind }) => kind !== 'service' || action === 'unchanged');
+/** Passes a deployment on, with a warning if its plan changes no service. */
+async function* warnIfUnchanged(deploying: Redeployed, message: string): Redeployed {
+  for (let step = await deploying.next(); ; step = await deploying.next()) {
+    if (step.done) return step.value;
+    const event = step.value;
+    yield event;
+    if (
+      event.type === 'planned' &&
+      event.changes.every(({ action, kind }) => kind !== 'service' || action === 'unchanged')
+    )
+      yield { type: 'warning', message };
+  }
+}
+
 export const subjectOf = (names: readonly string[]): string => names.join(', ').slice(0, 200).toWellFormed();
 
 /**
- * Sets variables in the cluster, or with null removes them, and deploys the latest deployment with them. If the stack
+ * Sets variables in the cluster, or with null removes them, and deploys the current deployment with them. If the stack
  * has no service, or its files were not kept, it only stores them. Throws `not_found` for the removal of one that is
  * not set.
  * @role deployer for stacks, changes, secret
@@ -144,7 +165,7 @@ export async function* setStackVariables(
   input: { stack: string; setVariables: Record<string, string | null> } & Consent & DryRun,
 ): Redeployed {
   const { setVariables, stack } = input;
-  const read = await recordOrEmpty(context, stack);
+  const { lineage, record: read } = await readStackState(context, stack);
   const [names, { names: stored = [] } = {}] = [Object.keys(setVariables), read.variables];
   if (names.some((name) => setVariables[name] === null && !stored.includes(name)))
     throw new PhotonError('not_found', 'that variable is not set in the cluster; nothing was written', {
@@ -152,7 +173,8 @@ export async function* setStackVariables(
       next: `It has ${stored.join(', ') || 'none'}. To change those of .env: photoncloud-ctl stack edit ${stack} .env`,
     });
   const { services } = yield* readStack(context, stack);
-  if (services.length > 0 && read.deployments?.[0]?.version !== undefined) {
+  const isDeployed = services.length > 0 || (lineage.length > 0 && !hasOutcome(lineage[0]?.status));
+  if (isDeployed && lineage[0]?.version !== undefined) {
     const { content, deployment } = await readContent(context, read);
     const origin = { type: 'variables', subject: subjectOf(names) } as const;
     const given = { ...input, bundle: content.bundle, basedOn: deployment.number, origin };
@@ -160,7 +182,7 @@ export async function* setStackVariables(
   }
   if (input.dryRun) await planVariables(context, read, setVariables, true);
   else await storeVariables(context, read, setVariables);
-  const isNew = !read.source && !read.variables && !read.deployments;
+  const isNew = !read.source && !read.variables && lineage.length === 0;
   const why =
     services.length > 0 ? 'has no kept files' : `${isNew ? 'did not exist until now, and ' : ''}has no services yet`;
   const next = `its next deployment${read.source?.git ? `. To start that: photoncloud-ctl stack resume ${stack}` : ''}`;
@@ -179,14 +201,14 @@ export async function storeVariables(
 ): Promise<void> {
   const variables = await putVariables(context, read, await planVariables(context, read, changes, true));
   await changeStackRecord(context, read.stack, (record) => {
-    refuseChanged(context, record, read);
+    refuseChanged(record, read);
     return { ...record, variables };
   });
 }
 
 /** The input of `rollbackStack`. */
 export interface RollbackInput extends Consent, DryRun, Pick<DeployInput, 'stack' | 'prune' | 'basedOn'> {
-  /** The number of a kept deployment. Default: the last one without a failure before the last change of a service. */
+  /** The number of a kept deployment. Default: the last one that has succeeded before the last change of a service. */
   to?: number | undefined;
   /**
    * The variables of the cluster that get the value of that deployment, or are removed if it had none. All others stay
@@ -207,8 +229,7 @@ export async function* rollbackStack(
   { restoreAllEnv, restoreEnv: named = [], to, ...input }: RollbackInput,
 ): Redeployed {
   const { stack } = input;
-  const record = await recordOrEmpty(context, stack);
-  const { deployments = [] } = record;
+  const { history: deployments, lineage, record } = await readStackState(context, stack);
   if (to === undefined) yield* findStack(context, stack);
   const number = to ?? rollbackTarget(deployments)?.number;
   if (number === undefined)
@@ -217,7 +238,7 @@ export async function* rollbackStack(
     });
   const { content, deployment } = await readContent(context, record, number);
   const { bundle, source, variables } = content;
-  const isRepeated = to === undefined && number === deployments[lastChangeAt(deployments)]?.number;
+  const isRepeated = to === undefined && number === lastChange(deployments)?.number;
   const restored = (to === undefined && deployment.origin.to) || number;
   const stored = await readVariables(context, record);
   const { usedVariables } = await parse(context, 'compose', bundle, {
@@ -254,16 +275,11 @@ export async function* rollbackStack(
   const given: DeployInput & DryRun = {
     ...input,
     bundle,
-    basedOn: input.basedOn ?? deployments[0]?.number,
+    basedOn: input.basedOn ?? currentNumber(record),
     origin: { type: 'rollback', to: restored, ...(deployment.origin.commit && { commit: deployment.origin.commit }) },
     setVariables: Object.fromEntries(restoreEnv.map((name) => [name, then.get(name) ?? null])),
     ...(source && !record.source?.git && { source }),
   };
-  const written = yield* redeploy(context, content, given, {
-    type: 'rollback',
-    images: imagesAfter(deployments, number),
-  });
-  if (!input.dryRun && isComplete(written) && isUnchanged(written) && !isRepeated)
-    yield { type: 'warning', message: 'The rollback has changed no service' };
-  return written;
+  const rollingBack = redeploy(context, content, given, { type: 'rollback', images: imagesAfter(lineage, number) });
+  return yield* isRepeated ? rollingBack : warnIfUnchanged(rollingBack, 'The rollback changes no service');
 }

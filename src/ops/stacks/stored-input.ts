@@ -1,28 +1,54 @@
-// What a deployment takes from the store instead of from its user: kept content, the variables of the cluster, and the
+// The input of a deployment, and what it takes from the store instead of from its user: kept content, the variables of the cluster, and the
 // stack's settings.
 // Guarantees: a deployer who writes these gains nothing by the deployment of a user with more rights, unless that user
 // grants it.
 import type { ComposeBundle } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { MTLSPolicy, Service, Stack } from '#model/core/generated.ts';
+import type { DeploymentOrigin, Service, Stack } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
 import { describeProblem } from '#model/core/problem.ts';
-import { deploymentSecretName, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { deploymentSecretName } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { describeDifference, differences } from '#ops/store/differences.ts';
 import { listKind } from '#ops/store/read.ts';
 import type { Change } from '#ops/write/change.ts';
-import type { Manifest } from '#ops/write/manifest.ts';
 import { scheduleProblems } from '#ops/write/schedule-check.ts';
 import { ownedKinds, Owners } from '#plan/access/owners.ts';
 import { StackScope } from '#plan/access/stack-scope.ts';
 import type { AccessRequest } from '#plan/grants/request.ts';
 import { backupAfter, keepsFiles } from '#plan/stacks/deployments.ts';
 import type { PlannedVariables } from '#plan/stacks/variables.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import type { DataChoice } from '#plan/stacks/existing-data.ts';
+import type { KeptDeployment } from '#model/stacks/deployments.ts';
+import type { DryRun } from './events.ts';
 import type { PlannedSecret } from './secrets.ts';
+
+/** The input of `deployStack` and `diffStack`. */
+export interface DeployInput extends Consent, DataChoice, Pick<DryRun, 'showValues'> {
+  stack: string;
+  bundle: ComposeBundle;
+  /** Also deletes the services that the compose files no longer have, when the others are ready. */
+  prune?: boolean;
+  /** Each service keeps the image that it has for its tag, whatever its `pull_policy` is. */
+  keepImages?: boolean;
+  /**
+   * Replaces the containers that Docker Compose has for the files. They start again unless the stack is ready after
+   * `timeoutMs`.
+   */
+  takeOver?: { timeoutMs: number } | undefined;
+  /** What the history shows. Default: files. */
+  origin?: DeploymentOrigin;
+  /** The number of the deployment that this one changes; 0 for none. Another current one is a `conflict`. */
+  basedOn?: number | undefined;
+  /** They become variables of the cluster with this deployment; null removes one. */
+  setVariables?: Record<string, string | null>;
+  /** Replaces the source of the stack; an empty one removes it. */
+  source?: Stack['source'];
+}
 
 /** Who has written a bundle. Unlike the origin of a deployment, no user can choose it. */
 export type Basis =
@@ -43,34 +69,11 @@ export type Basis =
       jobs?: readonly string[];
       overrides?: Stack['overrides'];
     }
-  /**
-   * Any deployer. `images`: as `imagesAfter` returns them. `narrow` returns the changes to write, instead of those of
-   * the files. `review` gets the final plan, and may refuse it.
-   */
-  | {
-      type: 'rollback';
-      images: ReadonlyMap<string, string>;
-      overrides?: Stack['overrides'];
-      narrow?: (planned: readonly Change[], replan: Replan) => Promise<Change[]>;
-      review?: (writes: Writes) => Promise<void>;
-    };
+  /** Any deployer. `images`: as `imagesAfter` returns them. */
+  | { type: 'rollback'; images: ReadonlyMap<string, string> };
 
 /** Checks whether a bundle is made of the content that the history keeps. */
 export const isKept = ({ type }: Basis): boolean => type === 'edit' || type === 'rollback';
-
-/** All that a deployment without `prune` changes, besides the source and the history of its stack. */
-export interface Writes {
-  changes: readonly Change[];
-  /** It deletes these. */
-  policies: readonly MTLSPolicy[];
-  /** These become the current versions. */
-  secrets: readonly SecretVersionId[];
-  /** The settings of the stack. */
-  backup: Record<'before' | 'after', Stack['backup']>;
-}
-
-/** Compares whole records with the store, and with the secrets of the deployment. */
-export type Replan = (manifests: readonly Manifest[]) => Promise<Change[]>;
 
 /**
  * Says what the deployment does with variables, settings and edits, and returns its backup settings. Throws
@@ -80,9 +83,10 @@ export function* remarkSettings(
   { origin: { type } = { type: 'files' }, stack }: { stack: string; origin?: { type: string } },
   {
     converted,
+    lineage,
     read,
     variables: { changed, values },
-  }: { read: Stack; converted: Conversion; variables: PlannedVariables },
+  }: { read: Stack; lineage: readonly KeptDeployment[]; converted: Conversion; variables: PlannedVariables },
 ): Generator<MessageEvent, Stack['backup']> {
   const { usedVariables: used } = converted;
   const { set = [], removed = [] } = Object.groupBy(changed, (name) =>
@@ -97,17 +101,17 @@ export function* remarkSettings(
       type: 'warning',
       message: `No compose file uses ${name}. To pass it to a service, add ${name} to its environment: photoncloud-ctl stack edit ${stack}`,
     };
-  const last = read.deployments?.find(({ origin }) => !keepsFiles(origin));
+  const last = lineage.find(({ origin }) => !keepsFiles(origin));
   if (type === 'files' && last?.origin.type === 'edit')
     yield {
       type: 'warning',
       message: `These files replace the edit of ${last.created_by} in deployment ${last.number}. To see what they change in it: photoncloud-ctl stack diff ${stack} ${last.number}`,
     };
-  const backup = backupAfter(read, converted.backup);
+  const backup = backupAfter(read, lineage[0], converted.backup);
   const [problem] = converted.backup ? scheduleProblems({ stack, backup: converted.backup }) : [];
   if (problem)
     throw new PhotonError('invalid_argument', `x-photoncloud: ${describeProblem(problem)}; nothing was written`);
-  for (const one of read.deployments || read.backup ? differences(read.backup ?? {}, backup ?? {}, '$.backup') : [])
+  for (const one of lineage.length > 0 || read.backup ? differences(read.backup ?? {}, backup ?? {}, '$.backup') : [])
     yield { type: 'note', message: `stack/${stack}: ${describeDifference(one)}` };
   return backup;
 }

@@ -62,6 +62,7 @@ export function writerOf(kind: Kind): string {
   if (kind === 'reboot') return 'photoncloud-ctl node reboot';
   if (kind === 'database-change') return 'photoncloud-ctl db upgrade, db rotate and db restore';
   if (kind === 'takeover') return 'photoncloud-ctl stack deploy --take-over';
+  if (kind === 'deployment') return 'photoncloud-ctl stack deploy';
   if (kind === 'catalog') return 'photoncloud-ctl catalog add';
   if (kind === 'alert-channel') return 'photoncloud-ctl alert add';
   return kind === 'event' ? 'controllers and agents' : 'the controller';

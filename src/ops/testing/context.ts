@@ -5,8 +5,10 @@ import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { openAuditChain } from '#store/audit/chain.ts';
+import { parseKey } from '#model/core/keys.ts';
+import { type AuditChain, openAuditChain } from '#store/audit/chain.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
+import { carryOutDeployments, type Verdict } from './deployments.ts';
 import { memorySecrets } from './secrets.ts';
 
 const key = generateKey().privateKey;
@@ -14,6 +16,8 @@ const key = generateKey().privateKey;
 export interface TestOpContext extends SecretsContext {
   memory: MemoryStore;
   clock: SimulatedClock;
+  /** Each deployment is carried out as soon as it is stored. A test may set what the nodes make of it. */
+  controller: { verdict?: Verdict | undefined };
 }
 
 /** Creates a cluster `demo` without records. */
@@ -31,7 +35,16 @@ export function opContext(): TestOpContext {
     clock,
     memory,
   };
-  return { ...context, openSecrets: memorySecrets(context) };
+  const root = { ...context, openSecrets: memorySecrets(context) };
+  const controller: TestOpContext['controller'] = {};
+  const commit: AuditChain['commit'] = async (group, acts) => {
+    const outcome = await root.audit.commit(group, acts);
+    const stored = group.writes.flatMap(({ key, value }) => (value === undefined ? [] : (parseKey('demo', key) ?? [])));
+    const stack = stored.find(({ kind }) => kind === 'deployment')?.ids['stack'];
+    if (stack !== undefined) await carryOutDeployments(root, stack, controller.verdict);
+    return outcome;
+  };
+  return { ...root, controller, audit: { commit, close: () => root.audit.close() } };
 }
 
 /** Writes a record or any text, as another writer would. */

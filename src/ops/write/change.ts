@@ -91,3 +91,6 @@ export function firstKeysOf(changes: readonly Change[]): string[] {
   const changed = changes.filter(({ verdict }) => verdict !== 'unchanged');
   return [...new Map(changed.toReversed().map(({ manifest: { key, kind } }) => [kind, key])).values()];
 }
+
+/** Checks whether a change is that of a service or a job. */
+export const isService = ({ manifest }: Change): boolean => manifest.kind === 'service';

@@ -147,6 +147,8 @@ const owners: {
     source: 'deployment',
     variables: 'deployment',
     overrides: 'deployment',
+    deployment: 'deployment',
+    cancelled: 'deployment',
     deployments: 'deployment',
     revisions: 'deployment',
     by_deployer: 'deployment',

@@ -228,6 +228,11 @@ function writeRefusal(
     const what = written && rule[check](written, stored);
     if (what !== undefined) return `only an ${needed} ${what}`;
   }
+  const authored = rule.authorRefusal && recordIn(clusterId, key, after);
+  const refusal = authored && rule.authorRefusal?.(person, authored);
+  if (refusal !== undefined) return refusal;
+  // An invalid record may become valid in a later release.
+  if (rule.authorRefusal && after && !authored) return 'it is invalid';
   const role = rule.toWrite ?? 'operator';
   const lack = lackOf(person, role);
   const stacks = stacksWith(person, role);

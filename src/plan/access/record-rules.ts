@@ -8,7 +8,7 @@ import { reservedService } from '#model/network/rules.ts';
 import { claimsContainerName } from '#plan/grants/container-names.ts';
 import { servicesOfStep } from '#plan/volumes/rebalance-step.ts';
 import { loginIn } from '#plan/secrets/registry-logins.ts';
-import type { PersonRole } from './person.ts';
+import { hasRole, type Person, type PersonRole } from './person.ts';
 import type { StackScope } from './stack-scope.ts';
 
 /** A stored value, which may be invalid. */
@@ -30,6 +30,8 @@ export interface RecordRule<R> {
   needsOperator?(after: R, before: R | undefined): string | undefined;
   /** The same for the role `admin`. */
   needsAdmin?(after: R, before: R | undefined): string | undefined;
+  /** Why this user may not write this record, whatever the role is; undefined if the user may. */
+  authorRefusal?(person: Person, after: R): string | undefined;
   /** Whether a role for these stacks reads the record. */
   isSeen?(scope: StackScope, record: Shown): boolean;
   /** The record without what it says about other stacks. */
@@ -173,6 +175,13 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
     isSeen: (scope, { ids }) => scope.hasStack(ids['stack']),
     changeRefusal: () => undefined,
   },
+  deployment: {
+    toWrite: 'deployer',
+    authorRefusal: deploymentRefusal,
+    isSeen: (scope, { ids }) => scope.hasStack(ids['stack']),
+    changeRefusal: () => undefined,
+  },
+  'deployment-status': { toWrite: 'none', isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
   // An operator approves the commit that it names.
   'stack-status': { toWrite: 'none', isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
   takeover: { isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
@@ -218,12 +227,18 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
 function isAbout(scope: StackScope, subject: unknown): boolean {
   const [, kind = '', id] = /^(?:spiffe:\/\/photoncloud\/[^/]+\/)?([a-z-]+)\/([^/ ]+)/.exec(String(subject)) ?? [];
   if (kind === 'secret') return scope.hasStack(id) && String(subject).startsWith(`secret/${id}/`);
-  if (kind === 'quota' || kind === 'stack' || kind === 'takeover') return scope.hasStack(id);
+  if (['quota', 'stack', 'deployment', 'takeover'].includes(kind)) return scope.hasStack(id);
   return (
     ['service', 'grant', 'instance', 'job-run', 'backup-request', 'database-change', 'volume', 'policy'].includes(
       kind,
     ) && scope.hasService(id)
   );
+}
+
+/** The controller writes the records of a deployment in the name and with the roles that it has. */
+function deploymentRefusal(person: Person, { created_by: author, roles }: t.Deployment): string | undefined {
+  if (author !== person.name) return 'it names another user as its author';
+  return roles.every(({ role, stack }) => hasRole(person, role, stack)) ? undefined : 'it has a role that you lack';
 }
 
 /** Returns whether the stacks include those of a server and of the rotated databases. The record may be invalid. */

@@ -24,6 +24,7 @@ export const countedKinds: readonly Kind[] = [
   'backup',
   'backup-request',
   'database-change',
+  'deployment',
 ];
 
 /** A record counts in whole blocks: a small one costs the daemons far more than its bytes. */
@@ -189,6 +190,7 @@ export class StoreUsage {
 
   /** Returns the name of a service whose stack pays for a record. The service need not exist. */
   #payerOf({ ids, kind }: ParsedKey, value: string): string {
+    if (kind === 'deployment') return `${ids['stack']}-`;
     if (kind !== 'policy') return ids['service'] ?? ids['name'] ?? '';
 
     const { source_service: source, stack, target_service: target } = parseJsonObject(value) ?? {};

@@ -1,11 +1,11 @@
 // Decides what a controller keeps of the last 30 days, what of it matters to users, and what it deletes first. Pure.
 // Guarantees: a node can't mark an event as a deployment, as the loss of a node, or as the reboot of another node.
 import { isInternalJob } from '#plan/jobs/one-off.ts';
-import type { AuditRecord, Deployment, Event, Service, ServiceStatus, Stack } from '#model/core/generated.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import type { AuditRecord, Event, Service } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
 import { explain, type Explained, type ReasonCode } from '#model/explain/reasons.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
-import { isWhole, isWriting, longestWriteMs } from '#plan/stacks/deployments.ts';
+import { describeStatus, hasOutcome, type KeptDeployment } from '#model/stacks/deployments.ts';
 
 export const keptMs = 30 * 86_400_000;
 
@@ -113,60 +113,15 @@ export const storeOutage: ClusterProblem = {
   advice: '',
 };
 
-function deploymentEvent(
-  stack: string,
-  deployment: Deployment,
-  reason: 'deployed' | 'deployment_failed' | 'deployment_incomplete',
-) {
-  const { commit, rolled_back: service, to, type } = deployment.origin;
-  const explained = explain(reason, {
-    number: deployment.number,
-    user: deployment.created_by,
-    origin: type,
-    commit,
-    to,
-    service,
-  });
-  return {
-    ...once(
-      'stack',
-      stack,
-      explained,
-      deployment.created_at,
-      reason === 'deployed' ? 'deployment' : 'failed_deployment',
-    ),
-    stack,
-  };
-}
-
-/**
- * Returns an event for each deployment of a stack that is no longer being written. The state `failed` counts as
- * applied: the next deployment sets it, for a failure at any time.
- */
-export function deploymentEvents({ deployments = [], stack }: Stack, nowMs: number): ListedEvent[] {
-  return deployments
-    .filter((one) => !isWriting(one, nowMs))
-    .map((one) => deploymentEvent(stack, one, isWhole(one) ? 'deployed' : 'deployment_incomplete'));
-}
-
-/**
- * Returns the event of the deployment that has started the failed rollout of a service; undefined if there is none. A
- * rollout that begins more than `longestWriteMs` from a deployment has another cause, such as a restart. The two times
- * are from different clocks.
- */
-export function failedDeploymentEvent({ deployments = [], stack }: Stack, service: string, { rollout }: ServiceStatus) {
-  if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return undefined;
-  const sinceMs = parseTimestamp(rollout.since) ?? 0;
-  const failedMs = parseTimestamp(rollout.deadline ?? '') ?? Infinity;
-  const near = deployments.filter(({ created_at: at, services }) => {
-    const atMs = parseTimestamp(at) ?? 0;
-    return services?.includes(service) && Math.abs(sinceMs - atMs) < longestWriteMs && atMs <= failedMs;
-  });
-  // A later one may only have scaled the service.
-  const own =
-    near.find(({ changed_specs: specs = {}, origin }) => origin.type === 'pull' || Object.hasOwn(specs, service)) ??
-    near[0];
-  return own && isWhole(own) ? deploymentEvent(stack, own, 'deployment_failed') : undefined;
+/** Returns the event of a deployment, with its outcome if it has one. */
+export function deploymentEvent(deployment: KeptDeployment): ListedEvent {
+  const { created_at: at, created_by: user, number, origin, stack, status } = deployment;
+  const ended = hasOutcome(status) ? describeStatus(status) : undefined;
+  const outcome = ended?.replace(/^(superseded|cancelled)/, 'was $1') ?? 'has begun';
+  const details = { number, user, origin: origin.type, commit: origin.commit, to: origin.to, outcome };
+  const hasFailed = status?.state === 'failed' || status?.state === 'rolled_back';
+  const explained = explain(hasFailed ? 'deployment_failed' : 'deployed', details);
+  return { ...once('stack', stack, explained, at, hasFailed ? 'failed_deployment' : 'deployment'), stack };
 }
 
 /**
@@ -182,13 +137,13 @@ function fieldsOf(changes: NonNullable<AuditRecord['changes']>): string[] {
 }
 
 /**
- * Returns the event of an audited change of a user or a service; undefined for other acts. `service`, `stack`: as they
- * are now.
+ * Returns the event of an audited change of a user or a service; undefined for other acts. `service`, and the
+ * `history` of its stack: as they are now.
  */
 export function eventOfAct(
   act: AuditRecord,
   service: Service | undefined,
-  stack: Stack | undefined,
+  history: readonly KeptDeployment[],
 ): ListedEvent | undefined {
   const { action, actor: user, at, changes = [], result, subject } = act;
   const [kind, id = ''] = subject.split('/');
@@ -200,13 +155,13 @@ export function eventOfAct(
   if (kind !== 'service' || isInternal) return undefined;
   const fields = verb === 'updated' ? fieldsOf(changes) : [];
   const isRollout = verb === 'created' || fields.some((field) => /^(run|restart)\b/.test(field));
-  const deployment = stack?.deployments?.find(({ created_at: start, created_by: author, services }) => {
-    const afterMs = (parseTimestamp(at) ?? 0) - (parseTimestamp(start) ?? 0);
-    return author === user && services?.includes(id) && afterMs >= 0 && afterMs < longestWriteMs;
+  const deployment = history.find(({ changed, created_by: author, status }) => {
+    const isDuring = status !== undefined && at >= status.started_at && (!hasOutcome(status) || at <= status.since);
+    return author === user && changed?.includes(id) && isDuring;
   });
-  // Scaling, a restart or a new version of a secret may follow a rollback at once, and is no deployment.
+  // Scaling, a restart or a new version of a secret may come during a rollback, and is no deployment.
   const isRollback =
-    (deployment?.origin.type === 'rollback' || deployment?.origin.rolled_back !== undefined) &&
+    deployment?.origin.type === 'rollback' &&
     fields.some((field) => !/^(replicas|stopped|restart|run\.secrets)\b/.test(field));
   const explained = explain('changed_by', { verb: isRollback ? 'rolled_back' : verb, user, fields });
   const event = once(kind, id, explained, at, isRollout ? 'deployment' : 'change');

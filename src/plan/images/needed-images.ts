@@ -5,7 +5,7 @@ import { mostPushedImages } from './pushes.ts';
 import { fullReference } from './reference.ts';
 
 /** Records that name images. */
-const naming: ReadonlySet<Kind> = new Set(['service', 'revision', 'assignment', 'stack']);
+const naming: ReadonlySet<Kind> = new Set(['service', 'revision', 'assignment', 'stack', 'deployment']);
 /** Of the images of kept deployments in the whole cluster: they must leave a node room for new ones. */
 const mostForRollbacks = mostPushedImages / 4;
 
@@ -15,6 +15,7 @@ const mostForRollbacks = mostPushedImages / 4;
  */
 export function neededImages({
   assignments,
+  deployments,
   invalid,
   revisions,
   services,
@@ -30,9 +31,14 @@ export function neededImages({
   }
   for (const { record } of [...assignments.values()].flatMap((all) => [...all.values()]))
     add(record.image_digest ?? record.run?.image);
-  const built = [...stacks.values()].flatMap(({ record: { deployments = [] } }) => [
-    ...[...new Set(deployments.flatMap(({ built_images: ids = [] }) => ids))].slice(0, mostForRollbacks).entries(),
-  ]);
+  const histories = [
+    ...[...deployments.values()].map((kept) => [...kept.values()].map(({ record }) => record)),
+    ...[...stacks.values()].map(({ record }) => record.deployments ?? []),
+  ];
+  const built = histories.flatMap((history) => {
+    const ids = history.toSorted((a, b) => b.number - a.number).flatMap(({ built_images: own = [] }) => own);
+    return [...[...new Set(ids)].slice(0, mostForRollbacks).entries()];
+  });
   for (const [, id] of built.sort(([a], [b]) => a - b).slice(0, mostForRollbacks)) add(id);
   return needed;
 }

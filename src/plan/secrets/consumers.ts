@@ -35,13 +35,13 @@ export function publishedSecretsOf(
 type PublishedRoute = { host: string; stack?: string | undefined; basic_auth?: string | undefined };
 
 /** The kinds that `usersIn` reads, in the order that it needs. A revision counts because a rollback can restore it. */
-export const userKinds = ['service', 'assignment', 'revision', 'ingress', 'stack'] as const;
+export const userKinds = ['service', 'assignment', 'revision', 'ingress', 'stack', 'deployment'] as const;
 
 export interface SecretUser {
   /** Of the secret. */
   name: string;
   kind: (typeof userKinds)[number];
-  /** For the record of a stack, the stack. */
+  /** For the record of a stack or a deployment, the stack. */
   service: string;
   /** Absent for a route, which follows the current version. */
   version?: string | undefined;
@@ -68,10 +68,10 @@ export function usersIn(
   const users = stored.flatMap((kv): SecretUser[] => {
     const { ids, kind: found } = parseKey(clusterId, kv.key) ?? {};
     const [kind, service = ''] = [userKinds.find((one) => one === found), ids?.['service'] ?? ids?.['name']];
-    if (kind === 'stack')
-      return ids?.['stack'] === scope
-        ? usersInStack(clusterId, kv, scope).filter(({ name }) => names.includes(name))
-        : [];
+    if (kind === 'stack' || kind === 'deployment') {
+      const usersOf = kind === 'stack' ? usersInStack : usersInDeployment;
+      return ids?.['stack'] === scope ? usersOf(clusterId, kv, scope).filter(({ name }) => names.includes(name)) : [];
+    }
     if (!kind || (kind !== 'service' && !scopes.has(service))) return [];
     const beside = (kind === 'assignment' && specsAt.get(placeOf(ids))) || [];
     const isNamed = (name: string): boolean => [kv, ...beside].some(({ value }) => value.includes(`"${name}"`));
@@ -122,6 +122,14 @@ function usersInStack(clusterId: string, kv: Parameters<typeof parseEntry>[1], s
     ...(record.deployments ?? []).map(({ version }) => ({ ...ofDeployments, version })),
   ];
   return users.filter(({ version }) => version !== undefined);
+}
+
+/** Returns the version with the files of a deployment. */
+function usersInDeployment(clusterId: string, kv: Parameters<typeof parseEntry>[1], stack: string): SecretUser[] {
+  const record = parseRecord(clusterId, 'deployment', kv);
+  const user = { name: deploymentsSecret(stack).name, kind: 'stack', service: stack } as const;
+  if (!record) return [{ ...user, invalid: kv.key }];
+  return record.version === undefined ? [] : [{ ...user, version: record.version }];
 }
 
 /** Lists the consumers of a secret for a message. */

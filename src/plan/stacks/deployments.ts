@@ -1,141 +1,108 @@
-// Decides what the history of a stack keeps, and what a rollback restores. Pure.
+// Decides what the history of a stack keeps, and what a user's rollback restores. Pure. Each history is newest first.
 // Guarantees: a rollback changes only the images that later deployments have replaced, so a database keeps what
 // `update.follow` gave it.
-import type { Deployment, Service, Stack } from '#model/core/generated.ts';
-import { ownField } from '#model/core/json.ts';
-import { parseTimestamp } from '#model/core/time.ts';
-import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
+import type { Deployment, DeploymentOrigin, Stack } from '#model/core/generated.ts';
+import { hasOutcome, type KeptDeployment } from '#model/stacks/deployments.ts';
+
+type History = readonly KeptDeployment[];
 
 const keptDeployments = 20;
-/** Each deployment of a stack with hundreds of services lists them all. */
-const longestHistory = 256 * 1024;
-/** A deployment that has not ended after this time was killed. */
-export const longestWriteMs = 60_000;
+/** Each deployment of a stack with hundreds of services has them all. */
+const maxHistoryBytes = 4 * 1024 * 1024;
 
-/** Checks whether a deployment still keeps others from beginning. Its time is from the clock of another machine. */
-export function isWriting({ created_at: at, state }: Deployment, nowMs: number): boolean {
-  return state === 'writing' && Math.abs(nowMs - (parseTimestamp(at) ?? 0)) < longestWriteMs;
+/** Returns the number of a stack's current deployment; 0 if it has none. */
+export function currentNumber(record: Stack | undefined): number {
+  return record?.deployment ?? record?.deployments?.[0]?.number ?? 0;
 }
 
-/** Checks whether a deployment has written all of its records. */
-export const isWhole = ({ state }: Deployment): boolean => state !== 'writing' && state !== 'incomplete';
+/** Returns the current deployment of a stack, then the one that it has replaced, and so on. */
+export function lineageOf(record: Stack, history: History): KeptDeployment[] {
+  const lineage: KeptDeployment[] = [];
+  let number: number | undefined = currentNumber(record);
+  for (const deployment of history) {
+    if (deployment.number !== number) continue;
+    lineage.push(deployment);
+    number = deployment.previous?.deployment;
+  }
+  return lineage;
+}
 
-/** Returns the deployments that are kept, newest first. */
-export function keptOf(all: readonly Deployment[]): Deployment[] {
-  const kept = all.slice(0, keptDeployments);
-  while (kept.length > 1 && JSON.stringify(kept).length > longestHistory) kept.pop();
-  return kept;
+/** Returns the deployments that are deleted when `next` is stored. An automatic rollback needs the current one. */
+export function expiredDeployments(next: Deployment, history: History): KeptDeployment[] {
+  let bytes = JSON.stringify(next).length;
+  return history.filter((deployment, index) => {
+    bytes += JSON.stringify(deployment).length;
+    const isNeeded = deployment.number === next.previous?.deployment || !hasOutcome(deployment.status);
+    return !isNeeded && (index + 1 >= keptDeployments || bytes > maxHistoryBytes);
+  });
 }
 
 /** Checks whether a deployment has the files of the one before it. */
-export const keepsFiles = ({ type }: Deployment['origin']): boolean =>
+export const keepsFiles = ({ type }: DeploymentOrigin): boolean =>
   type === 'variables' || type === 'overrides' || type === 'pull';
 
-function revisionOrStopped(service: Service): string {
-  const { replicas, revision = '' } = requestIn(service);
-  return replicas === 0 ? 'stopped' : revision;
-}
-
-/** Returns the field `revisions` without the services that the latest deployment may not have written. */
-function writtenRevisions({ deployments: [latest] = [], revisions = {} }: Stack): Record<string, string> {
-  const unwritten = latest && !isWhole(latest) ? (latest.services ?? []) : [];
-  return Object.fromEntries(Object.entries(revisions).filter(([name]) => !unwritten.includes(name)));
-}
-
-/**
- * Returns the field `revisions` after a deployment of these services. A pull starts from their records, and so keeps a
- * user's changes.
- */
-export function revisionsAfter(
-  record: Stack,
-  origin: Deployment['origin'],
-  changes: readonly { base?: Service; record: Service }[],
-) {
-  const isPull = origin.type === 'pull';
-  const own = changes.filter(({ base, record: { name } }) => !isPull || !isChangedByUser(record, name, base));
-  return {
-    ...((isPull || origin.rolled_back) && writtenRevisions(record)),
-    ...Object.fromEntries(own.map((one) => [one.record.name, revisionOrStopped(one.record)])),
-  };
-}
-
-/**
- * Checks whether a user has stopped, started, changed or deleted a service since its last deployment. Scaling does not
- * count.
- */
-export function isChangedByUser(record: Stack, name: string, service: Service | undefined): boolean {
-  const deployed = ownField(writtenRevisions(record), name);
-  return deployed !== undefined && deployed !== (service && revisionOrStopped(service));
-}
-
-/** Returns the services that the commit of the latest files has dropped. They may be deleted already. */
-export function droppedOf({ deployments = [] }: Stack): string[] {
-  return deployments.find(({ origin }) => !keepsFiles(origin))?.dropped ?? [];
+/** Checks whether the controller has written the records of a deployment, and does not take them back. */
+export function isRolledOut({ status }: KeptDeployment): boolean {
+  return status?.applied === true && status.state !== 'rolling_back';
 }
 
 /**
  * Returns the backup settings of a stack after a deployment whose files have `given`. Files remove only what files have
  * set.
  */
-export function backupAfter(record: Stack | undefined, given: Stack['backup']): Stack['backup'] {
-  return given ?? (record?.deployments?.[0]?.sets_backup ? undefined : record?.backup);
+export function backupAfter(record: Stack, current: Deployment | undefined, given: Stack['backup']): Stack['backup'] {
+  return given ?? (current?.sets_backup ? undefined : record.backup);
 }
 
-/** Returns the index of the last deployment that has changed a service; -1 if there is none. */
-export function lastChangeAt(deployments: readonly Deployment[]): number {
-  return deployments.findIndex(
-    ({ dropped, origin, previous_images: images, services = dropped, version }, index) =>
-      services !== undefined &&
-      (images !== undefined ||
-        version === undefined ||
-        (origin.type !== 'overrides' && version !== deployments[index + 1]?.version)),
-  );
+/** Returns the last deployment that has changed a service by its files, its variables or its images. */
+export function lastChange(history: History): KeptDeployment | undefined {
+  return history.find(({ changed, origin, previous, previous_images: images, version }) => {
+    const before = history.find(({ number }) => number === previous?.deployment);
+    const hasOtherInput = origin.type !== 'overrides' && version !== before?.version;
+    return changed !== undefined && (images !== undefined || version === undefined || hasOtherInput);
+  });
 }
 
 /**
- * Returns the last deployment without a failure before the last change of a service; undefined if there is none. If
- * that change was a rollback, returns the rollback itself: a repeated command goes no further back.
+ * Returns the last verified deployment before the last change of a service; undefined if there is none. If that change
+ * was a rollback, returns the rollback itself: a repeated command goes no further back.
  */
-export function rollbackTarget(deployments: readonly Deployment[]): Deployment | undefined {
-  const at = lastChangeAt(deployments);
-  if (at < 0) return undefined;
-  const { rolled_back: service, type } = deployments[at]?.origin ?? {};
-  return type === 'rollback' || service
-    ? deployments[at]
-    : deployments.slice(at + 1).find(({ state }) => state === 'written');
+export function rollbackTarget(history: History): KeptDeployment | undefined {
+  const last = lastChange(history);
+  if (!last || last.origin.type === 'rollback') return last;
+  return history.find(
+    ({ number, status }) => number < last.number && status?.state === 'succeeded' && !status.unverified,
+  );
 }
 
 /** Checks whether only variables have changed services since a deployment. */
-export function onlyVariablesSince(deployments: readonly Deployment[], number: number): boolean {
-  return deployments.every(
-    (one) => one.number <= number || !(one.services ?? one.dropped) || one.origin.type === 'variables',
-  );
+export function onlyVariablesSince(history: History, number: number): boolean {
+  return history.every((later) => later.number <= number || !later.changed || later.origin.type === 'variables');
 }
 
 /** Returns, by service, the image as `TAG@DIGEST` that ran after a deployment until a later one replaced it. */
-export function imagesAfter(deployments: readonly Deployment[], number: number): Map<string, string> {
+export function imagesAfter(lineage: History, number: number): Map<string, string> {
   // The oldest comes last, and wins.
-  return new Map(deployments.flatMap((one) => (one.number > number ? Object.entries(one.previous_images ?? {}) : [])));
+  return new Map(
+    lineage.flatMap((later) => (later.number > number ? Object.entries(later.previous_images ?? {}) : [])),
+  );
 }
 
-/** Checks whether the last files that were deployed completely are those of a commit. */
-export function isFromCommit({ deployments = [] }: Stack): boolean {
-  const complete = deployments.filter(({ state }) => state === 'written' || state === 'failed');
-  return (
-    complete.find(({ origin: { type } }) => ['files', 'template', 'commit'].includes(type))?.origin.type === 'commit'
-  );
+/** Checks whether the last files that were deployed are those of a commit. */
+export function isFromCommit(lineage: History): boolean {
+  const withFiles = lineage.find(({ origin }) => ['files', 'template', 'commit'].includes(origin.type));
+  return withFiles?.origin.type === 'commit';
 }
 
 /**
  * Returns where the files of a deployment came from, even if a rollback or a change of variables has deployed them
  * again.
  */
-export function originOfFiles(deployments: readonly Deployment[], deployment: Deployment): Deployment['origin'] {
+export function originOfFiles(history: History, deployment: Deployment): DeploymentOrigin {
   let base: Deployment | undefined = deployment;
-  for (const one of deployments) {
-    const { to, type } = one.origin;
-    if (one.number === base?.number && (type === 'rollback' || keepsFiles(one.origin)))
-      base = deployments.find(({ number }) => number === (to ?? one.number - 1));
+  for (const { number, origin, previous } of history) {
+    if (number === base?.number && (origin.type === 'rollback' || keepsFiles(origin)))
+      base = history.find((earlier) => earlier.number === (origin.to ?? previous?.deployment));
   }
   return (base ?? deployment).origin;
 }

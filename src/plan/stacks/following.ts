@@ -2,19 +2,13 @@
 // Guarantees: only the latest commit is deployed. A commit that has failed is tried again only at a user's request. No
 // commit overwrites a user's own deployment.
 import type { ErrorCode } from '#model/core/errors.ts';
-import type {
-  CommitAttempt,
-  Deployment,
-  GitSource,
-  RolloutFailure,
-  Stack,
-  StackStatus,
-} from '#model/core/generated.ts';
+import type { CommitAttempt, Deployment, GitSource, Stack, StackStatus } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import type { BackoffRule } from '#plan/core/backoff.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
+import { describeStatus, hasOutcome, type KeptDeployment } from '#model/stacks/deployments.ts';
 import { keepsFiles, originOfFiles } from './deployments.ts';
 
 type Trouble = NonNullable<StackStatus['poll']>;
@@ -69,20 +63,47 @@ export function dueCommit({ record, revision, status }: Followed, head: string |
 
 export type AttemptStep = Omit<CommitAttempt, 'since'>;
 
-/**
- * Returns the status after a step of an attempt. A repeated step changes nothing, and neither does one after the
- * rollout has failed.
- */
-export function afterStep(
-  { record: { deployments, stack }, status = { stack } }: Followed,
-  step: AttemptStep,
-  nowMs: number,
-): StackStatus {
-  const { attempt: before, restore_to: confirmed = Infinity } = status;
+/** Returns the status after a step of an attempt. A repeated step changes nothing, and neither does a late one. */
+export function afterStep(status: StackStatus, step: AttemptStep, nowMs: number): StackStatus {
+  const { attempt: before } = status;
   const isSame = before?.commit === step.commit && before.request === step.request && before.state !== 'needs_grant';
   if (isSame && (!isUnwritten(before) || step.state === 'fetching' || step.state === before.state)) return status;
   const attempt = { ...(isSame && before.has_build_log && { has_build_log: true }), ...step, since: timestamp(nowMs) };
-  return { ...status, attempt, restore_to: Math.min(confirmed, deployments?.[0]?.number ?? 0) };
+  return { ...status, attempt };
+}
+
+/** Returns the deployment with which an operator has approved the commit that waits for a grant. */
+export function approvalOf({ record, status }: Followed, [latest]: readonly KeptDeployment[]): Deployment | undefined {
+  const { commit, deployment = 0, request, state } = status?.attempt ?? {};
+  if (state !== 'needs_grant' || request !== record.source?.git?.request || !latest) return undefined;
+  return latest.number > deployment && latest.origin.type === 'commit' && latest.origin.commit === commit
+    ? latest
+    : undefined;
+}
+
+/**
+ * Returns the status with the outcome of the commit's deployment. A later one with the same files counts too: a
+ * variable may repair a commit. `history`: newest first.
+ */
+export function withOutcome(status: StackStatus, history: readonly KeptDeployment[], nowMs: number): StackStatus {
+  const { attempt } = status;
+  const first = attempt?.deployment ?? (attempt?.state === 'deploying' ? 0 : undefined);
+  if (!attempt || first === undefined || attempt.state === 'needs_grant') return status;
+
+  const own = history.filter((kept) => kept.number >= first && originOfFiles(history, kept).commit === attempt.commit);
+  const deciding = own.find((kept) => kept.status?.state === 'succeeded') ?? own[0];
+  if (!deciding) return status;
+  const isDone = deciding.status?.state === 'succeeded' || deciding.status?.state === 'paused';
+  const unfinished = hasOutcome(deciding.status) ? 'failed' : 'deploying';
+  const state = isDone ? 'deployed' : unfinished;
+  if (state === attempt.state) return status;
+
+  const { message: _message, retry: _retry, ...kept } = attempt;
+  const message = describeStatus(deciding.status)
+    .replace(/^failed: /, '')
+    .slice(0, longestMessage)
+    .toWellFormed();
+  return { ...status, attempt: { ...kept, state, since: timestamp(nowMs), ...(state === 'failed' && { message }) } };
 }
 
 /** Returns the status after a failure that is not the fault of this commit. */
@@ -141,12 +162,9 @@ export function sourceAfter(
 /** Explains what keeps a stack from running the latest commit of its ref. */
 export function followingObstacles(stack: string, git: GitSource, status: StackStatus | undefined): ExplainedReason[] {
   const { paused, request } = git;
-  const { failure, poll } = status ?? {};
+  const poll = status?.poll;
   const attempt = !paused && status?.attempt?.request === request ? status.attempt : undefined;
-  const ofCommit = (
-    code: 'commit_failed' | 'commit_needs_grant',
-    { commit, message = '', since }: RolloutFailure | CommitAttempt,
-  ) => ({
+  const ofCommit = (code: 'commit_failed' | 'commit_needs_grant', { commit, message = '', since }: CommitAttempt) => ({
     ...explain(code, { stack, commit, problem: message }),
     since,
   });
@@ -157,29 +175,24 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
       { ...explain(trouble.is_lasting ? 'following_blocked' : 'following_retries', details), since: trouble.since },
     ];
   };
-  const hasFailed = attempt?.state === 'failed' || attempt?.state === 'restoring';
   return [
     ...(paused
       ? [{ ...explain('following_paused', { stack, by: paused.by, cause: paused.cause }), since: paused.at }]
       : []),
-    ...(hasFailed ? [ofCommit('commit_failed', attempt)] : []),
+    ...(attempt?.state === 'failed' ? [ofCommit('commit_failed', attempt)] : []),
     ...(attempt?.state === 'needs_grant' ? [ofCommit('commit_needs_grant', attempt)] : []),
-    ...(failure && (paused?.cause ?? 'pause') === 'pause' && !(hasFailed && attempt.commit === failure.commit)
-      ? [ofCommit('commit_failed', failure)]
-      : []),
     ...ofTrouble(poll),
     ...ofTrouble(attempt?.retry),
   ];
 }
 
 /**
- * Describes the commit of the latest deployment of a stack, even if a rollback or a change of variables has deployed it
+ * Describes the commit of a deployment, even if a rollback or a change of variables has deployed it
  * again.
  */
-export function describeDeployed({ deployments = [] }: Stack): string {
-  const [latest] = deployments;
+export function describeDeployed(history: readonly KeptDeployment[], latest: Deployment | undefined): string {
   if (!latest) return 'no commit is deployed yet';
-  const { commit, subject = '', type } = originOfFiles(deployments, latest);
+  const { commit, subject = '', type } = originOfFiles(history, latest);
   return `deployment ${latest.number} has ${type === 'commit' ? `commit ${shortCommit(commit ?? '')}: ${subject}` : `no known commit (${type})`}`;
 }
 

@@ -10,6 +10,7 @@ export async function findUsers(
   names: readonly string[],
 ): Promise<SecretUser[]> {
   if (names.length === 0) return [];
-  const lists = await Promise.all(userKinds.map(async (kind) => (await store.list(prefixOf(clusterId, kind))).kvs));
+  const prefixes = userKinds.map((kind) => prefixOf(clusterId, kind, ...(kind === 'deployment' ? [scope] : [])));
+  const lists = await Promise.all(prefixes.map(async (prefix) => (await store.list(prefix)).kvs));
   return usersIn(clusterId, lists.flat(), { scope, names });
 }

@@ -58,7 +58,10 @@ function Progress({ deployment: { stack, deployed, events }, back }: { deploymen
     gcTime: 0,
   });
   const [tone, label] = outcomes[result?.outcome ?? 'interrupted'];
-  const hasPage = (name: string): boolean => deployed.some(({ id, kind }) => kind === 'service' && id === name);
+  const pageOf = (name: string): string => {
+    if (name.startsWith('deployment ')) return `/stacks/${stack}/deployments`;
+    return name.startsWith(`${stack}-`) ? `/services/${name}` : '/jobs';
+  };
   const actions = (
     <>
       {back}
@@ -75,7 +78,7 @@ function Progress({ deployment: { stack, deployed, events }, back }: { deploymen
           <Status tone={tone}>{label}</Status>
         </span>
       }
-      summary={result ? <Urls urls={urls} /> : 'The change is written. It continues if you leave this page.'}
+      summary={result ? <Urls urls={urls} /> : 'The deployment is stored. It continues if you leave this page.'}
       actions={actions}
     >
       {error && <Failure error={error} />}
@@ -85,7 +88,7 @@ function Progress({ deployment: { stack, deployed, events }, back }: { deploymen
           {rows.map(({ name, state, text }) => (
             <li key={name} className="event">
               <p>
-                <Link href={hasPage(name) ? `/services/${name}` : '/jobs'}>
+                <Link href={pageOf(name)}>
                   <strong>{name}</strong>
                 </Link>{' '}
                 <span className="muted">{text}</span>

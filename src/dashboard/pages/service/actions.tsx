@@ -4,8 +4,8 @@ import { useLocation } from 'wouter';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import type { Change, Difference } from '#dashboard/ui/changes.tsx';
-import { CheckField, TextField } from '#dashboard/ui/fields.tsx';
-import { ctl, flags } from '#dashboard/ui/text.tsx';
+import { TextField } from '#dashboard/ui/fields.tsx';
+import { ctl } from '#dashboard/ui/text.tsx';
 import type { OfService } from './service.ts';
 
 function updateOf(name: string, differences: readonly Difference[], ...notes: string[]): Change[] {
@@ -109,33 +109,16 @@ interface RollBackProps extends OfService {
 }
 
 export function RollBack({ service: { name, stack }, to: { revision, number }, ...events }: RollBackProps) {
-  const [isAlone, setAlone] = useState(false);
-  // The difference shows the other services that it changes.
-  const [to, scope] = [number ?? revision, isAlone ? 'service' : 'stack'] as const;
+  const to = number ?? revision;
   return (
     <Action
       label="Roll back"
       title={`Roll ${name} back to revision ${to}`}
       operation="undoRollout"
-      input={{ service: name, toRevision: revision, scope }}
+      input={{ service: name, toRevision: revision }}
       stack={stack}
-      command={ctl('rollout', 'undo', name, '--to-revision', to, ...flags({ scope: stack && scope }))}
+      command={ctl('rollout', 'undo', name, '--to-revision', to)}
       {...events}
-      onClose={() => {
-        setAlone(false);
-        events.onClose?.();
-      }}
-    >
-      {stack !== undefined && (
-        <details>
-          <summary>Options</summary>
-          <CheckField
-            label="Leave the stack as it is: its next deployment undoes the rollback"
-            checked={isAlone}
-            onChange={setAlone}
-          />
-        </details>
-      )}
-    </Action>
+    />
   );
 }

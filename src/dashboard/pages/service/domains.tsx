@@ -150,7 +150,7 @@ function Remove({
 }: OfService & { record: RecordOf<'stack'> | undefined; host: string }) {
   const mayChange = useMay('changeService', stack);
   const { git, template } = record?.source ?? {};
-  if (record?.deployments && !record.overrides?.[name]?.routes?.some((one) => one.host === host)) {
+  if (record?.deployment && !record.overrides?.[name]?.routes?.some((one) => one.host === host)) {
     const [href, place] = git?.routes?.some((one) => one.host === host)
       ? [`/deploy?from=repository&stack=${stack}`, 'Change it at the source']
       : template?.hosts.some((one) => one.host === host)

@@ -47,7 +47,7 @@ export default function Settings({ service }: OfService) {
     Backups: code(linesOf(others.backup)),
     'Starts after': after.length > 0 && <ServiceLinks names={after} />,
   };
-  const isOfFiles = useStackOf(service)?.deployments !== undefined;
+  const isOfFiles = useStackOf(service)?.deployment !== undefined;
   return (
     <>
       {run && <Environment service={service} />}
@@ -94,7 +94,7 @@ function Environment({ service }: OfService) {
       version={secrets.map(({ version }) => version).join()}
       title="Environment variables"
       note={
-        record?.deployments && Object.keys(env).length === 0
+        record?.deployment && Object.keys(env).length === 0
           ? 'Later deployments keep a change'
           : 'Every viewer can read them'
       }

@@ -15,16 +15,20 @@ import type { OfStack } from './stack.ts';
 
 type Deployment = ResultOf<'stackHistory'>[number];
 
-const tones = { writing: 'busy', incomplete: 'bad', failed: 'bad' } as const;
+const tones: Partial<Record<string, 'bad' | 'good' | 'idle' | 'warn'>> = {
+  succeeded: 'good',
+  unverified: 'warn',
+  paused: 'warn',
+  failed: 'bad',
+  'rolled back': 'bad',
+  superseded: 'idle',
+  cancelled: 'idle',
+};
 const mostServices = 10;
 
 export default function Deployments({ stack, record }: OfStack) {
-  const enabled = record?.deployments !== undefined;
-  const history = useOperation(
-    'stackHistory',
-    { stack },
-    { watch: [`stack/${stack}`, 'service-status', 'job-run'], enabled },
-  );
+  const enabled = (record?.deployment ?? record?.deployments) !== undefined;
+  const history = useOperation('stackHistory', { stack }, { watch: [`stack/${stack}`, 'deployment-status'], enabled });
   if (!enabled) return <Empty title="No deployment yet" />;
   return (
     <Loaded query={history}>
@@ -45,12 +49,12 @@ interface RowProps extends Omit<OfStack, 'services'> {
 }
 
 function Row(props: RowProps) {
-  const { stack, deployment, later } = props;
-  const { number, origin, state, services = [], version, built_images: built } = deployment;
+  const { stack, deployment } = props;
+  const { number, origin, state, changed: services = [], version, has_built_images: built } = deployment;
   const [shown, setShown] = useState<string>();
   const views = {
     Changes: version !== undefined && origin.type !== 'pull',
-    'Build log': origin.type === 'commit' && built !== undefined,
+    'Build log': origin.type === 'commit' && built,
   };
   const isDeployer = useMay('compareDeployments', stack);
   return (
@@ -61,10 +65,11 @@ function Row(props: RowProps) {
           <Time at={deployment.created_at} /> by{' '}
           {printable(origin.author ? `${origin.author} (${deployment.created_by})` : deployment.created_by)}
         </span>
-        {state !== 'written' && <Status tone={tones[state]}>{wordsOf(state)}</Status>}
-        {later.length === 0 && <Status tone="idle">Current</Status>}
+        <Status tone={tones[state] ?? 'busy'}>{wordsOf(state)}</Status>
+        {deployment.is_current && <Status tone="idle">Current</Status>}
       </div>
       <p>{printable(deployment.description.replace(/^./, (first) => first.toUpperCase()))}</p>
+      <p className="muted">{printable(deployment.summary)}</p>
       <div className="row">
         <span className="muted grow">
           Services: <ServiceLinks names={services.slice(0, mostServices)} />
@@ -85,7 +90,7 @@ function Row(props: RowProps) {
               </button>
             ),
         )}
-        {later.length > 0 && version !== undefined && <RollBack {...props} />}
+        {!deployment.is_current && version !== undefined && <RollBack {...props} />}
       </div>
       {origin.type === 'files' && built && (
         <p className="muted">Its images were built on that machine, so the cluster has no build log.</p>
@@ -104,7 +109,7 @@ function RollBack({ stack, record, deployment: { number: to }, later }: RowProps
       label="Roll back to this"
       title={`Roll ${stack} back to deployment ${to}`}
       operation="rollbackStack"
-      input={{ stack, to, restoreAllEnv, prune, basedOn: later[0]?.number }}
+      input={{ stack, to, restoreAllEnv, prune, basedOn: record?.deployment }}
       stack={stack}
       command={ctl('stack', 'rollback', stack, '--to', to, ...flags({ 'restore-all-env': restoreAllEnv, prune }))}
       // If the files are the same, only the variables can be meant.

@@ -31,7 +31,7 @@ addEventListener('beforeunload', (event) => drafts.size > 0 && event.preventDefa
 
 export default function Edit({ stack, record }: OfStack) {
   const file = useSearchParams()[0].get('file') ?? undefined;
-  const latest = record?.deployments?.[0]?.number;
+  const latest = record?.deployment;
   // Each read is audited, so only a new deployment repeats it.
   const stored = useQuery({
     queryKey: ['readStackFile', stack, file, latest],

@@ -27,6 +27,7 @@ import { decideRollout } from '#plan/apps/rollouts/rollout.ts';
 import type { Recording } from '#plan/apps/rollouts/revisions.ts';
 import { buildWait } from '#plan/apps/rollouts/builds.ts';
 import { imageToRun } from '#plan/images/reference.ts';
+import { currentDeploymentStatus } from '#plan/core/cluster/snapshot.ts';
 import { sendersFor } from '#plan/images/sources.ts';
 
 /**
@@ -102,6 +103,7 @@ export function observeService(
     replicas,
     revision,
     isFollowed: revision !== base,
+    usesData: currentDeploymentStatus(tables, service.stack)?.uses_data?.includes(service.name) === true,
     imageDigest: imageToRun(image),
     waitsForImage: imageWait !== undefined,
     status: tables.statuses.get(service.name),

@@ -16,7 +16,7 @@ import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { marker } from '#model/databases/marker.ts';
 import { describeVersions } from '#plan/secrets/versions.ts';
-import { type InstanceSpec, revisionSpecOf } from './spec.ts';
+import { hasOtherImage, type InstanceSpec, revisionSpecOf } from './spec.ts';
 import { isPromoted } from './requested-revision.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -45,6 +45,8 @@ export interface RolloutInput {
   revision: string;
   /** `update.follow` has added the revision. */
   isFollowed?: boolean;
+  /** The deployment of its stack has found that the service has a volume, or access to a database. */
+  usesData?: boolean;
   /** Digest of its image, if it is known. */
   imageDigest: string | undefined;
   /** The revision waits for a registry login or for its build, which pauses its rollout. */
@@ -97,15 +99,25 @@ function followedOf({ revision, revisions }: RolloutInput): ServiceRevision['fol
 }
 
 /**
- * Checks whether a first replicated revision, or the image of an automatic update, may have changed data. Without a
- * record, it may.
+ * Checks whether a first replicated revision, the new image of a deployment, or that of an automatic update may have
+ * changed data. Without a record, an automatic update may.
  */
 function hasChangedData(input: RolloutInput): boolean {
   const previous = input.revisions?.get(input.status?.record.rollout?.from_revision ?? '')?.record.spec.run;
   if (previous && !replicatedVolumeOf(previous) && replicatedVolumeOf(input.service.record.run) && !input.waitsForImage)
     return true;
   const followed = followedOf(input);
-  return followed ? followed.has_data === true : input.isFollowed === true;
+  if (followed) return followed.has_data === true;
+  return input.isFollowed === true || hasReplacedImageOnData(input);
+}
+
+/** An old instance that still runs beside the new ones has not been replaced, unless the slots have volumes. */
+function hasReplacedImageOnData(input: RolloutInput): boolean {
+  const { revision, revisions, running, service, status, usesData } = input;
+  const previous = revisions?.get(status?.record.rollout?.from_revision ?? '')?.record;
+  const next = revisions?.get(revision)?.record;
+  if (!usesData || !previous || !next || !hasOtherImage(previous, next)) return false;
+  return !running.includes(previous.revision) || (running.includes(revision) && !!service.record.run?.volumes?.length);
 }
 
 // ---------------------------------------------------------------- request of the operator

@@ -26,3 +26,11 @@ export function revisionSpecOf(service: Service): RevisionSpec | undefined {
 }
 
 export type RevisionSpec = ServiceRevision['spec'];
+
+/** Checks whether two revisions may run different images. Without a digest, each restart takes what its tag names. */
+export function hasOtherImage(...both: Pick<ServiceRevision, 'image_digest' | 'spec'>[]): boolean {
+  const images = both.map(
+    ({ image_digest: digest, spec }) => digest ?? spec.run.pinned_image ?? `${spec.run.image} ${spec.restart ?? 0}`,
+  );
+  return new Set(images).size > 1;
+}

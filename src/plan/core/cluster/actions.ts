@@ -21,6 +21,7 @@ export const clusterActionKinds = {
   revision_record: 'record the run spec of a revision',
   build_advance: 'order the build of an image, record its result, or end it',
   pull_advance: 'order the pull of an image before an instance stops, or end it',
+  deployment_advance: 'end the preparation of a deployment, or record its progress',
   move_start: 'start a move of data',
   move_advance: 'advance a move of data',
   rebalance_advance: 'begin or end steps of the rebalance',

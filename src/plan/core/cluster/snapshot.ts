@@ -28,6 +28,10 @@ export interface ClusterTables {
   /** By stack. */
   readonly quotas: Map<string, Entry<t.Quota>>;
   readonly stacks: Map<string, Entry<t.Stack>>;
+  /** stack → number. */
+  readonly deployments: Map<string, Map<string, Entry<t.Deployment>>>;
+  /** stack → number. */
+  readonly deploymentStatuses: Map<string, Map<string, Entry<t.DeploymentStatus>>>;
   /** By `secretKey`. */
   readonly secrets: Map<string, Entry<t.Secret>>;
   readonly statuses: Map<string, Entry<t.ServiceStatus>>;
@@ -228,6 +232,8 @@ export function emptyTables(clusterId: string): ClusterTables {
     grants: new Map(),
     quotas: new Map(),
     stacks: new Map(),
+    deployments: new Map(),
+    deploymentStatuses: new Map(),
     secrets: new Map(),
     statuses: new Map(),
     targets: new Map(),
@@ -372,6 +378,8 @@ const flatTables: { [K in Kind]?: TableName<Map<string, Entry<RecordByKind[K]>>>
 
 /** Where the kinds are kept that are found by the first id of their key, then by the second. */
 const nestedTables: { [K in Kind]?: TableName<Map<string, Map<string, Entry<RecordByKind[K]>>>> } = {
+  deployment: 'deployments',
+  'deployment-status': 'deploymentStatuses',
   instance: 'instances',
   revision: 'revisions',
   'job-run': 'jobRuns',
@@ -510,4 +518,12 @@ export interface ChosenLogin {
   secret?: SecretVersionId;
   /** For `registry login --stack`: that of the secret, else that of the service. */
   stack?: string;
+}
+
+/** Returns the status of a stack's current deployment; until the controller has begun that, of the one before it. */
+export function currentDeploymentStatus(tables: ClusterTables, stack = ''): t.DeploymentStatus | undefined {
+  const number = tables.stacks.get(stack)?.record.deployment ?? 0;
+  const statuses = [...(tables.deploymentStatuses.get(stack)?.values() ?? [])].map(({ record }) => record);
+  const begun = statuses.filter((status) => status.number <= number && status.uses_data !== undefined);
+  return begun.sort((a, b) => b.number - a.number)[0];
 }

@@ -40,6 +40,7 @@ import {
   statusProblems,
   unsavedProblems,
   takeoverProblems,
+  deploymentProblems,
 } from './workloads.ts';
 
 const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
@@ -56,6 +57,7 @@ const checks: readonly ((facts: ProblemFacts) => ClusterProblem[])[] = [
   moveProblems,
   databaseProblems,
   takeoverProblems,
+  deploymentProblems,
   followingProblems,
   dataProblems,
   unsavedProblems,

@@ -8,7 +8,7 @@ import { explain, type ReasonCode } from '#model/explain/reasons.ts';
 import type { About } from '#model/core/reason-row.ts';
 import { editCommand, outputPlace } from '#model/core/commands.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import type { ExplainedReason } from '#plan/core/explained-reason.ts';
+import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
 import { archiveFindings } from '#plan/backups/archives.ts';
 import { backupFindings } from '#plan/backups/findings.ts';
 import { settingsTablesOf } from '#plan/backups/settings.ts';
@@ -23,7 +23,6 @@ import { explainMove, failedMoves } from '#plan/volumes/move-record.ts';
 import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
 import { leftNodesOf } from '#plan/core/cluster/status.ts';
-import { reasonIn } from '#plan/core/explained-reason.ts';
 import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { runFailure } from '#plan/explain/why/run.ts';
 import { type ClusterProblem, type ProblemFacts, clusterProblemOf } from './problem.ts';
@@ -34,6 +33,7 @@ import { hasOutdatedScripts } from '#plan/databases/replicas.ts';
 import { imageReference } from '#model/apps/startable.ts';
 import { shortNameOf } from '#model/databases/requests.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
+import { describeStatus } from '#model/stacks/deployments.ts';
 import { followingObstacles } from '#plan/stacks/following.ts';
 import { takeoverFailure } from '#plan/stacks/takeover-steps.ts';
 import { rebootFailure } from '#plan/reboots/advance.ts';
@@ -296,6 +296,19 @@ export function takeoverProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
     const { since, stack } = takeover;
     const failure = takeoverFailure(takeover, nowMs);
     return failure ? { ...clusterProblemOf(`takeover/${stack}`, { ...failure, since }), stack } : [];
+  });
+}
+
+/** Finds the stacks that have only a part of their last deployment. Any other failure shows in its services. */
+export function deploymentProblems({ all }: ProblemFacts): ClusterProblem[] {
+  const byStack = Map.groupBy(validRecordsOf(all, 'deployment-status'), ({ stack }) => stack);
+  return validRecordsOf(all, 'stack').flatMap(({ cancelled = 0, stack }) => {
+    const applied = byStack.get(stack)?.filter((status) => status.applied && status.number > cancelled) ?? [];
+    const [last] = applied.sort((a, b) => b.number - a.number);
+    if (last?.state !== 'failed' || !last.partial) return [];
+
+    const partial = explain('deployment_partial', { stack, number: last.number, problem: describeStatus(last) });
+    return { ...clusterProblemOf(`stack/${stack}`, { ...partial, since: last.since }), stack };
   });
 }
 

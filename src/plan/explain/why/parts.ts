@@ -55,7 +55,7 @@ export interface Step {
 
 /** The answer of `why`. `desired` and `actual` are sentences. */
 export interface Explanation {
-  kind: WhySubject['kind'];
+  kind: WhySubject['kind'] | 'stack';
   id: string;
   desired: string[];
   actual: string[];

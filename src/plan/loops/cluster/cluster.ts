@@ -48,6 +48,7 @@ import { planArchives } from '#plan/databases/archive.ts';
 import { endSearches } from '#plan/databases/archive-search.ts';
 import { advanceDatabaseChanges } from '#plan/databases/advance.ts';
 import { advanceTakeovers } from '#plan/stacks/takeover-steps.ts';
+import { prepareDeployments } from '#plan/stacks/deployment-pulls.ts';
 import { advanceRollingReboot } from '#plan/reboots/advance.ts';
 import { endPulls } from '#plan/apps/replicas/pull-first.ts';
 import { endBuilds } from '#plan/apps/rollouts/builds.ts';
@@ -110,6 +111,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   }
   advanceDatabaseChanges(context);
   advanceTakeovers(context);
+  prepareDeployments(context);
   planArchives(context);
   endSearches(context);
   planBackups(context);

@@ -50,6 +50,7 @@ const rows: Record<ClusterActionKind, Row> = {
   order_close: { none: 'bookkeeping: the end of the move has an event' },
   rebalance_advance: { none: 'the instances and the moves of its steps have the events' },
   reboot_advance: { none: 'the drain, the loss and the return of each node have the events' },
+  deployment_advance: { none: 'the outcome of the deployment has the event' },
   takeover_advance: { none: 'its record shows each phase, and its services have the events' },
   database_advance: ({ action }) => {
     const change = action.writes[0]?.record as DatabaseChange | undefined;

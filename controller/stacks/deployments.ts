@@ -1,0 +1,192 @@
+// The leading controller carries out the deployments of all stacks, one step at a time for each (ADR 55).
+// Guarantees: a slow stack delays no other. A step that the records no longer ask for is ended before the next begins.
+// Callers must: call `close`.
+import type { Lead } from '#controller/alerts/alerts.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
+import { firstFormatWithDeployments, type KeptDeployment, statusAfter } from '#model/stacks/deployments.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
+import { takeStep } from '#ops/stacks/carry-out.ts';
+import { mirroredEntries, mirroredEntry, mirroredHistory } from '#ops/store/mirrored-records.ts';
+import type { Person } from '#plan/access/person.ts';
+import { afterFailure, type Backoff, type BackoffRule } from '#plan/core/backoff.ts';
+import { type DeploymentStep, nextStep } from '#plan/stacks/deployment-steps.ts';
+import { convertHistory } from '#plan/stacks/format-3.ts';
+import type { ClusterPorts, Guard, Timer } from '#platform/ports.ts';
+import { repeat } from '#platform/time/periodic.ts';
+import { commitOne, type Write } from '#store/commit.ts';
+import type { Mirror } from '#store/mirror.ts';
+
+export interface DeploymentsOptions extends ClusterPorts {
+  lead(): Lead | undefined;
+  /** Of all the cluster's keys. */
+  mirror: Pick<Mirror, 'entries' | 'get' | 'onChange'>;
+  contextOf(person: Person, signal: AbortSignal): SecretsContext;
+}
+
+/** `subject`: changes with the records on which the work was decided. */
+interface Work {
+  subject: string;
+  run(signal: AbortSignal): Promise<void>;
+}
+
+interface Task {
+  subject: string;
+  stop: AbortController;
+  /** Absent once it has ended. */
+  ended?: Promise<void> | undefined;
+  failures?: Backoff | undefined;
+}
+
+/** Only for a new term, and for retries: a change of a record starts its step at once. */
+const roundMs = 500;
+const stepBackoff: BackoffRule = { firstMs: 250, capMs: 30_000, factor: 2, forgetAfterMs: 600_000 };
+const watchedKinds = ['stack', 'deployment', 'deployment-status'] as const;
+
+export class Deployments {
+  readonly #options: DeploymentsOptions;
+  readonly #timers: Timer[];
+  /** By stack. */
+  readonly #tasks = new Map<string, Task>();
+  #term: object | undefined;
+  #isClosed = false;
+
+  constructor(options: DeploymentsOptions) {
+    const { clock, clusterId, mirror } = options;
+    const prefixes = watchedKinds.map((kind) => prefixOf(clusterId, kind));
+    this.#options = options;
+    this.#timers = [
+      repeat(clock, roundMs, 'deployments', () => this.#round()),
+      mirror.onChange(({ changes }) => {
+        const keys = changes.map(({ key }) => key);
+        if (keys.includes(keyOf(clusterId, 'cluster'))) this.#term = undefined;
+        this.#advanceAll(keys.filter((key) => prefixes.some((prefix) => key.startsWith(prefix))));
+      }),
+    ];
+  }
+
+  /** Ends all work. The next leader continues it. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const timer of this.#timers) timer.cancel();
+    for (const { stop } of this.#tasks.values()) stop.abort();
+    await Promise.all([...this.#tasks.values()].flatMap(({ ended }) => ended ?? []));
+  }
+
+  #round(): void {
+    const { clusterId, mirror } = this.#options;
+    const lead = this.#options.lead();
+    const term = lead?.fence && lead.term;
+    for (const stack of [...this.#tasks.keys()]) this.#advance(stack);
+    if (term === this.#term) return;
+
+    this.#term = term;
+    const stored = watchedKinds.flatMap((kind) => [...mirror.entries(prefixOf(clusterId, kind))]);
+    this.#advanceAll(stored.map(({ key }) => key));
+  }
+
+  #advanceAll(keys: readonly string[]): void {
+    const stacks = new Set(keys.flatMap((key) => parseKey(this.#options.clusterId, key)?.ids['stack'] ?? []));
+    for (const stack of stacks) this.#advance(stack);
+  }
+
+  /** Starts the work that is due for a stack, after its previous work has ended. */
+  #advance(stack: string): void {
+    const { clock, log, random } = this.#options;
+    const fence = this.#isClosed ? undefined : this.#options.lead()?.fence;
+    const work = fence && this.#dueWork(stack, fence);
+    const before = this.#tasks.get(stack);
+    const isSame = work !== undefined && work.subject === before?.subject;
+    if (before?.ended) return isSame ? undefined : before.stop.abort();
+    if (!work) return void this.#tasks.delete(stack);
+    // After a success, the same subject means that the mirror does not have its write yet.
+    if (isSame && (!before.failures || clock.monotonic() < before.failures.retryAt)) return;
+
+    const task: Task = { subject: work.subject, stop: new AbortController() };
+    const retry = (err: unknown): void => {
+      const { class: errorClass, code } = asPhotonError(err);
+      if (!task.stop.signal.aborted && errorClass !== 'conflict')
+        log.warn({ stack, code, err }, 'could not continue a deployment; retrying');
+      task.failures = afterFailure(stepBackoff, isSame ? before.failures : undefined, clock.monotonic(), random.next());
+    };
+    this.#tasks.set(stack, task);
+    task.ended = work
+      .run(task.stop.signal)
+      .catch(retry)
+      .finally(() => {
+        task.stop.abort();
+        task.ended = undefined;
+        this.#advance(stack);
+      });
+  }
+
+  #dueWork(stack: string, fence: Guard): Work | undefined {
+    const { clusterId, mirror } = this.#options;
+    const stored = mirroredEntry(clusterId, mirror, 'stack', stack);
+    // Unknown is not absent.
+    if (!stored && mirror.get(keyOf(clusterId, 'stack', stack))) return undefined;
+
+    const history = mirroredHistory(clusterId, mirror, stack);
+    const step = nextStep(stored?.record, history);
+    if (step) return this.#stepWork(step, history, fence);
+
+    const writes = [...this.#conversion(stack, history), ...this.#orphanedStatuses(stack)];
+    if (writes.length === 0) return undefined;
+    const subject = writes.map(({ expect, key }) => `${key} ${expect}`).join();
+    return { subject, run: () => this.#commit(writes, fence) };
+  }
+
+  #stepWork(step: DeploymentStep, history: readonly KeptDeployment[], fence: Guard): Work {
+    const { clock, clusterId, mirror } = this.#options;
+    const { deployment, type } = step;
+    const key = keyOf(clusterId, 'deployment-status', deployment.stack, String(deployment.number));
+    const modRevision = mirror.get(key)?.modRevision ?? 0;
+
+    const run = async (signal: AbortSignal): Promise<void> => {
+      const context = this.#options.contextOf({ name: deployment.created_by, roles: deployment.roles }, signal);
+      const change = await takeStep(step, { context, history, guards: [fence, { key, modRevision }] });
+      const value = encodeRecord(statusAfter(deployment, change, clock.now()));
+      await this.#commit([{ key, expect: modRevision, value }], fence);
+    };
+    return { subject: `${key} ${deployment.uid} ${modRevision} ${type}`, run };
+  }
+
+  /** Returns the writes that turn a history of format 3 into records, once the upgrade is finished. */
+  #conversion(stack: string, history: readonly KeptDeployment[]): Write[] {
+    const { clusterId, mirror } = this.#options;
+    const stored = mirroredEntry(clusterId, mirror, 'stack', stack);
+    const { format = firstFormatWithDeployments } = mirroredEntry(clusterId, mirror, 'cluster')?.record ?? {};
+    if (!stored?.record.deployments || format < firstFormatWithDeployments) return [];
+
+    const { deployments: _listed, revisions: _revisions, ...record } = stored.record;
+    const services = mirroredEntries(clusterId, mirror, 'service').map((entry) => entry.record);
+    // A deployer who writes such a list again gets no further records.
+    const converted = history.length === 0 ? convertHistory(stored.record, services) : [];
+    const current = converted[0] && { deployment: converted[0].number };
+    const writes = converted.flatMap(({ status, ...deployment }) =>
+      Object.entries({ deployment, 'deployment-status': status }).flatMap(([kind, part]) => {
+        const key = keyOf(clusterId, kind as 'deployment', stack, String(deployment.number));
+        return part ? { key, expect: mirror.get(key)?.modRevision ?? 0, value: encodeRecord(part) } : [];
+      }),
+    );
+    return [...writes, { key: stored.key, expect: stored.modRevision, value: encodeRecord({ ...record, ...current }) }];
+  }
+
+  /** Returns the deletions of the statuses whose deployments were deleted. */
+  #orphanedStatuses(stack: string): Write[] {
+    const { clusterId, mirror } = this.#options;
+    const prefix = prefixOf(clusterId, 'deployment-status', stack);
+    const orphans = [...mirror.entries(prefix)].filter(
+      ({ key }) => !mirror.get(prefixOf(clusterId, 'deployment', stack) + key.slice(prefix.length)),
+    );
+    // A transaction is limited; the next one deletes the rest.
+    return orphans.slice(0, 40).map(({ key, modRevision }) => ({ key, expect: modRevision }));
+  }
+
+  async #commit(writes: readonly Write[], fence: Guard): Promise<void> {
+    const outcome = await commitOne(this.#options.store, { writes }, fence);
+    if (outcome.status === 'failed') throw outcome.error;
+    if (outcome.status !== 'done') throw new PhotonError('conflict', 'a record or the leader has changed');
+  }
+}

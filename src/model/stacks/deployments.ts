@@ -1,0 +1,82 @@
+// The states of a deployment, and its words for users.
+import { age } from '#model/core/duration.ts';
+import type { Deployment, DeploymentStatus } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
+
+type DeploymentState = DeploymentStatus['state'];
+
+/** A deployment with its status, which is absent until a controller has begun it. */
+export type KeptDeployment = Deployment & { status?: DeploymentStatus };
+
+/** The first format that has Deployment records. */
+export const firstFormatWithDeployments = 4;
+
+/** A step that has not ended after this time has failed. */
+export const maxStepMs = 1_800_000;
+
+const outcomes: readonly DeploymentState[] = ['succeeded', 'failed', 'rolled_back', 'superseded', 'cancelled'];
+
+/** Checks whether a deployment has its outcome. */
+export function hasOutcome(status: DeploymentStatus | undefined): boolean {
+  return status !== undefined && outcomes.includes(status.state);
+}
+
+/** Returns the deployments of one stack with their statuses, newest first. */
+export function withStatuses(deployments: readonly Deployment[], statuses: readonly DeploymentStatus[]) {
+  return deployments
+    .map((deployment): KeptDeployment => {
+      const status = statuses.find(({ number, uid }) => number === deployment.number && uid === deployment.uid);
+      // A user may have written a field of this name.
+      const { status: _forged, ...fields }: KeptDeployment = deployment;
+      return { ...fields, ...(status && { status }) };
+    })
+    .sort((a, b) => b.number - a.number);
+}
+
+/** The fields that a step changes. */
+export type StatusChange = Partial<Omit<DeploymentStatus, 'state'>> & { state: DeploymentState };
+
+/** The limit of the schema. */
+const maxTextLength = 1000;
+
+/** Returns the status of a deployment in its next state, without what only the previous state needed. */
+export function statusAfter(
+  { number, stack, status, uid }: Pick<KeptDeployment, 'number' | 'stack' | 'status' | 'uid'>,
+  change: StatusChange,
+  nowMs: number,
+): DeploymentStatus {
+  const since = timestamp(nowMs);
+  const { message: _message, pulls: _pulls, ...kept } = status ?? { stack, number, uid, started_at: since };
+  const next: DeploymentStatus = { ...kept, ...change, since };
+  const cut = (text: string): string => text.slice(0, maxTextLength).toWellFormed();
+
+  if (hasOutcome(next)) delete next.baseline;
+  if (!next.applied) delete next.applied;
+  if (!next.partial) delete next.partial;
+  if (next.message !== undefined) next.message = cut(next.message);
+  if (next.advice !== undefined) next.advice = cut(next.advice);
+  if (next.failure) next.failure = { ...next.failure, message: cut(next.failure.message) };
+  return next;
+}
+
+/** Returns how long a deployment took, in ms; undefined until it has ended. */
+export function durationOf(status: DeploymentStatus | undefined): number | undefined {
+  if (!status || !hasOutcome(status)) return undefined;
+  return Math.max(0, (parseTimestamp(status.since) ?? 0) - (parseTimestamp(status.started_at) ?? 0));
+}
+
+/** Returns the state of a deployment in one or two words, such as `rolled back`. */
+export function stateName(status: DeploymentStatus | undefined): string {
+  if (status?.state === 'succeeded' && status.unverified) return 'unverified';
+  return status?.state.replace('_', ' ') ?? 'queued';
+}
+
+/** Describes the progress or the outcome of a deployment in one line, such as `succeeded in 12s`. */
+export function describeStatus(status: DeploymentStatus | undefined): string {
+  if (!status) return 'waiting for a controller';
+
+  const { failure, message, state } = status;
+  const took = state === 'succeeded' ? ` in ${age(durationOf(status) ?? 0)}` : '';
+  const summary = failure ? `failed: ${failure.message}` : state.replace('_', ' ') + took;
+  return message === undefined ? summary : `${summary}; ${message}`;
+}

@@ -1,0 +1,341 @@
+// The steps in which the controller carries out a deployment. `nextStep` in src/plan chooses them (ADR 55).
+// Guarantees: a step can be repeated at any point, and ends with one write of the status. It writes records only with
+// the roles of the deployment's author, and only while no later step has begun.
+import { updateSettingsOf } from '#model/apps/defaults.ts';
+import { age } from '#model/core/duration.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts';
+import { parseJsonObject } from '#model/core/json.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { type KeptDeployment, maxStepMs, type StatusChange } from '#model/stacks/deployments.ts';
+import { compute } from '#ops/core/context.ts';
+import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import { follow } from '#ops/core/stream.ts';
+import { readValid } from '#ops/store/change.ts';
+import { readEntries, readRecords } from '#ops/store/read.ts';
+import { isDeployer } from '#plan/access/person.ts';
+import { isInternalJob } from '#plan/jobs/one-off.ts';
+import { decideRollback, previousStates } from '#plan/stacks/automatic-rollback.ts';
+import { awaitedOf } from '#plan/stacks/deploy.ts';
+import { policiesIn, servicesIn } from '#plan/stacks/deployment-records.ts';
+import { beginDeployment, type DeploymentStep, isCancelled, type StackRecords } from '#plan/stacks/deployment-steps.ts';
+import { requestsSame, withChange } from '#plan/stacks/drift.ts';
+import type { Guard } from '#platform/ports.ts';
+import { changeStackRecord } from './record.ts';
+import { waitResumed, waitStack } from './wait.ts';
+import { deleteRecordsOf, withoutHolds, writeRecords } from './write-records.ts';
+
+/** What a step needs besides its deployment. */
+export interface StepInput {
+  /** Has the name and the roles of the deployment's author. */
+  context: SecretsContext;
+  /** The deployments of the stack, newest first. */
+  history: readonly KeptDeployment[];
+  /** Hold while this controller leads, and the status is as it was read. */
+  guards: readonly Guard[];
+}
+
+interface Work extends StepInput {
+  deployment: KeptDeployment;
+  status: DeploymentStatus;
+  desired: StackRecords;
+}
+
+/** A leader that comes after the deadline must still see the services before it rolls them back. */
+const minWaitMs = 60_000;
+/** The store limits the guards of a transaction. */
+const maxInstanceGuards = 64;
+
+/** Takes a step, and returns the next state of its deployment. Throws if the step must be repeated. */
+export async function takeStep({ deployment, type }: DeploymentStep, input: StepInput): Promise<StatusChange> {
+  const { context } = input;
+  const { status } = deployment;
+  if (type === 'cancel') return { state: 'cancelled', message: 'the stack was deleted' };
+  if (type === 'supersede')
+    return status?.failure
+      ? rolledBack(input, deployment)
+      : { state: 'superseded', message: 'a later one replaces it' };
+
+  try {
+    const desired = await compute(context, () => recordsOf(deployment));
+    if (type === 'begin' || !status) return await begin(deployment, desired, input);
+    const steps = { rolling_out: rollOut, verifying: verify, paused: awaitUser, rolling_back: rollBack };
+    return await { ...steps, verifying_rollback: verifyRollback }[type]({ ...input, deployment, status, desired });
+  } catch (thrown) {
+    context.signal.throwIfAborted();
+    const error = asPhotonError(thrown);
+    const mayPass = error.class === 'retryable' && remainingMs(context, status?.since ?? deployment.created_at) > 0;
+    if (error.class === 'conflict' || mayPass) throw error;
+    return afterError(type, error.explain());
+  }
+}
+
+function afterError(type: DeploymentStep['type'], problem: string): StatusChange {
+  // The errors are worded for an operation that checks all before its first write.
+  const message = problem.replace('; nothing was written', '');
+  if (type === 'begin') return { state: 'rolling_back', failure: { message } };
+  if (type === 'rolling_back') return { state: 'failed', partial: true, message: `could not roll back: ${message}` };
+  if (type === 'verifying_rollback')
+    return { state: 'rolled_back', message: `could not check the rollback: ${message}` };
+  if (type === 'rolling_out') return { state: 'rolling_back', applied: true, partial: true, failure: { message } };
+  return { state: 'failed', failure: { message } };
+}
+
+function recordsOf({ policies = {}, services }: KeptDeployment): StackRecords {
+  const records = { services: servicesIn(services), policies: policiesIn(policies) };
+  if (records.services.size + records.policies.size === Object.keys(services).length + Object.keys(policies).length)
+    return records;
+  throw new PhotonError('invalid_record', 'the deployment has an invalid service or policy');
+}
+
+function remainingMs({ clock }: SecretsContext, since: string): number {
+  return Math.min(maxStepMs, (parseTimestamp(since) ?? 0) + maxStepMs - clock.now());
+}
+
+async function readServices(context: SecretsContext): Promise<Map<string, Service>> {
+  return new Map((await readRecords(context, 'service')).map((service) => [service.name, service]));
+}
+
+/** Returns a context whose writes fail with `conflict` once the step is outdated, or the stack's record has changed. */
+async function forWrites({ context, deployment, guards }: Work, more: readonly Guard[] = []): Promise<SecretsContext> {
+  const outdated = new PhotonError('conflict', 'a record has changed during this step');
+  const { key, modRevision, record } = await readValid(context, 'stack', [deployment.stack]).catch(
+    (thrown: unknown) => {
+      throw asPhotonError(thrown).class === 'retryable' ? thrown : outdated;
+    },
+  );
+  if (isCancelled(record, deployment)) throw outdated;
+
+  const all = [...guards, ...more, { key, modRevision }];
+  const commit: SecretsContext['audit']['commit'] = async (group, acts) => {
+    const outcome = await context.audit.commit({ ...group, guards: [...(group.guards ?? []), ...all] }, acts);
+    return outcome.status === 'conflict' ? { status: 'failed', error: outdated } : outcome;
+  };
+  return { ...context, audit: { commit, close: () => Promise.resolve() } };
+}
+
+// ---------------------------------------------------------------- forward
+
+/** Notes what the deployment will change. If nodes must pull images first, `prepareDeployments` continues. */
+async function begin(deployment: KeptDeployment, desired: StackRecords, { context, history }: StepInput) {
+  const [services, policies, grants, instances, nodes] = await Promise.all([
+    readServices(context),
+    readRecords(context, 'policy'),
+    readRecords(context, 'grant'),
+    readRecords(context, 'instance'),
+    readRecords(context, 'node'),
+  ]);
+  const byId = new Map(policies.map((policy) => [policy.policy_id, policy]));
+  return compute(context, () =>
+    beginDeployment(deployment, desired, { services, policies: byId, grants, instances, nodes, history }),
+  );
+}
+
+/** Writes the records that differ, and starts the jobs. */
+async function rollOut(work: Work): Promise<StatusChange> {
+  const { deployment, desired, status } = work;
+  const context = await forWrites(work);
+  const stored = await readServices(context);
+  const baseline = servicesIn(status.baseline?.services);
+  const changed = [...desired.services.values()].filter(({ name }) =>
+    Object.hasOwn(status.baseline?.services ?? {}, name),
+  );
+
+  const isWritten = (service: Service): boolean => requestsSame(stored.get(service.name), service);
+  const isAsBefore = ({ name }: Service): boolean => requestsSame(stored.get(name), baseline.get(name));
+  const replaced = changed.find((service) => !isWritten(service) && !isAsBefore(service));
+  if (replaced) {
+    const failure = { message: `a user has changed ${replaced.name} meanwhile` };
+    const hasBegun = changed.some((service) => isWritten(service) && !isAsBefore(service));
+    if (hasBegun) return { state: 'failed', failure, applied: true, partial: true };
+    return { state: 'rolling_back', failure, advice: 'to replace that change, deploy again' };
+  }
+
+  // A service that was scaled during the pulls stays so.
+  const services = changed.map((service) => {
+    const [current, before] = [stored.get(service.name), baseline.get(service.name)];
+    return current && before ? withChange(current, before, service) : service;
+  });
+  const { dropped = [], grants = {}, jobs = [], later_revisions: laterRevisions = false, stack } = deployment;
+  await deleteRecordsOf(context, stack, { services: deployment.replaced });
+  await writeRecords(context, {
+    services,
+    policies: [...desired.policies.values()],
+    jobs: jobs.flatMap((name) => desired.services.get(name) ?? []),
+    consent: { grants, laterRevisions },
+    leaving: dropped,
+  });
+  return { state: 'verifying', applied: true };
+}
+
+/** Waits until the changed services are ready, and then deletes those that the files have dropped. */
+async function verify(work: Work): Promise<StatusChange> {
+  const { context, deployment, status } = work;
+  const { dropped = [], dropped_policies: policies, stack, unused_secrets: secrets } = deployment;
+  const unready = await observe(work, dropped);
+  if (unready) return unready;
+
+  await deleteRecordsOf(await forWrites(work), stack, { services: dropped, policies, secrets });
+  // A renamed service gets its route only now.
+  const unrouted = dropped.length > 0 ? await observe(work, []) : undefined;
+  if (unrouted) return unrouted;
+
+  const statuses = await readEntries(context, 'service-status');
+  const keys = new Set(status.services?.map((name) => keyOf(context.clusterId, 'service-status', name)));
+  if (!statuses.some(({ key, record }) => keys.has(key) && record.rollout?.unverified)) return { state: 'succeeded' };
+  return { state: 'succeeded', unverified: true, message: 'it is unverified, because its route failed before it too' };
+}
+
+/** Returns the next state if the services do not become ready; undefined if they do. */
+async function observe(work: Work, leaving: readonly string[]): Promise<StatusChange | undefined> {
+  const { context, deployment, desired, status } = work;
+  const services = status.services ?? [];
+  const { failure, held } = await awaitServices(work, services, leaving);
+
+  const stored = await readServices(context);
+  const replaced = services.find((name) => !requestsSame(stored.get(name), desired.services.get(name)));
+  if (replaced !== undefined) return { state: 'cancelled', message: `a user has changed or deleted ${replaced}` };
+  if (!failure) return held === undefined ? undefined : { state: 'paused', message: held };
+
+  const { advice, ...cause } = failure;
+  const decision = await readRollback(work);
+  const failed = { failure: cause, ...(advice !== undefined && { advice }) };
+  if ('blockedBy' in decision) return { ...failed, ...staysFailed(deployment, decision) };
+  return { ...failed, state: 'rolling_back', message: 'rolling back' };
+}
+
+async function awaitServices({ context, deployment, status }: Work, services: string[], leaving: readonly string[]) {
+  const timeoutMs = Math.max(minWaitMs, remainingMs(context, status.since));
+  const wait = waitStack(context, { stack: deployment.stack, services, leaving, timeoutMs });
+  const { cause, held, outcome, pending, problem, unfinished: [service] = [] } = await follow(wait, () => undefined);
+  if (outcome === 'interrupted' || cause !== undefined)
+    throw new PhotonError('conflict', 'could not observe the services');
+  if (outcome === 'done') return { held };
+
+  const message = outcome === 'failed' ? problem : `not ready after ${age(maxStepMs)}: ${problem}`;
+  return { failure: { message, advice: pending?.advice, ...(service !== undefined && { service }) } };
+}
+
+/** Waits, without a deadline, until a user has promoted the canaries or resumed the rollout. */
+async function awaitUser({ context, status }: Work): Promise<StatusChange> {
+  const { outcome } = await follow(waitResumed(context, status.services ?? []), () => undefined);
+  if (outcome !== 'done') throw new PhotonError('conflict', 'could not observe the services');
+  return { state: 'verifying' };
+}
+
+// ---------------------------------------------------------------- back
+
+async function readRollback({ context, desired, status }: Work) {
+  const [stored, instances, revisions, runs] = await Promise.all([
+    readServices(context),
+    readEntries(context, 'instance'),
+    readRecords(context, 'revision'),
+    readRecords(context, 'job-run'),
+  ]);
+  const baseline = servicesIn(status.baseline?.services);
+  const facts = { desired: desired.services, baseline, stored, revisions, runs };
+  const decision = decideRollback(status, { ...facts, instances: instances.map(({ record }) => record) });
+  if ('blockedBy' in decision) return decision;
+
+  const kept = instances.filter(({ record }) => decision.keeps.includes(record)).slice(0, maxInstanceGuards);
+  return { baseline, stored, guards: kept.map(({ key, modRevision }) => ({ key, modRevision })) };
+}
+
+function staysFailed({ stack }: KeptDeployment, decision: { blockedBy: string; isForData?: true }): StatusChange {
+  const advice = `deploy a fix. If the previous version can read the data, roll back: photoncloud-ctl stack rollback ${stack}`;
+  const message = `it is not rolled back, because ${decision.blockedBy}`;
+  return { state: 'failed', message, ...(decision.isForData && { advice }) };
+}
+
+/** Restores the records and the settings from before the deployment. */
+async function rollBack(work: Work): Promise<StatusChange> {
+  const { deployment, desired, status } = work;
+  if (!status.applied) {
+    await restoreSettings(work);
+    return { state: 'failed', message: 'nothing was changed' };
+  }
+
+  // The rollout has continued since the decision.
+  const decision = await readRollback(work);
+  if ('blockedBy' in decision) return staysFailed(deployment, decision);
+  const { baseline, guards, stored } = decision;
+  const context = await forWrites(work, guards);
+
+  const services: Service[] = [];
+  for (const before of [...baseline.values()].filter((service) => !isInternalJob(service))) {
+    const [current, deployed] = [stored.get(before.name), desired.services.get(before.name)];
+    const restored = current && deployed ? withChange(current, deployed, before) : (current ?? before);
+    if (current || !deployed) services.push(await withoutHolds(context, restored, current));
+  }
+
+  // The job of a database stands for that database, which stays.
+  const isKept = (name: string | undefined): boolean =>
+    [desired.services.get(name ?? '') ?? []].flat().some(isInternalJob);
+  const createdIn = (texts: Record<string, string> = {}) => Object.keys(texts).filter((name) => texts[name] === '');
+  await deleteRecordsOf(context, deployment.stack, {
+    services: createdIn(status.baseline?.services).filter((name) => !isKept(name)),
+    policies: createdIn(status.baseline?.policies).filter((id) => !isKept(desired.policies.get(id)?.source_service)),
+  });
+  await writeRecords(context, {
+    services,
+    policies: [...policiesIn(status.baseline?.policies).values()],
+    // Other services do not start after a run that has failed.
+    jobs: services.filter((job) => awaitedOf(job) === 'run' && deployment.jobs?.includes(job.name)),
+    consent: { grants: await unrevokedGrants(context, status, stored) },
+  });
+
+  await restoreSettings(work);
+  const names = services.filter((service) => !updateSettingsOf(service).paused).map(({ name }) => name);
+  return { state: 'verifying_rollback', message: 'rolling back', applied: false, partial: false, services: names };
+}
+
+/** Returns the grants of the baseline, except those that an operator has revoked since. */
+async function unrevokedGrants(context: SecretsContext, status: DeploymentStatus, stored: Map<string, Service>) {
+  const granted = new Set((await readRecords(context, 'grant')).map(({ service }) => service));
+  const before = Object.entries(status.baseline?.grants ?? {});
+  return Object.fromEntries(before.filter(([service]) => granted.has(service) || !stored.has(service)));
+}
+
+/** Restores the variables, the domains and the current deployment of the stack, unless it has a later one by now. */
+async function restoreSettings(work: Work): Promise<void> {
+  const { deployment, history } = work;
+  const { number, stack } = deployment;
+  const context = await forWrites(work);
+  const states = previousStates(deployment, history);
+  const previous = states.at(-1);
+  if (!previous || (await readValid(context, 'stack', [stack])).record.deployment !== number) return;
+
+  for (const [name, version] of new Map(states.flatMap(({ secrets = {} }) => Object.entries(secrets))))
+    await withSecrets(context, async (secrets) => {
+      const { value } = await secrets.read({ scope: stack, name }, version);
+      await secrets.put({ scope: stack, name, value });
+    });
+
+  const { backup, overrides, source, variables } = (parseJsonObject(previous.settings) ?? {}) as Partial<Stack>;
+  // A deployer cannot vouch for the values of an operator.
+  const trusted =
+    variables && isDeployer(context.person) ? { version: variables.version, names: variables.names } : variables;
+  await changeStackRecord(context, stack, (record) => ({
+    ...record,
+    deployment: previous.deployment,
+    backup,
+    overrides,
+    variables: record.variables?.version === variables?.version ? record.variables : trusted,
+    // Following a repository is no part of a deployment.
+    source: record.source?.git ? record.source : source,
+  }));
+}
+
+async function verifyRollback(work: Work): Promise<StatusChange> {
+  const { failure } = await awaitServices(work, work.status.services ?? [], []);
+  const outcome = rolledBack(work, work.deployment);
+  return failure
+    ? { ...outcome, message: `${outcome.message}, which is not ready either: ${failure.message}` }
+    : outcome;
+}
+
+function rolledBack({ history }: StepInput, deployment: KeptDeployment): StatusChange {
+  const number = previousStates(deployment, history).at(-1)?.deployment;
+  return { state: 'rolled_back', message: `rolled back${number === undefined ? '' : ` to deployment ${number}`}` };
+}

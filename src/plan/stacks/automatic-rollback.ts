@@ -1,0 +1,115 @@
+// Decides whether a deployment that has failed rolls back, and to what. Pure.
+// Guarantees: never starts an older image on data that a newer one may have used. In doubt, the deployment stays. The
+// target is what was in force when the deployment began, and never something older.
+import { desiredOf } from '#model/apps/defaults.ts';
+import { revisionOf } from '#model/apps/revision.ts';
+import type { DeploymentStatus, JobRun, Service, ServiceInstance, ServiceRevision } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import type { KeptDeployment } from '#model/stacks/deployments.ts';
+import { dataVolumes } from '#model/volumes/mounts.ts';
+import { hasOtherImage, revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
+import { requestedRecordOf } from '#plan/databases/kept-image.ts';
+import { isInternalJob } from '#plan/jobs/one-off.ts';
+import { holdsDatabase } from '#plan/volumes/database-detection.ts';
+import { awaitedOf } from './deploy.ts';
+
+const databaseUrl = /\b(postgres(ql)?|mysql|mariadb|mongodb|sqlserver|mssql|clickhouse|libsql)(\+\w+)?:\/\/|\bjdbc:/i;
+const databaseVariable =
+  /(^|[_.])(DB|DATABASE|DATASOURCE|DSN|POSTGRES(QL)?|MYSQL|MARIADB|MONGO(DB)?)([_.]|$)|^PG[A-Z]/i;
+
+/**
+ * Returns the names of the services with a volume, or with access to a database: one of their stack, or one whose
+ * address their environment may have. Their environment must not be encrypted yet.
+ */
+export function servicesWithData(services: readonly Service[]): string[] {
+  const hasDatabase = services.some(holdsDatabase);
+  const usesData = ({ databases, run }: Service): boolean =>
+    hasDatabase ||
+    databases !== undefined ||
+    dataVolumes(run).length > 0 ||
+    run?.volume_paths !== undefined ||
+    Object.entries(run?.env ?? {}).some(([name, value]) => databaseVariable.test(name) || databaseUrl.test(value)) ||
+    (run?.secrets ?? []).some(({ env, name }) => databaseVariable.test(env ?? name));
+  return services.filter(usesData).map(({ name }) => name);
+}
+
+/** What a deployment has changed, and what the cluster has now. The services are by name. */
+export interface RollbackFacts {
+  desired: ReadonlyMap<string, Service>;
+  baseline: ReadonlyMap<string, Service>;
+  stored: ReadonlyMap<string, Service>;
+  instances: readonly ServiceInstance[];
+  revisions: readonly ServiceRevision[];
+  runs: readonly JobRun[];
+}
+
+/** `keeps`: the old instances whose stop would make the rollback unsafe. */
+export type RollbackDecision = { keeps: ServiceInstance[] } | { blockedBy: string; isForData?: true };
+
+/** Decides whether the records of a failed deployment may be replaced by those of its baseline. */
+export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): RollbackDecision {
+  const { baseline: { has_worked: hasWorked, instances = {}, policies = {}, services = {} } = {} } = status;
+  const changed = Object.keys(services).flatMap((name) => facts.desired.get(name) ?? []);
+  if (!hasWorked) return { blockedBy: 'the stack has not worked before' };
+  if (Object.keys({ ...services, ...policies }).length === 0) return { blockedBy: 'it has changed no service' };
+  const pinned = changed.find(({ update }) => update?.auto_rollback === false);
+  if (pinned) return { blockedBy: `${pinned.name} has turned off automatic rollbacks` };
+
+  const usesData = ({ name }: Service): boolean => status.uses_data?.includes(name) === true;
+  const migration = changed.find((job) => (awaitedOf(job) === 'run' || usesData(job)) && hasMigrated(job, facts));
+  if (migration)
+    return { blockedBy: `the job ${migration.name} has run, and may have changed the data`, isForData: true };
+
+  const keeps: ServiceInstance[] = [];
+  for (const service of changed.filter((one) => one.kind !== 'job' && usesData(one))) {
+    const old = new Set(Object.hasOwn(instances, service.name) ? instances[service.name] : []);
+    const serving = facts.instances.filter((one) => old.has(one.instance_id) && desiredOf(one) === 'running');
+    if (!replacesImage(service, facts)) continue;
+    if (old.size === 0 || serving.length < old.size)
+      return { blockedBy: `the new image of ${service.name} may have changed its data`, isForData: true };
+    keeps.push(...serving);
+  }
+  return { keeps };
+}
+
+/** Checks whether a job has begun a run with a program that it did not have before. */
+function hasMigrated(job: Service, facts: RollbackFacts): boolean {
+  if (job.kind !== 'job' || isInternalJob(job)) return false;
+  const revision = revisionOf(job);
+  if (!facts.runs.some((run) => run.service === job.name && run.revision === revision)) return false;
+
+  const before = facts.baseline.get(job.name);
+  const programOf = ({ run }: Service) => [run?.command, run?.args, run?.volumes];
+  return !before || !sameJson(programOf(before), programOf(job)) || differInImage(before, job, facts);
+}
+
+/** Checks whether a service has got another image than it had, or than the deleted service that had its data. */
+function replacesImage(service: Service, facts: RollbackFacts): boolean {
+  const { baseline, desired, stored } = facts;
+  const before = baseline.get(service.name);
+  if (before) return differInImage(before, service, facts);
+
+  const deleted = [...baseline.values()].filter(({ name }) => !desired.has(name) && !stored.has(name));
+  return deleted.some((predecessor) => differInImage(predecessor, service, facts));
+}
+
+function differInImage(before: Service, after: Service, { revisions }: RollbackFacts): boolean {
+  const recorded = [before, after].map((service) => {
+    const own = revisions.filter((revision) => revision.service === service.name);
+    return requestedRecordOf(service, own);
+  });
+  const specs = [before, after].flatMap((service) => revisionSpecOf(service) ?? []).map((spec) => ({ spec }));
+  // Only both digests together can be compared.
+  return hasOtherImage(...(recorded.includes(undefined) ? specs : recorded.flatMap((one) => one ?? [])));
+}
+
+/**
+ * Returns what the stack had before a deployment, without the deployments that never took effect. `history`: newest
+ * first. Of several, the earliest comes last.
+ */
+export function previousStates(deployment: KeptDeployment, history: readonly KeptDeployment[]) {
+  const states = deployment.previous ? [deployment.previous] : [];
+  for (const { number, previous, status } of history)
+    if (number === states.at(-1)?.deployment && previous && !status?.applied) states.push(previous);
+  return states;
+}

@@ -1,0 +1,122 @@
+// Prepares a deployment: its nodes pull the new images before any service changes. Pure.
+// Guarantees: a node that is not alive blocks no deployment. An order exists only while a deployment waits for it.
+import { sha256Hex } from '#model/core/digest.ts';
+import { abilitiesOf } from '#model/core/drivers.ts';
+import { age } from '#model/core/duration.ts';
+import type {
+  DeploymentPull,
+  DeploymentStatus,
+  Node,
+  Service,
+  ServiceInstance,
+  VolumeOrder,
+} from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { maxStepMs, statusAfter, type StatusChange } from '#model/stacks/deployments.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
+import { planAction, replace } from '#plan/core/cluster/context.ts';
+import { entriesOf } from '#plan/core/cluster/snapshot.ts';
+import { isImageId, pinnedDigestOf } from '#plan/images/reference.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
+import { mayRun } from './built-images.ts';
+
+interface PullFacts {
+  services: ReadonlyMap<string, Service>;
+  /** Those that are to keep running. */
+  instances: readonly ServiceInstance[];
+  nodes: readonly Node[];
+}
+
+/** Returns the pulls that must succeed before these services are written. */
+export function pullsBefore(changed: readonly Service[], facts: PullFacts): DeploymentPull[] {
+  const pulls = changed.flatMap((service) => pullsOf(service, facts));
+  return [...new Map(pulls.map((pull) => [`${pull.image_digest ?? pull.image} ${pull.nodes.join()}`, pull])).values()];
+}
+
+function pullsOf(service: Service, { instances, nodes, services }: PullFacts): DeploymentPull[] {
+  const { name, run } = service;
+  // The operation has sent the images that were built.
+  if (run?.image === undefined || run.build || isImageId(run.image) || !abilitiesOf(run).hasImage) return [];
+  const stored = services.get(name)?.run;
+  if (stored?.image === run.image && stored.pinned_image === run.pinned_image) return [];
+  if (requestedReplicas(service) === 0) return [];
+
+  const digest = pinnedDigestOf(run);
+  const image = {
+    service: name,
+    image: run.image,
+    ...(digest !== undefined && { image_digest: digest }),
+    ...(run.by_deployer && { by_deployer: true }),
+  };
+  const eligible = nodes.filter((node) => mayRun(node, service)).map(({ node_id: id }) => id);
+  const inUse = eligible.filter((id) => instances.some((one) => one.service === name && one.node_id === id));
+  if (inUse.length > 0) return inUse.map((id) => ({ ...image, nodes: [id] }));
+  // Its node is not chosen yet. Unless a registry has confirmed the image, any node can show that it exists.
+  return digest === undefined && eligible.length > 0 ? [{ ...image, nodes: eligible }] : [];
+}
+
+/** Orders the pulls of each deployment that prepares, and ends that state when they have ended. */
+export function prepareDeployments(context: PlanContext): void {
+  const preparing = entriesOf(context.snapshot.tables.deploymentStatuses).filter(
+    ({ record }) => record.state === 'preparing',
+  );
+  for (const entry of preparing.sort((a, b) => (a.key < b.key ? -1 : 1))) prepare(context, entry);
+}
+
+function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
+  const { key, record: status } = entry;
+  const { nowMs } = context.snapshot;
+  const advance = (change: StatusChange): void => {
+    const next = statusAfter({ ...status, status }, change, nowMs);
+    planAction(context, 'deployment_advance', key, 'its pulls have ended', [replace(entry, next)]);
+  };
+  const open = (status.pulls ?? [])
+    .map((pull) => ({ pull, orders: ordersFor(context, status, pull) }))
+    .filter(({ orders }) => orders.length > 0 && !orders.some((order) => order.status?.state === 'done'));
+  const [first] = open;
+  if (!first) return advance({ state: 'rolling_out' });
+
+  const failed = open.find(({ orders }) => orders.every((order) => order.status?.problem !== undefined));
+  const { orders, pull } = failed ?? first;
+  const node = orders.map(({ node_id: id }) => id).join(', ');
+  const retryAt = (parseTimestamp(status.since) ?? 0) + maxStepMs;
+  if (failed || nowMs >= retryAt) {
+    const problem = failed ? orders[0]?.status?.problem : `the pull of ${pull.image} took ${age(maxStepMs)}`;
+    const advice = 'correct the name or the tag of the image, or add a login with photoncloud-ctl registry login';
+    return advance({ state: 'rolling_back', failure: { message: `${pull.service} on ${node}: ${problem}` }, advice });
+  }
+
+  context.blocked.push({ key, ...explain('image_pulling', { node, image: pull.image }), retryAt });
+  const message = `pulling ${pull.image} on ${node}`.slice(0, 1000);
+  if (message !== status.message)
+    planAction(context, 'deployment_advance', key, message, [replace(entry, { ...status, message })]);
+}
+
+/** Returns the orders of a pull on those of its nodes that are alive, and writes the missing ones. */
+function ordersFor(context: PlanContext, status: DeploymentStatus, pull: DeploymentPull): VolumeOrder[] {
+  const { by_deployer: isByDeployer, image, image_digest: digest, service } = pull;
+  const { number, stack, uid } = status;
+  const app = {
+    service,
+    stack,
+    slot: 0,
+    revision: sha256Hex(uid).slice(0, 16),
+    run: { image, ...(isByDeployer && { by_deployer: true }) },
+    ...(digest !== undefined && { image_digest: digest }),
+  };
+
+  // A new leader doubts all nodes at first, which must not let a deployment pass unchecked.
+  const alive = pull.nodes.filter((id) => ['alive', 'doubt'].includes(context.nodes.get(id).health));
+  return alive.map((node) => {
+    const id = `pull-${sha256Hex(`${stack}/${number}/${status.started_at}/${service}/${node}`).slice(0, 16)}`;
+    const stored = context.snapshot.tables.orders.get(node)?.get(id)?.record;
+    const owner = `deployment/${stack}/${number}`;
+    const record: VolumeOrder = stored ?? { node_id: node, order_id: id, owner, task: 'pull', volumes: [], app };
+    const key = context.key('volume-order', node, id);
+    if (!stored) planAction(context, 'pull_advance', key, `${owner} needs ${image}`, [{ key, record, expect: 0 }]);
+    context.pulls.set(id, record);
+    return record;
+  });
+}

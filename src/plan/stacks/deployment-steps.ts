@@ -1,0 +1,127 @@
+// Decides what the controller does next for the deployments of a stack (ADR 55). Pure.
+// Guarantees: decides from the records alone, so another leader continues. A deployment that has begun to write ends
+// its writes before a later one begins. An outcome never changes.
+import { desiredOf } from '#model/apps/defaults.ts';
+import type {
+  DeploymentBaseline,
+  Grant,
+  MTLSPolicy,
+  Node,
+  Service,
+  ServiceInstance,
+  Stack,
+} from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { hasOutcome, type KeptDeployment, type StatusChange } from '#model/stacks/deployments.ts';
+import { encodeRecord } from '#model/validation/validate.ts';
+import { pullsBefore } from './deployment-pulls.ts';
+import { termsDigest } from './deployment-records.ts';
+import { sameService } from './drift.ts';
+
+/** The work on one deployment. Most are named after the state in which the controller does them. */
+export interface DeploymentStep {
+  deployment: KeptDeployment;
+  type:
+    | 'begin'
+    | 'supersede'
+    | 'cancel'
+    | 'rolling_out'
+    | 'verifying'
+    | 'paused'
+    | 'rolling_back'
+    | 'verifying_rollback';
+}
+
+/**
+ * Returns the next step; undefined if there is none, or while nodes pull images. `record`: undefined if the stack is
+ * deleted. `history`: newest first.
+ */
+export function nextStep(record: Stack | undefined, history: readonly KeptDeployment[]): DeploymentStep | undefined {
+  const deployment = history.findLast(({ status }) => !hasOutcome(status));
+  if (!deployment) return undefined;
+  if (isCancelled(record, deployment)) return { deployment, type: 'cancel' };
+
+  const state = deployment.status?.state;
+  if (state === 'rolling_out' || state === 'rolling_back') return { deployment, type: state };
+  if (state === 'verifying_rollback') return { deployment, type: deployment === history[0] ? state : 'supersede' };
+  if (deployment.number !== record?.deployment) return { deployment, type: 'supersede' };
+  if (state === 'verifying' || state === 'paused') return { deployment, type: state };
+  return state === undefined ? { deployment, type: 'begin' } : undefined;
+}
+
+/** Checks whether a user has deleted the stack since this deployment was stored. */
+export function isCancelled(record: Stack | undefined, { number }: KeptDeployment): boolean {
+  return !record || number <= (record.cancelled ?? 0);
+}
+
+/** The records of a deployment, or those that the store has, by name. */
+export interface StackRecords {
+  services: ReadonlyMap<string, Service>;
+  policies: ReadonlyMap<string, MTLSPolicy>;
+}
+
+/** What the cluster has when a deployment begins. */
+export interface BeginFacts extends StackRecords {
+  grants: readonly Grant[];
+  instances: readonly ServiceInstance[];
+  nodes: readonly Node[];
+  /** Newest first. */
+  history: readonly KeptDeployment[];
+}
+
+/** Returns the first status of a deployment: what it changes, what it waits for, and which images it needs first. */
+export function beginDeployment(deployment: KeptDeployment, desired: StackRecords, facts: BeginFacts): StatusChange {
+  const changed = [...desired.services.values()].filter((service) => {
+    const stored = facts.services.get(service.name);
+    return !stored || !sameService(stored, service);
+  });
+  const running = facts.instances.filter((instance) => desiredOf(instance) === 'running' && !instance.job);
+  const withImageVolumes = running.flatMap(({ has_image_volumes: has, service }) => (has ? service : []));
+  const isOwn = (name: string): boolean => desired.services.has(name);
+  const usesData = [...new Set([...(deployment.uses_data ?? []), ...withImageVolumes.filter(isOwn)])];
+
+  // What an earlier deployment has changed counts until it was seen to work.
+  const earlier = facts.history.filter(({ number, status }) => number < deployment.number && status?.applied);
+  const unproven = earlier[0]?.status?.state === 'succeeded' ? [] : (earlier[0]?.status?.services ?? []);
+  const changedNames = changed.map(({ name }) => name);
+  const services = [...new Set([...changedNames, ...(deployment.jobs ?? []), ...unproven])].filter(isOwn);
+
+  const isFirst = ![...facts.services.values()].some(({ stack }) => stack === deployment.stack);
+  const hasWorked =
+    earlier.some(({ status }) => status?.state === 'succeeded') ||
+    running.some(({ service, state }) => state === 'ready' && changedNames.includes(service));
+  const baseline = {
+    ...baselineOf(deployment, changed, desired, facts),
+    instances: instanceIdsOf(running.filter(({ service }) => usesData.includes(service))),
+    ...(hasWorked && !isFirst && { has_worked: true }),
+  };
+
+  const pulls = isFirst ? [] : pullsBefore(changed, { ...facts, instances: running });
+  const common = { services, uses_data: usesData, baseline };
+  return pulls.length > 0 ? { state: 'preparing', pulls, ...common } : { state: 'rolling_out', ...common };
+}
+
+function baselineOf(
+  { dropped = [], dropped_policies: droppedPolicies = [], replaced = [] }: KeptDeployment,
+  changed: readonly Service[],
+  desired: StackRecords,
+  stored: BeginFacts,
+): Omit<DeploymentBaseline, 'instances'> {
+  const deleted = [...replaced, ...dropped].filter((name) => stored.services.has(name));
+  const services = [...changed.map(({ name }) => name), ...deleted];
+  const changedPolicies = [...desired.policies].filter(([id, policy]) => !sameJson(stored.policies.get(id), policy));
+  const policies = [...changedPolicies.map(([id]) => id), ...droppedPolicies.filter((id) => stored.policies.has(id))];
+  const textOf = (record: MTLSPolicy | Service | undefined): string => (record ? encodeRecord(record) : '');
+
+  const grants = stored.grants.filter(({ service }) => services.includes(service));
+  return {
+    services: Object.fromEntries(services.map((name) => [name, textOf(stored.services.get(name))])),
+    policies: Object.fromEntries(policies.map((id) => [id, textOf(stored.policies.get(id))])),
+    grants: Object.fromEntries(grants.map((grant) => [grant.service, termsDigest(grant)])),
+  };
+}
+
+function instanceIdsOf(instances: readonly ServiceInstance[]): Record<string, string[]> {
+  const byService = Map.groupBy(instances, ({ service }) => service);
+  return Object.fromEntries([...byService].map(([service, own]) => [service, own.map(({ instance_id: id }) => id)]));
+}

@@ -1,0 +1,85 @@
+// Drift: what users have changed in the services of a stack since its deployment, as with `scale` or `apply`. Pure.
+// Guarantees: a merge keeps each field that only one side has changed.
+import type { Service } from '#model/core/generated.ts';
+import { isObject, ownField, sameJson } from '#model/core/json.ts';
+import type { KeptDeployment } from '#model/stacks/deployments.ts';
+import { withoutDefaults } from '#model/validation/strip-defaults.ts';
+import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
+import { servicesIn } from './deployment-records.ts';
+import { isRolledOut } from './deployments.ts';
+
+/** Returns `current` with the change from `base` to `next`. If both have changed a field, `next` decides. */
+export function withChange(current: Service, base: Service, next: Service): Service {
+  const merged = mergeValue(current, base, next) as Service;
+  if (!merged.run || merged.run.image === next.run?.image) return merged;
+
+  // A pin belongs to its tag.
+  const { pinned_image: _ofOtherTag, ...run } = merged.run;
+  const pin = current.run?.pinned_image;
+  return { ...merged, run: { ...run, ...(pin !== undefined && { pinned_image: pin }) } };
+}
+
+function mergeValue(current: unknown, base: unknown, next: unknown): unknown {
+  if (sameJson(base, next)) return current;
+  if (!isObject(current) || !isObject(base) || !isObject(next)) return next;
+
+  const names = new Set([current, base, next].flatMap(Object.keys));
+  const fields = [...names].map(
+    (name) => [name, mergeValue(ownField(current, name), ownField(base, name), ownField(next, name))] as const,
+  );
+  return Object.fromEntries(fields.filter(([, value]) => value !== undefined));
+}
+
+/** A service as its files describe it, and as it runs. */
+export interface Drift {
+  converted: Service;
+  running: Service;
+}
+
+/**
+ * Returns the services of a deployment that users have changed, by name. Until it is rolled out, its own records count
+ * as those that run.
+ */
+export function driftOf(deployment: KeptDeployment | undefined, stored: readonly Service[]): Map<string, Drift> {
+  const drift = new Map<string, Drift>();
+  if (!deployment) return drift;
+
+  const conversions = servicesIn(deployment.converted);
+  const storedByName = new Map(stored.map((service) => [service.name, service]));
+  for (const [name, deployed] of servicesIn(deployment.services)) {
+    const converted = conversions.get(name) ?? deployed;
+    const running = isRolledOut(deployment) ? storedByName.get(name) : deployed;
+    if (running && !sameService(converted, running)) drift.set(name, { converted, running });
+  }
+  return drift;
+}
+
+/** Checks whether two records differ at most in defaults that one of them omits. */
+export function sameService(a: Service, b: Service): boolean {
+  return sameJson(withoutDefaults('service', a), withoutDefaults('service', b));
+}
+
+/** The fields of `rollout restart`, `promote` and `undo`. A deployment takes them from the stored record. */
+const keptFields = ['restart', 'promoted', 'returned_to'];
+
+/** Returns the fields that a user has changed, such as `replicas` or `run.image`. */
+export function driftedFields({ converted, running }: Drift): string[] {
+  const [before, after] = [converted, running].map((one) => withoutDefaults('service', one)) as [Service, Service];
+  const ofRun = changedFields(before.run ?? {}, after.run ?? {}).filter((name) => name !== 'by_deployer');
+  const others = changedFields(before, after).filter((name) => name !== 'run' && !keptFields.includes(name));
+  return [...others, ...ofRun.map((name) => `run.${name}`)];
+}
+
+function changedFields(before: object, after: object): string[] {
+  const [had, has] = [new Map(Object.entries(before)), new Map(Object.entries(after))];
+  return [...new Set([...had.keys(), ...has.keys()])].filter((name) => !sameJson(had.get(name), has.get(name)));
+}
+
+/** Checks whether two records request the same revision, and both run or both are stopped. Scaling does not count. */
+export function requestsSame(a: Service | undefined, b: Service | undefined): boolean {
+  const [first, second] = [a, b].map((service) => {
+    const { replicas, revision } = service ? requestIn(service) : {};
+    return service && [revision, replicas === 0];
+  });
+  return sameJson(first, second);
+}

@@ -204,6 +204,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     interfaces.watchHangs?.(named.events),
     named.probes,
     named.context.postStarts,
+    named.context.verifications,
     named.listening,
     named.databases,
     named.drains,

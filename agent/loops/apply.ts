@@ -24,6 +24,7 @@ import type { FilterObserver } from '#agent/network/firewall/observe.ts';
 import type { NodeRanges } from '#agent/network/ranges.ts';
 import type { ImageCleaner } from '#agent/images/image-cleaner.ts';
 import type { Hooks } from '#agent/apps/health/pre-stop-hooks.ts';
+import type { Verifications } from '#agent/apps/health/verifications.ts';
 import type { PostStarts } from '#agent/apps/post-starts.ts';
 import type { NodeIdentity } from '#agent/certificates/node-certificate.ts';
 import type { DatabaseWatch } from '#agent/volumes/database-watch.ts';
@@ -59,6 +60,7 @@ export interface ApplyContext {
   hooks: Hooks;
   keepalived: Keepalived;
   postStarts: PostStarts;
+  verifications: Verifications;
   marks: Marks;
   outputs: TaskOutputs;
   /** Flags of the sidecars that depend on the firewall. */

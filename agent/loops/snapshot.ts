@@ -155,6 +155,7 @@ export class SnapshotMaker {
       ...runsOf(reading.desired),
       outputs: this.#context.outputs.kept(),
       postStarts: this.#context.postStarts.results(),
+      verifications: this.#context.verifications.states(),
       hooks: this.#context.hooks.calls(),
       ...(config.controller && { identity: await this.#context.identity.view(full, check), trust }),
       secrets: { root: interfaces.memory.root, written: await secretFiles.view(full), cached: secretCache.list() },

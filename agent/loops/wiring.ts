@@ -11,6 +11,7 @@ import { RouteErrors } from '#agent/ingress/route-errors.ts';
 import { ListeningPorts } from '#agent/apps/health/listening-ports.ts';
 import { Hooks } from '#agent/apps/health/pre-stop-hooks.ts';
 import { Probes } from '#agent/apps/health/probe-scheduler.ts';
+import { Verifications } from '#agent/apps/health/verifications.ts';
 import { hasJoined, NodeIdentity } from '#agent/certificates/node-certificate.ts';
 import { Revocations } from '#agent/certificates/revocations.ts';
 import { TrustBundle } from '#agent/certificates/trust-bundle.ts';
@@ -214,6 +215,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     hooks: new Hooks({ prober, files, log, path: paths.hooks, onChange: mark }),
     keepalived: new Keepalived({ ...common, config, onChange: () => mark('keepalived') }),
     postStarts: new PostStarts({ ...common, path: paths.postStarts, onChange: mark }),
+    verifications: new Verifications({ clock, prober, onChange: mark }),
     outputs: new TaskOutputs({ ...common, onKept: mark }),
     cleaner: new ImageCleaner({
       interfaces,

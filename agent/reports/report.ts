@@ -7,6 +7,7 @@
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { imageKey } from '#plan/core/node/images-view.ts';
 import { secretVersionsOf } from '#plan/apps/instances/secrets.ts';
+import { verifyResultOf } from '#plan/apps/health/verify.ts';
 import { routedAddressOf } from '#plan/network/addresses/routed-containers.ts';
 import { hasMeshPorts, servedSubset } from '#plan/network/sidecars/sidecars.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -326,6 +327,7 @@ export class Reporter {
       secretVersions: secretVersionsOf(view.snapshot, work),
       copies: view.copies?.get(name),
       databases: databasesToReport(work),
+      verify: verifyResultOf(work, view.snapshot.verifications?.get(name), record),
       routed: routedAddressOf(view.snapshot, work),
       member: servedSubset(view.snapshot.mesh.served, assignment),
       writtenVolumes: view.written?.get(name),

@@ -372,8 +372,8 @@ export interface ProcessStarter {
 
 export type { ProbeTarget } from '#plan/apps/health/probing.ts';
 
-/** `timeoutMs`: there was no response within this time. */
-export type ProbeResult = { ok: true } | { ok: false; reason: string; timeoutMs?: number };
+/** `timeoutMs`: there was no response within this time. `status`: of an HTTP response. */
+export type ProbeResult = { ok: true } | { ok: false; reason: string; status?: number; timeoutMs?: number };
 
 /**
  * Asks apps over the network; each call ends within its target's timeout. After `ended`, no request gets a connection

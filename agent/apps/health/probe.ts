@@ -14,7 +14,7 @@ import { misplacedListener, misplacedOnHost, misplacedProcess } from '#plan/apps
  * `isUnreached`: there was no response, maybe because the app listens elsewhere. `timeoutMs`: there was none within
  * this time.
  */
-type Failure = { ok: false; reason: string; isUnreached?: true; timeoutMs?: number };
+type Failure = { ok: false; reason: string; isUnreached?: true; status?: number; timeoutMs?: number };
 type Answer = { ok: true } | Failure;
 
 const pass: Answer = { ok: true };
@@ -128,7 +128,7 @@ const readBuffer = Buffer.alloc(16_384);
  * agent's time.
  */
 function requestStatus(
-  target: HookTarget,
+  target: HookTarget & Pick<ProbeTarget, 'headers'>,
   method: 'GET' | 'POST',
   userAgent: string,
   ended: AbortSignal | undefined,
@@ -150,7 +150,11 @@ function requestStatus(
     const socket = connectUntil({ addr, port }, ended, { buffer: readBuffer, callback });
     socket.on('error', (error) => done(failureOf(error)));
     socket.on('end', () => done(reset));
-    const fields = `host: ${addr.includes(':') ? `[${addr}]` : addr}:${port}\r\nuser-agent: ${userAgent}\r\nconnection: close\r\n`;
+    const host = `${addr.includes(':') ? `[${addr}]` : addr}:${port}`;
+    const headers = { host, 'user-agent': userAgent, ...target.headers, connection: 'close' };
+    const fields = Object.entries(headers)
+      .map(([name, value]) => `${name}: ${value}\r\n`)
+      .join('');
     socket.write(
       `${method} ${path || '/'} HTTP/1.1\r\n${fields}${method === 'POST' ? 'content-length: 0\r\n' : ''}\r\n`,
       'latin1',
@@ -166,7 +170,7 @@ const probes: Record<ProbeTarget['type'], (target: ProbeTarget, ended?: AbortSig
     if (!answer.ok) return answer;
     return answer.status >= 200 && answer.status <= (target.maxStatus ?? 399)
       ? pass
-      : fail(`GET ${target.path} answered ${answer.status}`);
+      : { ...fail(`GET ${target.path} answered ${answer.status}`), status: answer.status };
   },
   grpc: (target, ended) => timed(target, (_, done) => servesGrpc(target, done, ended)),
 };

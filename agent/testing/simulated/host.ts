@@ -83,6 +83,8 @@ export class SimulatedHost implements SimulatedMachine {
   readonly called: string[] = [];
   /** How an app answers a `pre_stop` call. */
   hook: (instance: string) => { status: number; afterMs: number } = () => ({ status: 200, afterMs: 0 });
+  /** The status with which an app responds to a request for its route. */
+  page: (instance: string) => number = () => 200;
   /**
    * Sidecars that do not notice changed files and ignore some reload requests. `misses`: how many; `serves`: what each
    * still serves, by process.

@@ -39,6 +39,7 @@ export interface SimulatedMachine {
   readonly signals: string[];
   readonly stops: string[];
   readonly called: string[];
+  page: (instance: string) => number;
   hook: (instance: string) => { status: number; afterMs: number };
   deaf: { misses: number; serves: Map<string, Served> } | undefined;
   closed: boolean;

@@ -12,6 +12,9 @@ export function createSimulatedProber(host: SimulatedMachine, life: Life): Probe
           if (!holder) return { ok: false, reason: 'connection refused' } as const;
           const { instance } = holder;
           if (instance === undefined) return { ok: true } as const;
+          const status = target.headers && host.page(instance);
+          if (status !== undefined && status >= 500)
+            return { ok: false, reason: `GET ${target.path} answered ${status}`, status } as const;
           const healthyAt = host.docker.healthyAt(instance) ?? host.processes.healthyAt(instance) ?? 0;
           if (host.unhealthy.has(instance) || host.clock.now() < healthyAt) {
             return {

@@ -85,6 +85,7 @@ export function updateSettingsOf(
     min_ready_s: update.min_ready_s ?? 0,
     deadline_s: update.deadline_s ?? 600,
     auto_rollback: update.auto_rollback ?? false,
+    verify: update.verify ?? true,
     canary: update.canary ?? 0,
     paused: update.paused ?? false,
   };

@@ -85,6 +85,23 @@ export const appReasons = {
     ({ output }) =>
       `read ${output}; check the port of the app, and its health check: healthcheck in a compose file, health in a record`,
   ),
+  verify_pending: row(
+    { problem: 'text?' },
+    ({ problem }) => `the app has not served a request for its route yet${problem === undefined ? '' : `: ${problem}`}`,
+    ({ output }) => `wait; if it stays, read ${output}`,
+  ),
+  /** `after_s`: the start period. */
+  verify_failed: row(
+    { problem: 'text', host: 'text', after_s: 'number' },
+    ({ after_s: afterS, host, problem }) => `the app still fails requests for ${host} after ${afterS} s: ${problem}`,
+    ({ output, replace }) =>
+      `read ${output}; then ${replace}. If the app only starts slowly, give it a health check. To deploy it without this probe, set update: {verify: false} below x-photoncloud`,
+  ),
+  verify_previous: row(
+    { instance: 'text' },
+    ({ instance }) => `the agent checks whether ${instance} serves its route, before that instance stops`,
+    'nothing: the instance is replaced within a minute',
+  ),
   exited: row(
     { exit_code: 'number?' },
     ({ exit_code: code }) =>

@@ -352,6 +352,13 @@ export type ListeningPorts = Port[];
  */
 export type SecretVersions = SecretVersion[];
 /**
+ * The result of the verify probe, while its assignment asks for it. `failing`: its failures do not count yet.
+ *
+ * This interface was referenced by `Records`'s JSON-Schema
+ * via the `definition` "verify_result".
+ */
+export type VerifyResult = 'passed' | 'failing' | 'failed';
+/**
  * The text after `note: `, if the output of its passing health check begins with that, such as the lag of a standby. Observed by the agent, about every 30 seconds.
  *
  * This interface was referenced by `Records`'s JSON-Schema
@@ -1174,6 +1181,36 @@ export interface Assignment {
   image_digest?: string;
   resources?: Resources;
   health: Health;
+  /**
+   * The verify probe: the agent repeats this GET request until the app responds with a status below 500. Present only during a rollout.
+   */
+  verify?: {
+    /**
+     * Path of the request.
+     */
+    path: string;
+    /**
+     * One of its extra ports; absent: the main port.
+     */
+    port?: number;
+    /**
+     * Headers by name, in lower case.
+     */
+    headers: {
+      /**
+       * Printable ASCII.
+       */
+      [k: string]: string;
+    };
+    /**
+     * What a new instance waits for: a pass, or any final result. Absent: the probe does not affect its state.
+     */
+    ready_after?: 'pass' | 'result';
+    /**
+     * Seconds of failures until the probe has failed. Absent while a service that the app may need is starting.
+     */
+    fails_after_s?: number;
+  };
   /**
    * Protocol of the service.
    */
@@ -4057,6 +4094,7 @@ export interface InstanceReport {
    */
   subset?: string;
   secret_versions?: SecretVersions;
+  verify?: VerifyResult;
   health_note?: HealthNote;
   has_image_volumes?: HasImageVolumes;
   copies?: Copies1;
@@ -6652,6 +6690,7 @@ export interface ServiceInstance {
    */
   subset?: string;
   secret_versions?: SecretVersions;
+  verify?: VerifyResult;
   health_note?: HealthNote;
   has_image_volumes?: HasImageVolumes;
   copies?: Copies1;
@@ -6755,6 +6794,10 @@ export interface ServiceRevision {
    * The revision was not ready by its deadline, or its canaries were not promoted.
    */
   failed?: boolean;
+  /**
+   * Its instances must pass the verify probe. Removed when its rollout is complete.
+   */
+  is_unproven?: boolean;
   /**
    * `update.follow` has added the revision, because its tag had moved.
    */
@@ -6987,6 +7030,10 @@ export interface ServiceStatus {
        */
       ready_at?: string;
     };
+    /**
+     * The verify probe is waived, because the previous revision failed it too. In a complete rollout: an instance became ready without passing it.
+     */
+    unverified?: boolean;
     /**
      * Message for the operator.
      */
@@ -7251,6 +7298,10 @@ export interface Service {
      * Whether the service rolls back to the previous revision when the deadline passes.
      */
     auto_rollback?: boolean;
+    /**
+     * For a service of a stack with an HTTP route and the health check `image`, whose image has none: whether an instance of a new revision must respond to a request for its route with a status below 500 before it is ready.
+     */
+    verify?: boolean;
     /**
      * How many instances of a new revision start beside the old ones, at most `replicas`. The rollout then waits for `rollout promote`.
      */

@@ -112,6 +112,7 @@ const owners: {
     subset: 'agent',
     secret_versions: 'agent',
     health_note: 'agent',
+    verify: 'agent',
     has_image_volumes: 'agent',
     written_volumes: 'agent',
     copies: 'agent',

@@ -44,6 +44,7 @@ const observedFields = [
   'ended_at',
   'secret_versions',
   'health_note',
+  'verify',
   'has_image_volumes',
   'written_volumes',
   'copies',

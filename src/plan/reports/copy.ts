@@ -29,6 +29,7 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
     container_port: _port,
     subset: _subset,
     health_note: _note,
+    verify: _verify,
     ...rest
   } = record;
   const routed = seen.container_address !== undefined && port !== undefined && { container_port: port };

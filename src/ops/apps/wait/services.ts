@@ -7,6 +7,7 @@ import { isReplacedInPlace } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type CrashMemory, findCrashLoop, mayNeed, type ServiceRecords } from '#plan/apps/rollouts/crash-loops.ts';
 import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
+import { findFailedVerify } from '#plan/apps/rollouts/failed-verify.ts';
 import type { Mirror } from '#store/mirror.ts';
 import {
   imageChecker,
@@ -66,7 +67,9 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
         withSchedule(clusterId, mirror, service, progressOf(target, observed));
       const imageFailure = checkImage(mirror);
       const withoutImage = missingLogin(clusterId, mirror, service) ?? imageFailure;
-      const failure = progress.state === 'waiting' && (withoutImage ?? unstarted ?? crashLoop(mirror));
+      const failure =
+        progress.state === 'waiting' &&
+        (withoutImage ?? unstarted ?? crashLoop(mirror) ?? failedVerify(clusterId, mirror, service, names));
       if (failure) return failure;
       return progress.state === 'failed' ? progress : routes(mirror, service, progress);
     };
@@ -109,21 +112,9 @@ function crashLoopChecker(
 ): (mirror: Mirror) => Progress | undefined {
   let memory: CrashMemory | undefined;
   return (mirror) => {
-    const recordsOf = ({ modRevision, record }: Entry<Service>): ServiceRecords => {
-      const { instances, status } = observe(clusterId, mirror, record.name);
-      return {
-        service: record,
-        instances,
-        status: status && status.observed_mod_revision >= modRevision ? status : undefined,
-      };
-    };
-    const entry = mirroredEntry(clusterId, mirror, 'service', name);
-    const own = entry && recordsOf(entry);
+    const own = ownRecords(clusterId, mirror, name);
     if (!own?.instances.some(({ restarts }) => restarts)) return undefined;
-    const needed = mirroredEntries(clusterId, mirror, 'service').filter(({ record }) =>
-      mayNeed(own.service, record, changed.has(record.name)),
-    );
-    const found = findCrashLoop(own, needed.map(recordsOf), memory);
+    const found = findCrashLoop(own, neededRecords(clusterId, mirror, own.service, changed), memory);
     ({ memory } = found);
     return (
       found.looping &&
@@ -133,6 +124,45 @@ function crashLoopChecker(
         aboutRollback(own.service.stack, own.status),
       )
     );
+  };
+}
+
+/** Returns the failure of a service whose new revision has failed the verify probe. */
+function failedVerify(
+  clusterId: string,
+  mirror: Mirror,
+  name: string,
+  changed: ReadonlySet<string>,
+): Progress | undefined {
+  const own = ownRecords(clusterId, mirror, name);
+  if (!own?.instances.some(({ verify }) => verify === 'failed')) return undefined;
+  const failed = findFailedVerify(own, neededRecords(clusterId, mirror, own.service, changed));
+  return failed && failedProgressOf(failed, 'not ready', aboutRollback(own.service.stack, own.status));
+}
+
+function ownRecords(clusterId: string, mirror: Mirror, name: string): ServiceRecords | undefined {
+  const entry = mirroredEntry(clusterId, mirror, 'service', name);
+  return entry && recordsOf(clusterId, mirror, entry);
+}
+
+/** Returns the records of the services that an app may need in order to start. */
+function neededRecords(
+  clusterId: string,
+  mirror: Mirror,
+  service: Service,
+  changed: ReadonlySet<string>,
+): ServiceRecords[] {
+  return mirroredEntries(clusterId, mirror, 'service')
+    .filter(({ record }) => mayNeed(service, record, changed.has(record.name)))
+    .map((entry) => recordsOf(clusterId, mirror, entry));
+}
+
+function recordsOf(clusterId: string, mirror: Mirror, { modRevision, record }: Entry<Service>): ServiceRecords {
+  const { instances, status } = observe(clusterId, mirror, record.name);
+  return {
+    service: record,
+    instances,
+    status: status && status.observed_mod_revision >= modRevision ? status : undefined,
   };
 }
 

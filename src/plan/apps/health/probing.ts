@@ -16,6 +16,8 @@ export interface ProbeTarget extends AppEndpoint {
   path: string;
   /** For `http`: the highest status that passes. */
   maxStatus?: number;
+  /** For `http`: further headers, with names in lower case. */
+  headers?: Readonly<Record<string, string>>;
   timeoutMs: number;
   /** Process of the app; absent if it is unknown, or if another program started the app. */
   pid?: number;

@@ -43,6 +43,7 @@ import {
 import { type AddressView, movedAddress } from '#plan/nodes/lost-address.ts';
 import { hookProblem } from '#plan/apps/health/pre-stop.ts';
 import { databaseDueInMs, mainPortDueInMs, settlesInMs } from '#plan/apps/health/ready-without-port.ts';
+import { isAwaitingVerify, whyUnverified } from '#plan/apps/health/verify.ts';
 import { identityKey, identityProblem } from '#plan/certificates/node-certificate.ts';
 import { postStartWait } from './post-start.ts';
 import { endFacts, neverBegan, taskVerdict, type Verdict } from './task.ts';
@@ -109,7 +110,7 @@ export function instanceVerdictOf(
   if (driver) {
     if (!work.unit.known && record.state === 'starting') return notReady(record, waits);
     // Probes of the app do not need the engine.
-    if (!work.unit.known) return work.memory.probe ? verdictOfProbe(snapshot, work, record) : kept;
+    if (!work.unit.known) return work.memory.probe ? verdictOfRunning(snapshot, work, record) : kept;
     const unit = work.unit.value;
     if (!unit || unit.state === 'created') return notReady(record, waits);
     const { crash, halted, restarting } = work.memory;
@@ -128,7 +129,17 @@ export function instanceVerdictOf(
       return unhealthy(work.refusal ?? startFailure(snapshot, work) ?? crash?.reason ?? reasonOf('exited'));
     if (restarting) return unhealthy(restarting.reason);
   } else if (work.refusal) return notReady(record, reasonFields(work.refusal));
-  return verdictOfProbe(snapshot, work, record);
+  return verdictOfRunning(snapshot, work, record);
+}
+
+/** Returns the state that follows from the health check, and then from the verify probe. */
+function verdictOfRunning(snapshot: NodeSnapshot, work: LocalInstance, record: ServiceInstance): Verdict {
+  const verdict = verdictOfProbe(snapshot, work, record);
+  const state = snapshot.verifications?.get(work.name);
+  if (verdict.state !== 'ready' || !isAwaitingVerify(work, state, record)) return verdict;
+
+  const reason = whyUnverified(work, state);
+  return reason?.code === 'verify_failed' ? unhealthy(reason) : notReady(record, reason && reasonFields(reason));
 }
 
 /**
@@ -141,7 +152,7 @@ function whyResting(waits: ReasonFields | undefined): ReasonFields {
     : waits;
 }
 
-/** Checks whether the agent would report an instance as ready now. */
+/** Checks whether the agent would report an instance as ready now, apart from its verify probe. */
 export function isReadyHere(snapshot: NodeSnapshot, work: LocalInstance): boolean {
   const runs = !driverOf(work.assignment) || (work.unit.known && work.unit.value?.state === 'running');
   return runs && !whyHeld(work) && verdictOfProbe(snapshot, work, { state: 'starting' }).state === 'ready';
@@ -289,6 +300,7 @@ export interface InstanceFacts {
   writtenVolumes?: readonly string[] | undefined;
   copies?: CopyIds | undefined;
   databases?: InstanceReport['databases'];
+  verify?: InstanceReport['verify'];
   /** Absent if it is unknown: the last one stays. */
   routed?: RoutedAddress | undefined;
   /** Absent if it is unknown: the last one stays. */
@@ -313,6 +325,8 @@ export function instanceAfter(
   if (unit?.startedAt !== undefined) next.started = true;
   if (facts.secretVersions) next.secret_versions = facts.secretVersions;
   if (unit?.health?.note !== undefined && verdict.state === 'ready') next.health_note = unit.health.note;
+  if (facts.verify) next.verify = facts.verify;
+  else delete next.verify;
   if (facts.copies) next.copies = facts.copies;
   if (facts.databases) next.databases = facts.databases;
   if (facts.hasImageVolumes) next.has_image_volumes = true;

@@ -24,6 +24,7 @@ import {
   waitsForNode,
 } from './start.ts';
 import { isMember, turnToStop, whyMemberEnds } from './members.ts';
+import { previousProbeWait } from './verify.ts';
 
 const actions: Readonly<Record<SlotState, (pass: Pass, slot: Slot) => void>> = {
   surplus: (pass, { occupants }) => {
@@ -144,7 +145,7 @@ function replace(pass: Pass, { number, occupants }: Slot): void {
     return;
   const stopsFirst = mustStopFirst(managed, living);
   const standIn = servingInstanceOf(living);
-  if (stopsFirst && standIn && waitsForImage(pass, number, standIn)) return;
+  if (stopsFirst && standIn && waitsBeforeStop(pass, number, standIn)) return;
   for (const { cause, state, view } of living) {
     // If a new rollout interrupts another one, a slot may have two instances, which use up the surge that their
     // successor needs.
@@ -165,9 +166,13 @@ function replace(pass: Pass, { number, occupants }: Slot): void {
   if (pass.blocked.length > reported) makeRoom(pass, number, living);
 }
 
-/** Checks whether an instance that serves must stay until its node has the new image; if so, records the reason. */
-function waitsForImage({ blocked, managed }: Pass, slot: number, view: InstanceView): boolean {
-  const wait = view.mayServe && mayEnd(view) ? pullWait(managed, view) : undefined;
+/**
+ * Checks whether an instance that serves must stay until its node has the new image, or has probed it; if so, records
+ * the reason.
+ */
+function waitsBeforeStop({ blocked, managed }: Pass, slot: number, view: InstanceView): boolean {
+  if (!view.mayServe || !mayEnd(view)) return false;
+  const wait = pullWait(managed, view) ?? previousProbeWait(managed, view);
   if (wait) blocked.push({ slot, ...wait });
   return wait !== undefined;
 }

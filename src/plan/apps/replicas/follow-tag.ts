@@ -13,6 +13,7 @@ import { isAbandoned, nextPlace, recordedRevisions, revisionsOfSpec } from '#pla
 import { architecturesIn, imageQuestionOf } from '#plan/apps/rollouts/revision-image.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ReportedCondition, ServiceReport } from '#plan/core/cluster/status.ts';
+import { verifiedRouteOf } from '#plan/apps/rollouts/verify-request.ts';
 import type { ManagedService } from './managed-service.ts';
 
 /** After a longer pause, a restore of the backup would lose too much. */
@@ -132,6 +133,7 @@ function updateTo(
     followed: { base, from: decision.revision, ...(backupAt !== undefined && { has_data: true, backup_at: backupAt }) },
     spec: decision.target.spec,
   };
+  if (verifiedRouteOf(tables, service)) record.is_unproven = true;
   const key = context.key('revision', name, revision);
   const guards = [{ key: entry.key, modRevision: entry.modRevision }];
   planAction(context, 'revision_record', key, `its tag names ${digest}`, [{ key, record, expect: 0 }], guards);

@@ -21,6 +21,7 @@ import { classifySlots } from './slots.ts';
 import { hasRoom, type Pass, reportDrain } from './start.ts';
 import { keepUpToDate } from '#plan/apps/services/sync-assignments.ts';
 import { rebuildMember, recordPrimary } from './members.ts';
+import { updateProbes } from './verify.ts';
 
 /** Adds the actions for one service to the plan, and returns its status. */
 export function planManaged(context: PlanContext, entry: Entry<Service>, backUp: BackUpBeforeUpdate): ServiceReport {
@@ -67,5 +68,6 @@ function maintainRecords(
   for (const orphan of orphans.get('restore') ?? []) restoreOrphan(context, orphan);
   deleteEnded(context, parts, (view) => deletedBySuccessor.has(view));
   keepUpToDate(context, entry, parts, decision);
+  updateProbes(managed);
   recordRevisions(managed);
 }

@@ -8,12 +8,13 @@ import { planFollow } from './follow-tag.ts';
 import { storedNodesOf } from './last-nodes.ts';
 import type { ManagedService } from './managed-service.ts';
 import { risksOf } from './risks.ts';
+import { withUnverified } from './verify.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 
 /** Returns the status of the service. Also adds what blocks it, and its timers, to the plan. */
 export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[]): ServiceReport {
   const { adoptions, context, decision, entry, replicas, running } = managed;
-  const { revision, rollout } = decision;
+  const { revision } = decision;
   const ready = running.filter((view) => view.ready);
   const completed = ready.filter(({ record }) => record.state === 'completed').length;
   const nowhere = managed.slotNodes?.size === 0 ? [explain('no_matching_node')] : [];
@@ -41,7 +42,7 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
     ready: ready.length - completed,
     completed,
     updated: ready.filter((view) => view.record.revision === revision).length,
-    rollout,
+    rollout: withUnverified(managed),
     imageDigest:
       imageToRun(context.snapshot.tables.revisions.get(entry.record.name)?.get(revision)?.record) ??
       (images.size === 1 ? [...images.values()][0]?.digest : undefined),

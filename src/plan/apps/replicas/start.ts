@@ -36,6 +36,7 @@ import { expectingCopies } from '#plan/volumes/copies.ts';
 import { type Binding, bindingOf } from './last-nodes.ts';
 import { architecturesOf, drainedByMs, isBound, type ManagedService, requestFor } from './managed-service.ts';
 import { isSeed, memberWait, oldCopyWait, whyMemberAbsent } from './members.ts';
+import { probeOfNew } from './verify.ts';
 
 /** One pass over a managed service. */
 export interface Pass {
@@ -447,6 +448,8 @@ function create(
   };
   const assignment = expectingCopies(context.snapshot.tables, managedAssignment(use, target, instance));
   if (isSeed(managed, slot)) assignment.is_seed = true;
+  const verify = probeOfNew(managed, assignment);
+  if (verify) assignment.verify = verify;
   if (assignment.run?.volumes?.length || context.joinedWith(service.name).length > 0)
     context.sharedVolumes().add(assignment);
   context.disks.add(use.view.id, disksOf(assignment.run, slot));

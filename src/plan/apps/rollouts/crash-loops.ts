@@ -4,6 +4,7 @@
 import { dependenciesOf, desiredOf, healthOf } from '#model/apps/defaults.ts';
 import type { Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { crashBackoff, pauseMs } from '#plan/core/backoff.ts';
+import { failsVerify } from './verify-request.ts';
 
 /** Reasons after which the agent restarts an app. */
 export const crashes: ReadonlySet<string> = new Set(['exited', 'out_of_memory', 'start_failed', 'restarting']);
@@ -75,9 +76,12 @@ export function findCrashLoop(
   return { looping: isHopeless ? loopingIn(own, memory) : undefined, memory };
 }
 
-function isStarting({ instances, service, status }: ServiceRecords, caller: Service): boolean {
+/** Checks whether a service that `caller` may need is still starting. */
+export function isStarting({ instances, service, status }: ServiceRecords, caller: Service): boolean {
   if (!service.run) return false;
   if (!status) return true;
+  // It runs, and may itself wait for the caller.
+  if (instances.some(failsVerify) && instances.every((one) => one.state === 'ready' || failsVerify(one))) return false;
   // What it waits for decides.
   if (instances.length === 0 && status.blocked.some(({ reason }) => reason === 'waiting_for_dependency')) return false;
   if (service.kind === 'job') return instances.length > 0;

@@ -12,21 +12,28 @@ import type { ServiceParts } from '#plan/apps/instances/instance-views.ts';
 import { nextOrder, nextPlace, orderOf } from './requested-revision.ts';
 import type { RevisionImage } from './revision-image.ts';
 import type { RolloutDecision, RolloutState } from './rollout.ts';
+import { verifiedRouteOf } from './verify-request.ts';
 
-/** Updates the order of a revision, whether it failed, and the versions of secrets that change without a rollout. */
+/**
+ * Updates the order of a revision, whether it failed or is proven, and the versions of secrets that change without a
+ * rollout.
+ */
 function updateRevision(
   context: PlanContext,
   recorded: Entry<ServiceRevision>,
-  { order, service, state }: { order: number; service: Service; state: RolloutState['state'] },
+  { order, rollout, service }: { order: number; rollout: RolloutState; service: Service },
 ): void {
+  const { from_revision: previous, state } = rollout;
+  const becomesProven = recorded.record.is_unproven === true && state === 'complete' && previous === undefined;
   const failed = state === 'failed' || state === 'rolled_back';
   const { failed: wasFailed, ...rest } = recorded.record;
   const isRequestedAgain = order > orderOf(rest);
   const run = withVersionsOf(rest.spec.run, service.run);
   const isSameResult = (wasFailed ?? false) === failed;
-  if (!isRequestedAgain && isSameResult && run === rest.spec.run) return;
+  if (!isRequestedAgain && isSameResult && !becomesProven && run === rest.spec.run) return;
   const request = isRequestedAgain && { order, requested_again_at: timestamp(context.snapshot.nowMs) };
   const next: ServiceRevision = { ...rest, ...request, spec: { ...rest.spec, run }, ...(failed && { failed }) };
+  if (becomesProven) delete next.is_unproven;
   // The backup and the previous revision belong to its first rollout.
   if (isRequestedAgain && rest.followed)
     next.followed = { base: rest.followed.base, ...(rest.followed.has_data && { has_data: true }) };
@@ -34,7 +41,8 @@ function updateRevision(
   else if (state === 'rolled_back' && rest.followed?.from !== undefined)
     next.followed = { base: rest.followed.base, from: rest.followed.from };
   const result = failed ? 'its rollout missed the deadline' : 'its rollout starts again';
-  const why = isSameResult ? 'a secret has another version' : result;
+  const change = becomesProven ? 'its rollout is complete' : 'a secret has another version';
+  const why = isSameResult ? change : result;
   planAction(context, 'revision_record', recorded.key, isRequestedAgain ? 'the service asks for it again' : why, [
     replace(recorded, next),
   ]);
@@ -74,11 +82,11 @@ export function recordRevisions(recording: Recording): void {
       ...image,
       spec,
     };
+    if (verifiedRouteOf(context.snapshot.tables, service)) record.is_unproven = true;
     // Its record was deleted by hand.
     if (revision !== base) record.followed = { base, has_data: true };
     planAction(context, 'revision_record', key, 'the service asks for this revision', [{ key, record, expect: 0 }]);
-  } else if (recorded)
-    updateRevision(context, recorded, { order: nextOrder(service, others), service, state: rollout.state });
+  } else if (recorded) updateRevision(context, recorded, { order: nextOrder(service, others), rollout, service });
   markAborted(recording);
   const isUsed = (of: string): boolean =>
     of === revision || of === rollout.from_revision || parts.instances.some((view) => view.record.revision === of);

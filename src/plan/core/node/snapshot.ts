@@ -71,6 +71,16 @@ export interface HookCall {
   problem?: string;
 }
 
+/** What the verify probe of an instance has found. */
+export interface VerifyState {
+  /** Absent until the app has responded. */
+  result?: NonNullable<ServiceInstance['verify']>;
+  /** Why the last request failed. */
+  problem?: string;
+  /** Since when its failures count, monotonic ms. */
+  failingSinceMs?: number;
+}
+
 /** How `run.post_start` of a unit has ended. */
 export interface PostStartResult {
   /** The id of the unit. */
@@ -455,6 +465,8 @@ export interface NodeSnapshot {
   hooks: ReadonlyMap<string, HookCall>;
   /** By instance. */
   postStarts?: ReadonlyMap<string, PostStartResult>;
+  /** By instance. */
+  verifications?: ReadonlyMap<string, VerifyState>;
   /** The node's own certificate; absent if no controller is configured. */
   identity?: IdentityView;
   trust?: TrustView;

@@ -92,6 +92,7 @@ export function rebootProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
 /** What a normal rollout waits for. */
 const rolloutWaits: ReadonlySet<string> = new Set<ReasonCode>([
   'image_pulling',
+  'verify_previous',
   'waiting_for_dependency',
   'waiting_for_drain',
   'ungranted_writer',
@@ -213,6 +214,7 @@ const startWaits: ReadonlySet<string> = new Set<ReasonCode>([
   'join_waits',
   'probe_failed',
   'sidecar_pending',
+  'verify_pending',
   'waiting',
 ]);
 

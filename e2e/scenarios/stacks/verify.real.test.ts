@@ -54,7 +54,7 @@ test('an update whose app responds with 500 fails while the old version serves, 
     return `${status} ${body}`;
   };
   const isUnverified = async () =>
-    ((await readRecord(cluster, 'status/services/shop-web')) as ServiceStatus | undefined)?.rollout?.unverified;
+    (await readRecord<ServiceStatus>(cluster, 'status/services/shop-web'))?.rollout?.unverified;
 
   await succeeds('1', 'right');
   assert.equal(await visit(), '200 1');

@@ -9,7 +9,6 @@ import { sameJson } from '#model/core/json.ts';
 import { oncePer } from '#model/core/once-per.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
-import type { VerifyProbe } from '#plan/apps/health/verify.ts';
 import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { mayNeed } from '#plan/apps/rollouts/crash-loops.ts';
 import { awaitsOthers } from '#plan/apps/rollouts/failed-verify.ts';
@@ -17,6 +16,8 @@ import type { RolloutState } from '#plan/apps/rollouts/rollout.ts';
 import { failsVerify, verifyRequestOf } from '#plan/apps/rollouts/verify-request.ts';
 import { planAction, replace, writtenKeys } from '#plan/core/cluster/context.ts';
 import type { ManagedService } from './managed-service.ts';
+
+type VerifyProbe = NonNullable<Assignment['verify']>;
 
 /** How long the previous revision must fail, so that one error does not waive the probe. */
 const previousFailsAfterS = 5;

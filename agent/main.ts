@@ -332,6 +332,7 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     foreign: drivers.find(({ foreign }) => foreign)?.foreign,
     externalNetworks: drivers.find(({ externalNetworks }) => externalNetworks)?.externalNetworks,
     images: pushed,
+    findOutdated: drivers.find(({ findOutdated }) => findOutdated)?.findOutdated,
     transfers,
     addressesOf: (peers: readonly string[]) => askAddresses(asking, { peers }),
     debug: openDebug(parts, (id) => pushed.isOpenToAll(id)),

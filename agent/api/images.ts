@@ -1,14 +1,16 @@
-// Takes images from people; src/api/image-protocol.ts defines the requests.
+// Takes images from people, as src/api/image-protocol.ts defines it, and reports the instances with an outdated image.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { refuse } from '#api/clients/gate.ts';
 import type { ImageOfStack, PushRequest } from '#api/image-protocol.ts';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
+import type { Driver } from '#agent/core/driver.ts';
 import type { PushedImages } from '#agent/images/pushed-images.ts';
 import { receiveArchive } from './archives.ts';
 
 export interface ImageSource {
   images: Pick<PushedImages, 'keep' | 'receive'>;
+  findOutdated?: Driver['findOutdated'];
   policy: () => NodePolicy;
 }
 
@@ -28,4 +30,14 @@ export async function answerImages(
   if (request.headers.upgrade === undefined)
     return refuse(response, 400, 'invalid_argument', 'a push needs a websocket');
   await images.receive(client.user, asked, (load) => receiveArchive(request, load));
+}
+
+export async function answerOutdated(
+  { findOutdated }: ImageSource,
+  service: string,
+  response: ServerResponse,
+): Promise<void> {
+  const found = (await findOutdated?.(service)) ?? [];
+  response.writeHead(200, { 'content-type': 'application/x-ndjson', connection: 'close' });
+  response.end(`${JSON.stringify({ found })}\n`);
 }

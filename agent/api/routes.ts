@@ -15,6 +15,7 @@ import {
   parseHistoryPath,
   parseLogsPath,
   parseNetworkPath,
+  parseOutdatedPath,
   parseProjectPath,
   parseTraefikPath,
   parseVolumesPath,
@@ -33,7 +34,7 @@ import { answerArchive, type ArchiveSink } from './archives.ts';
 import { answerBuilds, type BuildSource } from './builds.ts';
 import { answerEnforcement, type EnforcementSource } from './enforcement.ts';
 import { answerGit } from './git.ts';
-import { answerImages, type ImageSource } from './images.ts';
+import { answerImages, answerOutdated, type ImageSource } from './images.ts';
 import { answerGone, answerLogs } from './logs.ts';
 import { answerPaths, answerSystem, type MachineSource } from './machine.ts';
 import type { Tunnels } from './tunnels.ts';
@@ -108,6 +109,9 @@ export async function createRoutes(
   );
   route('GET', '/v1/debug/:service/:instance', parseDebugPath, (...given) => options.debug.answer(...given));
   route('GET', '/v1/images/:id', parseImagePath, (...given) => answerImages(options, ...given));
+  route('GET', '/v1/outdated/:service', parseOutdatedPath, (_client, service, _, response) =>
+    answerOutdated(options, service, response),
+  );
   route('GET', '/v1/git/:stack?', parseGitPath, (_client, { stack }, request) => answerGit(options, stack, request));
   route('GET', '/v1/builds/:stack', parseBuildsPath, (_client, stack, request) =>
     answerBuilds(options, stack, request),

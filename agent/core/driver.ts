@@ -134,6 +134,8 @@ export interface Driver {
    */
   openDebug(policy: LocalPolicy, mayUse: MayUseImage): FindDebugTarget;
   readonly pushes?: PushStore;
+  /** Returns the ids of the instances of a service whose tag names another image by now. Throws engine_*. */
+  readonly findOutdated?: (service: string) => Promise<string[]>;
   readonly directories?: VolumeDirectories;
   /** The data and the containers of other programs. All methods throw engine_*. */
   readonly foreign?: {

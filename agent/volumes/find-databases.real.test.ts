@@ -59,6 +59,7 @@ for (const [name, start] of Object.entries(servers))
       string,
     ];
     const { inUse } = await viewOf(start(first));
+    assert.equal(inUse[0]?.version, name === 'PostgreSQL' ? 15 : undefined);
     await shell(`cp -a ${first} ${copy}`);
     assert.deepEqual(
       (await viewOf(start(copy))).inUse.map(({ id, path }) => [id, path]),

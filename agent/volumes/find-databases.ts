@@ -1,6 +1,6 @@
 // Finds the databases that the processes of an app use, and reads their identities from the disk (ADR 51).
-// Guarantees: sees only what the app sees, follows none of its symlinks, and returns no content of a file.
-import { constants } from 'node:fs';
+// Guarantees: sees only what the app sees, follows none of its symlinks, and returns no content of a file but a version.
+import { constants, type Stats } from 'node:fs';
 import { lstat, open, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { FindDatabases, FindStoredDatabases } from '#agent/core/interfaces.ts';
@@ -67,26 +67,38 @@ async function below<T>(root: string, path: string, use: (held: string) => Promi
 
 type Identified = FoundDatabase & { createdMs: number };
 
+/** Reads the beginning of a regular file. */
+function readBeginning(path: string): Promise<{ bytes: Buffer; stats: Stats } | undefined> {
+  return withRegularFile(path, async ({ held, stats }) => {
+    // Otherwise a lease of the app would block one of the agent's few threads for 45 seconds.
+    await using handle = await open(held, constants.O_RDONLY | constants.O_NONBLOCK);
+    const { buffer, bytesRead } = await handle.read(Buffer.alloc(limits.bytes));
+    return { bytes: buffer.subarray(0, bytesRead), stats };
+  });
+}
+
+async function postgresVersionIn(held: string): Promise<number | undefined> {
+  const file = await readBeginning(`${held}/PG_VERSION`);
+  const [, major] = /^([1-9]\d{0,2})(\.\d)?\n?$/.exec(String(file?.bytes)) ?? [];
+  return major === undefined ? undefined : Number(major);
+}
+
 /** Returns the database in the open directory `held`, which the app has at `path`. */
 async function databaseIn(held: string, path: string): Promise<Identified | undefined> {
   for (const { directory, identityIn, kind, name } of identityFiles) {
-    const found = await below(held, directory, (parent) =>
-      withRegularFile(`${parent}/${name}`, async ({ held: file, stats }) => {
-        // Otherwise a lease of the app would block one of the agent's few threads for 45 seconds.
-        await using handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK);
-        const { buffer, bytesRead } = await handle.read(Buffer.alloc(limits.bytes));
-        return { identity: identityIn(buffer.subarray(0, bytesRead), stats.mtimeMs), createdMs: stats.birthtimeMs };
-      }),
-    );
-    if (found?.identity === undefined) continue;
+    const file = await below(held, directory, (parent) => readBeginning(`${parent}/${name}`));
+    const identity = file && identityIn(file.bytes, file.stats.mtimeMs);
+    if (!file || identity === undefined) continue;
 
+    const version = kind === 'postgres' ? await postgresVersionIn(held) : undefined;
     const signs = await Promise.all(standbyFiles.map((file) => lstat(`${held}/${file}`).catch(() => undefined)));
     return {
-      id: `${kind}.${sha256Hex(found.identity).slice(0, 16)}`,
+      id: `${kind}.${sha256Hex(identity).slice(0, 16)}`,
       path,
+      ...(version !== undefined && { version }),
       isStandby: signs.some((stats) => stats !== undefined),
       isInMemory: (await statfs(held)).type === tmpfs,
-      createdMs: found.createdMs,
+      createdMs: file.stats.birthtimeMs,
     };
   }
   return undefined;

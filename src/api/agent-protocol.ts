@@ -9,6 +9,7 @@
 //   GET /v1/usage/history?since&until&step&stack&service&route → 200, the lines of a NodeHistory
 //     (src/plan/explain/usage/history.ts)
 //   GET /v1/usage/{service}/calls → 200, one InstanceCalls as JSON per line (src/plan/explain/usage/error-rates.ts)
+//   GET /v1/outdated/{service} → 200, {found}: the ids of its instances whose tag names another image by now
 //   GET /v1/volumes → 200, a NodeVolume as JSON on each line (src/plan/volumes/report.ts)
 //   DELETE /v1/volumes/{name} → 200, when the volume and its data are deleted
 //   GET /v1/volumes/{name}/{sha256}?bytes=N → a websocket for the files of a new volume: the agent sends
@@ -120,6 +121,15 @@ export function callsPath(service: string): string {
 /** Returns the service in a request for its calls; undefined for any other URL. */
 export function parseCallsPath(text: string): string | undefined {
   return /^\/v1\/usage\/([a-z0-9-]{1,63})\/calls$/.exec(text)?.[1];
+}
+
+export function outdatedPath(service: string): string {
+  return `/v1/outdated/${service}`;
+}
+
+/** Returns the service in a request for its outdated instances; undefined for any other URL. */
+export function parseOutdatedPath(text: string): string | undefined {
+  return /^\/v1\/outdated\/([a-z0-9-]{1,63})$/.exec(text)?.[1];
 }
 
 export const externalNetworksPath = '/v1/external-networks';

@@ -52,6 +52,7 @@ import {
   mostGone,
   logsPath,
   networkPath,
+  outdatedPath,
   projectPath,
   traefikPath,
   relayPath,
@@ -228,6 +229,12 @@ export class ClusterAgents {
   async traefikNetworks(nodeId: string, stack: string, signal: AbortSignal): Promise<string[]> {
     const found = await this.#found(nodeId, traefikPath(stack), signal);
     if (Array.isArray(found)) return found.filter((name) => typeof name === 'string');
+    throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
+  }
+
+  async outdatedInstances(nodeId: string, service: string, signal: AbortSignal): Promise<string[]> {
+    const found = await this.#found(nodeId, outdatedPath(service), signal);
+    if (Array.isArray(found)) return found.filter((id) => typeof id === 'string');
     throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
   }
 

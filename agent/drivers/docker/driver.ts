@@ -49,6 +49,7 @@ export function openDockerDriver({ clock, config, files, log }: Omit<DriverConte
   return {
     engine,
     pushes: engine.images,
+    findOutdated: (service) => engine.images.findOutdated(service),
     directories: engine.volumes,
     foreign: engine.foreign,
     externalNetworks: engine.externalNetworks,

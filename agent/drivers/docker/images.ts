@@ -21,7 +21,7 @@ import {
   registryHostOf,
   repositoryOf,
 } from '#plan/images/reference.ts';
-import { labelNames } from './container-spec.ts';
+import { labelNames, labelsOf } from './container-spec.ts';
 import {
   engineError,
   failedTo,
@@ -183,6 +183,32 @@ export class DockerImages implements ImageStore, PushStore {
     } catch (error) {
       throw engineError(error, 'list the images');
     }
+  }
+
+  /** Returns the ids of the instances of a service that were created from a tag which names another image by now. */
+  async findOutdated(service: string): Promise<string[]> {
+    const { clusterId, unary } = this.#options;
+    const label = [`${labelNames.cluster}=${clusterId}`, `${labelNames.service}=${service}`];
+    const containers = await unary
+      .listContainers({ all: true, filters: { label } })
+      .catch(failedTo('list the containers'));
+
+    const outdated: string[] = [];
+    for (const { Id: id } of containers) {
+      // The list has an id in place of a tag that has moved.
+      const container = await unary
+        .getContainer(id)
+        .inspect()
+        .catch((error: unknown) => {
+          if (statusOf(error) !== 404) throw engineError(error, `inspect container ${id}`);
+        });
+      if (!container || !isTagged(container.Config.Image)) continue;
+      const current = await this.#inspectAs(container.Config.Image);
+      // Some versions of Podman leave out the algorithm.
+      const isSame = current?.Id.replace('sha256:', '') === container.Image.replace('sha256:', '');
+      if (current && !isSame) outdated.push(labelsOf(container.Config.Labels).instance);
+    }
+    return outdated;
   }
 
   /**

@@ -14,6 +14,7 @@ import {
   parseHistoryPath,
   parseLogsPath,
   parseNetworkPath,
+  parseOutdatedPath,
   parseProjectPath,
   parseTraefikPath,
   parseVolumesPath,
@@ -60,7 +61,7 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
     return history.stack
       ? { function: 'usage', stack: history.stack }
       : { function: 'usage', isFiltered: isFiltered && history.stack === undefined };
-  const measured = parseCallsPath(path);
+  const measured = parseCallsPath(path) ?? parseOutdatedPath(path);
   if (measured !== undefined) return { function: 'usage', service: measured };
   if (parseDataPath(path) || path === externalNetworksPath) return { function: 'data' };
   const stack = parseProjectPath(path) ?? parseTraefikPath(path);
@@ -179,6 +180,7 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
     hasProject: (...given) => agents.hasProject(...given),
     externalNetworks: (...given) => agents.externalNetworks(...given),
     traefikNetworks: (...given) => agents.traefikNetworks(...given),
+    outdatedInstances: (...given) => agents.outdatedInstances(...given),
     calls: (...given) => agents.calls(...given),
     system: (...given) => agents.system(...given),
     tryPaths: (...given) => agents.tryPaths(...given),

@@ -113,7 +113,7 @@ export async function deployFrom(
 }
 
 /** Shows the build and the deployment of a commit, and returns the exit code. */
-async function showCommit(
+export async function showCommit(
   context: Context,
   stack: string,
   request: CommitRequest,

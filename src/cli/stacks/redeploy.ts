@@ -16,6 +16,7 @@ import { allowFlag, type GrantFlags } from '#cli/output/host-access.ts';
 import { printText } from '#cli/output/result.ts';
 import { editorOf, runEditor } from '#cli/records/edit.ts';
 import { deploy } from './deployment.ts';
+import { showingRequestedBuild } from './rebuild.ts';
 
 export interface StackHost {
   env: Environment;
@@ -112,12 +113,8 @@ function setVariable(
   setVariables: Record<string, string | null>,
   flags: Flags,
 ): Promise<number> {
-  return deploy(
-    context,
-    stack,
-    (consent) => context.ops.setStackVariables({ stack, setVariables, ...consent }),
-    deployFlags(flags),
-  );
+  const run = (consent: Consent) => context.ops.setStackVariables({ stack, setVariables, ...consent });
+  return showingRequestedBuild(context, stack, flags.wait, () => deploy(context, stack, run, deployFlags(flags)));
 }
 
 async function edit(

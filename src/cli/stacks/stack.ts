@@ -9,7 +9,6 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import { collect, defaultWait, waitFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, laterFlag, withConfirmation } from '#cli/output/host-access.ts';
-import { withLocalDocker } from '#cli/images/local-docker.ts';
 import { printResult, printTable, progressContext } from '#cli/output/result.ts';
 import { printPublished, printStackEvent } from '#cli/output/stack.ts';
 import { type Tone, visible } from '#platform/terminal.ts';
@@ -20,6 +19,7 @@ import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 import { deploy, preview } from './deployment.ts';
 import { addFollowingCommands, deployFrom, gitOptions, printCommitNotes, refuseGitFlags } from './following.ts';
 import { addStackHistory } from './history.ts';
+import { withNeededBuild } from './rebuild.ts';
 import { addStackRedeploy, type StackHost } from './redeploy.ts';
 import { addStackControl } from './stack-control.ts';
 
@@ -92,13 +92,13 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
         const { collectBundle, confirmedVariables } = await import('./compose-bundle.ts');
         const { localDirectories } = await import('./local-directories.ts');
         const directories = localDirectories(env);
-        return withLocalDocker(env, context.signal, async (docker) => {
+        return withNeededBuild(context, env, build, async (docker, withBuild) => {
           const variables = await confirmedVariables(context, flags, env, stack);
           const bundle = await collectBundle(
             flags,
             env,
             stack,
-            build ? (one) => docker.build(one, context.terminal.err) : undefined,
+            withBuild ? (one) => docker.build(one, context.terminal.err) : undefined,
             variables,
           );
           const directory = dirname(resolve(bundle.directory, bundle.names[0] ?? ''));

@@ -11,6 +11,7 @@ const catalog = {
   too_large: 'invalid',
   unsupported: 'invalid',
   unconfirmed: 'invalid',
+  build_needed: 'invalid',
   not_found: 'terminal',
   already_exists: 'conflict',
   conflict: 'conflict',

@@ -1302,6 +1302,10 @@ export interface KnownDatabase {
    */
   revision?: string;
   /**
+   * The major version of PostgreSQL that its files have. Absent for other databases.
+   */
+  version?: number;
+  /**
    * Set if its server has had a Unix socket in a volume or a bind mount.
    */
   socket?: boolean;

@@ -56,6 +56,8 @@ export interface Agents<Channel = unknown> {
   externalNetworks(nodeId: string, signal: AbortSignal): Promise<ExternalNetwork[]>;
   /** Returns the networks of the running Traefiks of other programs. It needs the role `deployer` for the stack. */
   traefikNetworks(nodeId: string, stack: string, signal: AbortSignal): Promise<string[]>;
+  /** Returns the ids of the instances of a service whose tag names another image on their node by now. */
+  outdatedInstances(nodeId: string, service: string, signal: AbortSignal): Promise<string[]>;
   /** Deletes a volume with its data. Throws `not_found` if there is none, and `conflict` if a container uses it. */
   deleteVolume(nodeId: string, name: string, signal: AbortSignal): Promise<void>;
   /** Checks whether a node has a pushed image. It then keeps it as if it was pushed now. */

@@ -56,6 +56,7 @@ import { describePublished } from '#plan/stacks/published.ts';
 import { withStoredPin } from '#plan/stacks/pulls.ts';
 import { type PlannedVariables, setByDeployers } from '#plan/stacks/variables.ts';
 import { registryTagOf } from '#plan/databases/kept-image.ts';
+import { refuseOutdatedBuilds } from './build-arguments.ts';
 import { asDeployment, isService, refuseOthers } from './claim.ts';
 import { selectServices, type StackPart } from './control.ts';
 import { convertRecords } from './convert.ts';
@@ -73,6 +74,7 @@ import type { DryRun, StackEvent } from './events.ts';
 import { checkNamedNodes, findExisting } from './existing.ts';
 import { findAttachments } from './external-networks.ts';
 import { checkLeftData, type LeftFacts } from './left-behind.ts';
+import { withRebuiltImages } from './local-tags.ts';
 import { planPulls, type PullInput } from './pulls.ts';
 import { requestReturn } from './hand-back.ts';
 import {
@@ -87,6 +89,7 @@ import {
 import { type Content, largestPlainContent, recordOrEmpty } from './record.ts';
 import { readStack, type StackRecords } from './records.ts';
 import { refuseSecondWriters } from './second-writers.ts';
+import { refuseUnstartable } from './start-checks.ts';
 import { type Basis, isKept, refuseBeyondStack, remarkSettings, stageVariables } from './stored-input.ts';
 import { warnOfUnreadLabels } from './traefik.ts';
 import { planVariables } from './variables.ts';
@@ -259,6 +262,7 @@ async function* planStack(
   const present = yield* readStack(context, stack);
   const services = recordsIn(present.services);
   const variables = await planVariables(context, read, input.setVariables ?? {}, basis.type !== 'rollback');
+  await refuseOutdatedBuilds(context, input, basis, { read, services, variables: variables.values });
   if (takeOver && bundle.built) throw refusal('a takeover keeps the images of the containers', 'Leave out --build');
   const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
   const known = isPreview ? [] : services;
@@ -316,7 +320,8 @@ async function* planStack(
     otherwise: 'To deploy with the images that the services have, add --keep-images',
   };
   const pulled = old ? await pulls.plan(pulls.manifests) : yield* planPulls(context, pulls);
-  const changes = basis.type === 'rollback' ? await planRollback(context, pulled, basis, supplied) : pulled;
+  const rebuilt = keepImages === true ? pulled : yield* withRebuiltImages(context, pulled, pulls.plan);
+  const changes = basis.type === 'rollback' ? await planRollback(context, rebuilt, basis, supplied) : rebuilt;
   refuseForeign(stack, changes);
   yield* remarkChanges(context, changes, basis);
   const unchosen = changes.filter(
@@ -332,6 +337,7 @@ async function* planStack(
   const dropped = basis.type === 'commit' ? droppedLater(services, desired) : [];
   inactive.push(...dropped.map(({ name }) => name));
   const left = leftoversOf({ services, policies: recordsIn(present.policies) }, desired, { prune: prune === true });
+  await refuseUnstartable(context, changes, converted.services, prune === true ? [...left.services, ...dropped] : []);
   if (basis.type === 'rollback')
     await basis.review?.({
       changes,

@@ -10,6 +10,7 @@ import { isComplete, type Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { parse } from '#ops/write/parsers.ts';
 import { imagesAfter, lastChangeAt, onlyVariablesSince, rollbackTarget } from '#plan/stacks/deployments.ts';
+import { setBuildVariables } from './build-arguments.ts';
 import { refuseChanged, refuseOthers } from './claim.ts';
 import { deployBundle, type DeployInput, diffBundle } from './deploy.ts';
 import { keptDirectories } from './directories.ts';
@@ -154,6 +155,7 @@ export async function* setStackVariables(
   const { services } = yield* readStack(context, stack);
   if (services.length > 0 && read.deployments?.[0]?.version !== undefined) {
     const { content, deployment } = await readContent(context, read);
+    if (yield* setBuildVariables(context, read, content, input)) return [];
     const origin = { type: 'variables', subject: subjectOf(names) } as const;
     const given = { ...input, bundle: content.bundle, basedOn: deployment.number, origin };
     return yield* redeploy(context, content, given, { type: 'edit', seen: {}, changed: [] });

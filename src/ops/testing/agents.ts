@@ -39,6 +39,8 @@ export interface MemoryNode {
   networks?: ExternalNetwork[];
   containers?: ComposeContainer[];
   traefikNetworks?: string[];
+  /** The ids of the instances whose tag names another image. */
+  outdated?: string[];
   system?: OsFacts;
   paths?: (peers: readonly string[]) => PathFacts[];
   lagging?: Enforcer[];
@@ -142,6 +144,10 @@ export class MemoryAgents implements Agents<never> {
 
   async traefikNetworks(nodeId: string): Promise<string[]> {
     return this.#node(nodeId).traefikNetworks ?? [];
+  }
+
+  async outdatedInstances(nodeId: string): Promise<string[]> {
+    return this.#node(nodeId).outdated ?? [];
   }
 
   async deleteVolume(nodeId: string, name: string): Promise<void> {

@@ -140,7 +140,7 @@ function usersOf(path: string, { desired }: PlaceFacts): Service[] {
 export function mayRun(
   { mode, name, placement = {}, replicas = 1, run = {} }: Service,
   node: Node,
-  { nodes, volumes }: PlaceFacts,
+  { nodes, volumes }: Pick<PlaceFacts, 'nodes' | 'volumes'>,
 ): boolean {
   const homes = volumes
     .filter(({ service }) => service === name)

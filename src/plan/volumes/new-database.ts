@@ -74,11 +74,18 @@ const shownPath = (path: string): string => path.replaceAll(/[^\w./-]/g, '?').sl
 /** Returns those of the databases that last: on a disk, and in a volume. */
 function inVolumes(work: Work, databases: readonly FoundDatabase[]): KnownDatabase[] {
   return databases.slice(0, mostDatabases).flatMap((database) => {
-    const { id, isInMemory, isStandby, path } = database;
+    const { id, isInMemory, isStandby, path, version } = database;
     const volume = volumeWith(work, path);
     if (volume === undefined || isInMemory) return [];
     const socket = hasSharedSocket(work, database);
-    return { id, volume, path: shownPath(path), ...(isStandby && { standby: true }), ...(socket && { socket }) };
+    return {
+      id,
+      volume,
+      path: shownPath(path),
+      ...(version !== undefined && { version }),
+      ...(isStandby && { standby: true }),
+      ...(socket && { socket }),
+    };
   });
 }
 

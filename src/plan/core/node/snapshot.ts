@@ -183,6 +183,8 @@ export interface FoundDatabase {
   id: string;
   /** As the app sees it. */
   path: string;
+  /** The major version of its files. Only PostgreSQL records one. */
+  version?: number;
   /** Whether it clones another server, and so takes the identity of that. */
   isStandby: boolean;
   /** Whether it is on a tmpfs, and so ends with its container or its machine. */

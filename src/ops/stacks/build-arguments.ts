@@ -1,0 +1,139 @@
+// Keeps a deployment from succeeding with an image that was built with other `build.args`.
+// Guarantees: the kept content of a deployment has the build arguments of its images, unless it is a rollback or has
+// `keepImages`. So that content is the only record of them. No message has the value of an argument.
+import type { ImageBuild } from '#compose/build.ts';
+import type { ComposeBundle } from '#compose/bundle.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Service, Stack } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { listed } from '#model/core/phrases.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
+import { parse } from '#ops/write/parsers.ts';
+import { imagesWithOtherArguments } from '#plan/stacks/build-arguments.ts';
+import { builtImagesOf } from '#plan/stacks/built-images.ts';
+import type { DryRun } from './events.ts';
+import { changeStackRecord, type Content, readContent, readVariables } from './record.ts';
+import type { Basis } from './stored-input.ts';
+import { planVariables, putVariables } from './variables.ts';
+
+async function buildsOf(
+  context: SecretsContext,
+  stack: string,
+  { bundle, variables }: Pick<Content, 'bundle' | 'variables'>,
+): Promise<ImageBuild[]> {
+  return (await parse(context, 'compose', bundle, { stack, clusterVariables: variables })).builds;
+}
+
+function commandToBuild({ source, stack }: Stack): string {
+  const fromFiles = `photoncloud-ctl stack deploy ${stack} --build`;
+  if (!source?.git) return `${fromFiles}, on the machine with the source files`;
+  const fromGit = `photoncloud-ctl stack resume ${stack}`;
+  return source.git.paused ? `${fromGit}, or from your own files: ${fromFiles}` : fromGit;
+}
+
+/**
+ * Throws `build_needed` if a deployment would keep an image whose build arguments have changed. `variables`: those of
+ * the cluster. `services`: those that the stack has.
+ */
+export async function refuseOutdatedBuilds(
+  context: SecretsContext,
+  { bundle, keepImages }: { bundle: ComposeBundle; keepImages?: boolean },
+  { type }: Basis,
+  { read, services, variables }: { read: Stack; services: readonly Service[]; variables: Record<string, string> },
+): Promise<void> {
+  // A commit is always built, and a rollback is to restore the previous images.
+  if (type !== 'edit' && (type !== 'own' || keepImages === true)) return;
+  const builtNow = type === 'own' ? Object.keys(bundle.built ?? {}) : [];
+  const kept = [...builtImagesOf(services).keys()].filter((image) => !builtNow.includes(image));
+  if (kept.length === 0) return;
+
+  // The files may not have been kept, and a viewer's preview may not read them.
+  const last = await readContent(context, read).catch((thrown: unknown) => {
+    const { code } = asPhotonError(thrown);
+    if (code !== 'not_found' && code !== 'invalid_record' && !code.endsWith('_denied')) throw thrown;
+  });
+  if (!last) return;
+  (await import('#compose/bundle.ts')).checkBundle(bundle);
+  const before = await buildsOf(context, read.stack, last.content);
+  const after = await buildsOf(context, read.stack, { bundle, variables });
+
+  const outdated = imagesWithOtherArguments(before, after).filter((image) => kept.includes(image));
+  if (outdated.length === 0) return;
+  const isEditOfFiles = type === 'edit' && !sameJson(bundle.files, last.content.bundle.files);
+  const first = isEditOfFiles ? `Make this change in ${read.source?.git ? 'the repository' : 'your own files'}. ` : '';
+  throw new PhotonError(
+    'build_needed',
+    `the build arguments of ${listed(outdated)} have changed; nothing was written`,
+    {
+      where: `stack ${read.stack}`,
+      next: `${first}To build and deploy: ${commandToBuild(read)}`,
+    },
+  );
+}
+
+/**
+ * Stores variables that change build arguments, without a deployment of the previous images. A stack that follows a
+ * repository gets a request, for which the controller builds and deploys it. Returns false, and writes nothing, if no
+ * build argument changes. `content`: of the latest deployment.
+ */
+export async function* setBuildVariables(
+  context: SecretsContext,
+  read: Stack,
+  content: Content,
+  { dryRun, setVariables }: { setVariables: Record<string, string | null> } & DryRun,
+): AsyncGenerator<MessageEvent, boolean> {
+  if (Object.keys(content.bundle.built ?? {}).length === 0) return false;
+  const planned = await planVariables(context, read, setVariables, true);
+  const isFollowing = read.source?.git !== undefined && !read.source.git.paused;
+  const outdated = await findOutdated(context, read, content, planned.values, isFollowing);
+  if (outdated.length === 0) return false;
+
+  const images = listed(outdated);
+  if (dryRun) {
+    const how = isFollowing ? 'The cluster would build the latest commit' : `It needs: ${commandToBuild(read)}`;
+    yield { type: 'warning', message: `This changes the build arguments of ${images}. ${how}` };
+    return true;
+  }
+
+  const variables = await putVariables(context, read, planned);
+  const request = context.random.hex(8);
+  await changeStackRecord(context, read.stack, (record) => {
+    if (!sameJson([record.variables, record.source], [read.variables, read.source]))
+      throw new PhotonError('conflict', 'its variables or its source were changed meanwhile; nothing was written', {
+        where: `stack ${read.stack}`,
+        next: 'Run the command again',
+      });
+    const git = record.source?.git;
+    return git && isFollowing
+      ? { ...record, variables, source: { git: { ...git, request } } }
+      : { ...record, variables };
+  });
+  yield isFollowing
+    ? {
+        type: 'note',
+        message: `The build arguments of ${images} change, so the cluster builds the latest commit again`,
+      }
+    : {
+        type: 'warning',
+        message: `The change is stored, but not deployed: ${images} must be built with it. Run: ${commandToBuild(read)}`,
+      };
+  return true;
+}
+
+async function findOutdated(
+  context: SecretsContext,
+  read: Stack,
+  content: Content,
+  variables: Record<string, string>,
+  isFollowing: boolean,
+): Promise<string[]> {
+  const { bundle } = content;
+  const after = await buildsOf(context, read.stack, { bundle, variables });
+  const outdated = imagesWithOtherArguments(await buildsOf(context, read.stack, content), after);
+  if (outdated.length > 0 || !isFollowing) return outdated;
+
+  // A build with the current variables may be under way. The removal of damaged ones must not fail.
+  const current = await readVariables(context, read).catch(() => variables);
+  return imagesWithOtherArguments(await buildsOf(context, read.stack, { bundle, variables: current }), after);
+}

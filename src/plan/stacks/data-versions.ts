@@ -1,0 +1,141 @@
+// Decides whether the image of a database server can open the data that its service has. Pure.
+// Guarantees: refuses only if the version of the data and that of the image are both known.
+import { dependenciesOf } from '#model/apps/defaults.ts';
+import type { KnownDatabase, Run, Service, ServiceInstance, ServiceRevision, Volume } from '#model/core/generated.ts';
+import { isWithin, normalizePath } from '#model/core/path.ts';
+import { dataVolumes, runOfSlot } from '#model/volumes/mounts.ts';
+import { isImageVolume } from '#model/volumes/slot-volumes.ts';
+import { referenceOf, repositoryOf } from '#plan/images/reference.ts';
+import { kindOfImage, parseServerImage, runsDatabase } from '#plan/volumes/database-detection.ts';
+import { anyDatabase } from '#plan/volumes/database-ids.ts';
+
+/** The records of one service. */
+export interface DataFacts {
+  volumes: readonly Volume[];
+  revisions: readonly ServiceRevision[];
+  instances: readonly ServiceInstance[];
+}
+
+type Product = 'PostgreSQL' | 'MariaDB' | 'MySQL' | 'MongoDB';
+
+interface Release {
+  product: Product;
+  /** The parts that decide the format of the data. A tag such as `mariadb:11` has only the first. */
+  version: number[];
+}
+
+/** A lower number in a tag is the version of the user's own image. */
+const oldestPostgres = 9;
+
+function productOf(image: string): Product | undefined {
+  const name = parseServerImage(image)?.name;
+  const kind = kindOfImage({ image });
+  if (name === 'postgres' || name === 'pgvector' || name === 'postgis') return 'PostgreSQL';
+  if (kind === 'mysql') return name === 'mariadb' ? 'MariaDB' : 'MySQL';
+  return kind === 'mongo' ? 'MongoDB' : undefined;
+}
+
+/** Returns the release that the tag of an image names; undefined for `latest`, and for other programs. */
+function releaseOf(image = ''): Release | undefined {
+  const product = productOf(image);
+  const numbers = /^\d+(\.\d+)*/.exec(referenceOf(image).tag)?.[0].split('.').map(Number);
+  const version = parseServerImage(image)?.version ?? numbers;
+  if (!product || !version) return undefined;
+  if (product !== 'PostgreSQL') return { product, version: version.slice(0, 2) };
+  return (version[0] ?? 0) < oldestPostgres ? undefined : { product, version: version.slice(0, 1) };
+}
+
+function canOpen(server: Release, data: Release): boolean {
+  const [major = 0, minor] = server.version;
+  const [dataMajor = 0, dataMinor] = data.version;
+  if (server.product !== data.product) return server.product === 'MariaDB' && data.product === 'MySQL' && dataMajor < 8;
+  if (server.product === 'PostgreSQL') return major === dataMajor;
+  // Its files may still have the format of the previous major version.
+  if (server.product === 'MongoDB') return Math.abs(major - dataMajor) <= 1;
+  if (major !== dataMajor) return major > dataMajor;
+  return minor === undefined || dataMinor === undefined || minor >= dataMinor;
+}
+
+/** Returns the release that has written a database. `lastImage`: the last one that has served it. */
+function releaseOfData({ version }: KnownDatabase, lastImage: string | undefined, image: string): Release | undefined {
+  const tagged = releaseOf(lastImage);
+  if (version === undefined) return tagged;
+  // Then the tags of this repository are not the versions of its server.
+  const isMisleading = tagged && tagged.version[0] !== version && repositoryOf(lastImage ?? '') === repositoryOf(image);
+  return isMisleading ? undefined : { product: 'PostgreSQL', version: [version] };
+}
+
+/** Checks whether a run spec starts on the files of a database. `last`: the run spec that last served it. */
+function opens(run: Run, slot: number, { path = '', volume = '' }: KnownDatabase, last: Run | undefined): boolean {
+  const targetIn = (spec: Run | undefined): string | undefined =>
+    dataVolumes(runOfSlot(spec, slot)).find(({ source }) => source === volume)?.target;
+  const target = targetIn(run);
+  if (target === undefined) {
+    const isReplaced = dataVolumes(run).some((mount) => isWithin(path, normalizePath(mount.target)));
+    return isImageVolume(volume, { run, slot }) && !isReplaced;
+  }
+
+  const directory = run.env?.['PGDATA'];
+  const isBeside = directory !== undefined && normalizePath(directory) !== path && target === targetIn(last);
+  return !isBeside;
+}
+
+/** Checks whether a service waits for another one with this volume, which may convert the data, as pg_upgrade does. */
+function isConvertedFirst(service: Service, { volume }: KnownDatabase, stack: readonly Service[]): boolean {
+  const earlier = stack.filter(({ name }) => dependenciesOf(service).includes(name));
+  return earlier.some(({ run }) => dataVolumes(run).some(({ source }) => source === volume));
+}
+
+/** Returns the latest database in each volume of a slot. Returns none while its files may have been replaced. */
+function databasesOf({ databases = [], is_lost: isLost, slot }: Volume, { instances }: DataFacts): KnownDatabase[] {
+  const isServing = instances.some((instance) => String(instance.slot) === slot && instance.state === 'ready');
+  const known = databases.filter(({ id }) => id !== anyDatabase);
+  if (isLost || (known.length < databases.length && !isServing)) return [];
+  return [...new Map(known.map((database) => [database.volume, database])).values()];
+}
+
+const clients: Record<Product, { dump: string; load: string }> = {
+  PostgreSQL: { dump: 'pg_dump -U USER DATABASE', load: 'psql -U USER -v ON_ERROR_STOP=1 DATABASE' },
+  MariaDB: { dump: 'mariadb-dump -u USER -pPASSWORD DATABASE', load: 'mariadb -u USER -pPASSWORD DATABASE' },
+  MySQL: { dump: 'mysqldump -u USER -pPASSWORD DATABASE', load: 'mysql -u USER -pPASSWORD DATABASE' },
+  MongoDB: { dump: 'mongodump --archive', load: 'mongorestore --archive' },
+};
+
+const describe = ({ product, version }: Release): string => `${product} ${version.join('.')}`;
+
+function adviseOnDump(service: string, image: string, data: Release, server: Release): string {
+  return [
+    `Keep ${describe(data)} for this service, and add a second one with ${image} and a new volume.`,
+    `Dump the data: photoncloud-ctl exec -T ${service} ${clients[data.product].dump} >dump.`,
+    `Import it: photoncloud-ctl exec -T NEW_SERVICE ${clients[server.product].load} <dump.`,
+    'Then point your app at the new service. See docs/guides/database-upgrade.md',
+  ].join(' ');
+}
+
+/**
+ * Returns why a service would not start on its data, and what to do. `service`: with its environment variables in
+ * plaintext. `stack`: all services of its deployment.
+ */
+export function dataVersionRefusal(
+  service: Service,
+  stack: readonly Service[],
+  facts: DataFacts,
+): { message: string; next: string } | undefined {
+  const { name, run = {} } = service;
+  const { image = '' } = run;
+  const server = runsDatabase(run) ? releaseOf(image) : undefined;
+  if (!server) return undefined;
+
+  for (const record of facts.volumes)
+    for (const database of databasesOf(record, facts)) {
+      const last = facts.revisions.find(({ revision }) => revision === database.revision)?.spec.run;
+      const data = releaseOfData(database, last?.image, image);
+      if (!data || canOpen(server, data)) continue;
+      if (!opens(run, Number(record.slot), database, last) || isConvertedFirst(service, database, stack)) continue;
+      return {
+        message: `${image} cannot open the data of ${describe(data)} in the volume ${database.volume} on ${record.node_id}`,
+        next: adviseOnDump(name, image, data, server),
+      };
+    }
+  return undefined;
+}

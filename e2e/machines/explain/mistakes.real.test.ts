@@ -105,7 +105,7 @@ const mistakes: Record<string, Mistake> = {
   yaml: { file: `services:\n  web:\n    image: ${image}\n   expose: [8080]\n`, cause: /^compose\.yaml:4: .*not YAML/s },
   key: { file: web('enviroment: { A: b }'), cause: /did you mean environment/ },
   taken: { file: web('ports: ["8081:8080"]'), cause: /8081\/tcp is in use/ },
-  eighty: { file: web('ports: ["80:8080"]'), cause: /port 80 belongs to .*Caddy/s, mayHeal: true },
+  eighty: { file: web('ports: ["80:8080"]'), cause: /port 80 is in use by the reverse proxy.*routes:/s },
   name: { file: web(route('shop.example.com')), cause: /shop\.example\.com is in use/ },
   privileged: { file: web('privileged: true'), cause: /privileged container.*--allow-host-access/s },
   mount: { file: web('volumes: ["/srv/data:/data"]'), cause: /\/srv\/data.*--allow-host-access/s },

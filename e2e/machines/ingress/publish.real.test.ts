@@ -221,13 +221,14 @@ test('Caddy has port 80 only while a route exists', async () => {
     [serviceOf('routed', { routes: [{ host: 'routed.example' }] }, { image: busyboxImage })],
     '--wait',
   );
-  await deployed(deployer, 'proxy', { web: { command: 'tcp:80', ports: ['80:80'] } });
-  await reasonOf('proxy-web', /port 80 belongs to a program of the cluster: Caddy/);
+  const proxy = { web: { command: 'tcp:80', ports: ['80:80'] } };
+  assert.match((await deploy(deployer, 'proxy', proxy)).stderr, /port 80 is in use by the reverse proxy/);
   assert.equal(await outside.must(`curl -sS -H 'Host: routed.example' http://${ip}/healthz`), 'ok\n');
   await deployer.ctl(['delete', 'service', 'routed']);
   await waitFor(
     'Caddy to close its port',
     async () => !(await cluster.first.must('ss -Hltnp sport = 80')).includes('caddy'),
   );
+  await waitFor('the report of the node', () => deployed(deployer, 'proxy', proxy));
   await answers(outside, `tcp:${ip}:80`, `tcp:80 ${outside.ip}`);
 });

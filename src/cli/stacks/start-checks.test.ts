@@ -6,6 +6,7 @@ import { stackProject } from '#cli/testing/stack-project.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { KnownDatabase, Node } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { volumeAt } from '#model/volumes/slot-volumes.ts';
 import { putAs } from '#ops/testing/context.ts';
 
 const created = '2026-12-01T00:00:00Z';
@@ -96,6 +97,19 @@ test('the version of the files counts before the tags', async (t) => {
 
   const ownTags = await withData(t, 'postgres:2025', { version: 14 });
   await ownTags.accepted(db('postgres:2026'));
+});
+
+test('a service may return to its previous data in another directory of its volume', async (t) => {
+  const { accepted, putDatabases, refused } = await withData(t, 'postgres:14.1', { version: 14 });
+  await putDatabases({ id: 'db.2', volume: 'shop_data', path: `${path}/18`, version: 18 });
+  await accepted(db('postgres:14'));
+  await refused(db('postgres:16'), /data of PostgreSQL 18/);
+});
+
+test('the data in a volume of the image counts, unless a new volume takes its place', async (t) => {
+  const { accepted, refused } = await withData(t, 'postgres:14', { version: 14, volume: volumeAt('shop_db', path) });
+  await refused(db('postgres:17', { volumes: [] }), /cannot open/);
+  await accepted(db('postgres:17', { volumes: [`next:${path}`] }));
 });
 
 test('the recorded version does not count while a restore replaces the files', async (t) => {

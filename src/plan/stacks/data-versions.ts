@@ -71,7 +71,8 @@ function opens(run: Run, slot: number, { path = '', volume = '' }: KnownDatabase
     dataVolumes(runOfSlot(spec, slot)).find(({ source }) => source === volume)?.target;
   const target = targetIn(run);
   if (target === undefined) {
-    const isReplaced = dataVolumes(run).some((mount) => isWithin(path, normalizePath(mount.target)));
+    const added = dataVolumes(run).filter(({ source }) => !dataVolumes(last).some((mount) => mount.source === source));
+    const isReplaced = added.some((mount) => isWithin(path, normalizePath(mount.target)));
     return isImageVolume(volume, { run, slot }) && !isReplaced;
   }
 
@@ -86,12 +87,12 @@ function isConvertedFirst(service: Service, { volume }: KnownDatabase, stack: re
   return earlier.some(({ run }) => dataVolumes(run).some(({ source }) => source === volume));
 }
 
-/** Returns the latest database in each volume of a slot. Returns none while its files may have been replaced. */
+/** Returns the latest database in each directory of a slot. Returns none while its files may have been replaced. */
 function databasesOf({ databases = [], is_lost: isLost, slot }: Volume, { instances }: DataFacts): KnownDatabase[] {
   const isServing = instances.some((instance) => String(instance.slot) === slot && instance.state === 'ready');
   const known = databases.filter(({ id }) => id !== anyDatabase);
   if (isLost || (known.length < databases.length && !isServing)) return [];
-  return [...new Map(known.map((database) => [database.volume, database])).values()];
+  return [...new Map(known.map((database) => [`${database.volume}:${database.path}`, database])).values()];
 }
 
 const clients: Record<Product, { dump: string; load: string }> = {
@@ -126,16 +127,22 @@ export function dataVersionRefusal(
   const server = runsDatabase(run) ? releaseOf(image) : undefined;
   if (!server) return undefined;
 
-  for (const record of facts.volumes)
-    for (const database of databasesOf(record, facts)) {
+  for (const record of facts.volumes) {
+    const found = databasesOf(record, facts).map((database) => {
       const last = facts.revisions.find(({ revision }) => revision === database.revision)?.spec.run;
-      const data = releaseOfData(database, last?.image, image);
-      if (!data || canOpen(server, data)) continue;
+      return { database, last, data: releaseOfData(database, last?.image, image) };
+    });
+    // A volume may have the directories of several versions.
+    const usable = found.flatMap(({ data, database }) => (!data || canOpen(server, data) ? [database.volume] : []));
+
+    for (const { data, database, last } of found.toReversed()) {
+      if (!data || usable.includes(database.volume)) continue;
       if (!opens(run, Number(record.slot), database, last) || isConvertedFirst(service, database, stack)) continue;
       return {
         message: `${image} cannot open the data of ${describe(data)} in the volume ${database.volume} on ${record.node_id}`,
         next: adviseOnDump(name, image, data, server),
       };
     }
+  }
   return undefined;
 }

@@ -49,6 +49,9 @@ import { servicesWithData } from '#plan/stacks/automatic-rollback.ts';
 import { driftedFields, driftOf, sameService, withChange } from '#plan/stacks/drift.ts';
 import type { KeptDeployment } from '#model/stacks/deployments.ts';
 import { listed } from '#model/core/phrases.ts';
+import { refuseOutdatedBuilds } from './build-arguments.ts';
+import { withRebuiltImages } from './local-tags.ts';
+import { refuseUnstartable } from './start-checks.ts';
 import { convertForNodes } from './convert-for-nodes.ts';
 import { withoutHolds } from './write-records.ts';
 
@@ -113,6 +116,7 @@ export async function* planStack(
   const present = yield* readStack(context, stack);
   const services = recordsIn(present.services);
   const variables = await planVariables(context, read, input.setVariables ?? {}, basis.type !== 'rollback');
+  await refuseOutdatedBuilds(context, input, basis, { read, services, variables: variables.values });
   if (takeOver && bundle.built) throw refusal('a takeover keeps the images of the containers', 'Leave out --build');
   const others = (await readRecords(context, 'service')).filter((one) => one.stack !== stack);
   const known = isPreview ? [] : services;
@@ -170,7 +174,8 @@ export async function* planStack(
     otherwise: 'To deploy with the images that the services have, add --keep-images',
   };
   const pulled = old ? await pulls.plan(pulls.manifests) : yield* planPulls(context, pulls);
-  const drifted = yield* withDrift(context, pulled, { basis, current: lineage[0], present: services });
+  const rebuilt = keepImages === true ? pulled : yield* withRebuiltImages(context, pulled, pulls.plan);
+  const drifted = yield* withDrift(context, rebuilt, { basis, current: lineage[0], present: services });
   const changes =
     basis.type === 'rollback'
       ? await Promise.all(drifted.changes.map((change) => asRollback(context, change)))
@@ -188,6 +193,8 @@ export async function* planStack(
     await checkLeftData(context, changes.filter(isService), ofData);
   }
   const deletions = planDeletions(input, { services, policies: recordsIn(present.policies) }, desired, lineage[0]);
+  const { dropped, replaced } = deletions.deleted;
+  await refuseUnstartable(context, changes, converted.services, [...replaced, ...dropped]);
   const takeover = old && takeOver && planTakeover(old, { stack, ...takeOver }, servicesOf(changes));
   const openHosts = openOverrideWarnings(given.overrides, converted.services);
   return {

@@ -17,6 +17,7 @@ import {
   onlyVariablesSince,
   rollbackTarget,
 } from '#plan/stacks/deployments.ts';
+import { setBuildVariables } from './build-arguments.ts';
 import { deployBundle, diffBundle } from './deploy.ts';
 import { keptDirectories } from './directories.ts';
 import type { ChangeEvent, DryRun } from './events.ts';
@@ -176,6 +177,7 @@ export async function* setStackVariables(
   const isDeployed = services.length > 0 || (lineage.length > 0 && !hasOutcome(lineage[0]?.status));
   if (isDeployed && lineage[0]?.version !== undefined) {
     const { content, deployment } = await readContent(context, read);
+    if (yield* setBuildVariables(context, read, content, input)) return [];
     const origin = { type: 'variables', subject: subjectOf(names) } as const;
     const given = { ...input, bundle: content.bundle, basedOn: deployment.number, origin };
     return yield* redeploy(context, content, given, { type: 'edit', seen: {}, changed: [] });

@@ -39,6 +39,7 @@ import { clusterTargetOf, dataPlaces } from '#plan/install/recovery/cluster-back
 import { backupStepsOf, basisIn, startBackups } from '#controller/install/cluster-backups.ts';
 import { createControllerMetrics } from './metrics.ts';
 import { Follower } from './stacks/follower.ts';
+import { Recreator } from './stacks/recreator.ts';
 import { openOwnStore } from './store/connect.ts';
 import { backupArgument, runBackupWorker } from '#controller/store/backup-worker.ts';
 import { whenAborted } from '#platform/promises.ts';
@@ -131,8 +132,10 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const backups = api && backUpDaily(settings, { api, authorities, controller, log, store });
   const ofAlerts = { lead: () => controller.lead(), inspect: () => inspector.state(), send: sendAlert };
   const alerts = new Alerts({ ...ports, ...ofAlerts, clusterId: cluster.cluster_id });
-  const follower =
-    api && new Follower({ ...ports, lead: ofAlerts.lead, contextOf: api.contextOf, clusterId: cluster.cluster_id });
+  const ofStacks = api && { ...ports, lead: ofAlerts.lead, contextOf: api.contextOf, clusterId: cluster.cluster_id };
+  const follower = ofStacks && new Follower(ofStacks);
+  const knownTables = () => (controller.knowsCluster() ? controller.tables : undefined);
+  const recreator = ofStacks && new Recreator({ ...ofStacks, tables: knownTables });
   const copier =
     eventLog &&
     new EventCopier({ ...ports, ...ofAlerts, eventLog, mirror: controller.mirror, clusterId: cluster.cluster_id });
@@ -146,6 +149,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   await kills.close();
   backups?.close();
   await follower?.close();
+  await recreator?.close();
   await alerts.close();
   await api?.close();
   await controller.close();

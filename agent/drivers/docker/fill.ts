@@ -35,7 +35,7 @@ export class VolumeFills {
   }
 
   /**
-   * Fills new volumes from their archives, and ends interrupted fills of them. Throws `process_failed` if an archive is
+   * Fills new volumes from their archives, and ends interrupted fills of them. Throws `files_missing` if an archive is
    * missing.
    */
   async fromArchives(spec: UnitSpec): Promise<void> {
@@ -51,7 +51,7 @@ export class VolumeFills {
         }
         const file = await this.#archives?.find({ volume, sha256 });
         if (file === undefined)
-          throw new PhotonError('process_failed', `this node has not received the files for ${target}`, {
+          throw new PhotonError('files_missing', `this node has not received the files for ${target}`, {
             next: howToSend(sentFor),
           });
         // At a known path, a link or a volume of the image would divert the files.
@@ -218,7 +218,7 @@ async function removeIfPresent(thing: Docker.Container | Docker.Volume): Promise
 
 function howToSend({ slot, stack } = { slot: 'SERVICE/SLOT', stack: 'STACK' }): string {
   const release = `to start with the local files, without the data that the app wrote, first run ${releaseVolumeCommand(slot)}`;
-  return `Beside the compose file, run photoncloud-ctl stack deploy ${stack}. If it says that local changes were not sent: ${release}`;
+  return `The controller sends them, unless they were too large to keep, or an app has written to them. If this lasts, beside the compose file, run photoncloud-ctl stack deploy ${stack}. If it says that local changes were not sent: ${release}`;
 }
 
 function exists(thing: { inspect(): Promise<unknown> }): Promise<boolean> {

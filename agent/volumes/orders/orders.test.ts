@@ -79,6 +79,16 @@ test('a cut link is retried, another error fails the step, and an abort is retri
     await status('a', { step: 'abort', state: 'done' });
   }));
 
+test('a step waits a limited time for the files of a stack', () =>
+  withBed(async (bed) => {
+    const { call, order, status } = await begin(bed);
+    bed.run();
+    await order('a');
+    for (let number = 1; number <= 10; number++)
+      (await call(number)).reject(new PhotonError('files_missing', `attempt ${number}`));
+    await status('a', { state: 'failed', problem: 'attempt 10' });
+  }));
+
 test('the next step, and a later order for the same volume, wait for the end of the running handler', () =>
   withBed(async (bed) => {
     const { call, calls, order, status } = await begin(bed);

@@ -50,6 +50,8 @@ const passing: ReadonlySet<ErrorCode> = new Set([
   'store_unreachable',
   'store_timeout',
 ]);
+/** The controller sends the files of a stack within seconds, if it has them. */
+const maxAttemptsWithoutFiles = 10;
 /** After these steps the planner has no way back. */
 const mustSucceed: ReadonlySet<VolumeOrder['step']> = new Set(['commit', 'abort', 'mark']);
 
@@ -236,6 +238,7 @@ export class Orders implements Part {
         ...(next.problem !== undefined && { problem: next.problem.slice(0, longestProblem).toWellFormed() }),
       });
     };
+    let attemptsWithoutFiles = 0;
     for (let pauseMs = retryMs.first; ; pauseMs = Math.min(2 * pauseMs, retryMs.most)) {
       try {
         const handler = this.#handlers[order.task];
@@ -246,7 +249,8 @@ export class Orders implements Part {
       } catch (thrown) {
         signal.throwIfAborted();
         const error = asPhotonError(thrown);
-        const isRetried = passing.has(error.code) || mustSucceed.has(order.step);
+        const awaitsFiles = error.code === 'files_missing' && ++attemptsWithoutFiles < maxAttemptsWithoutFiles;
+        const isRetried = passing.has(error.code) || awaitsFiles || mustSucceed.has(order.step);
         if (isRetried && progress.problem !== error.explain())
           this.#options.log.warn(
             { order: order.order_id, step: order.step, err: error },

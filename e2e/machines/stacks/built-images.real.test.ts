@@ -79,16 +79,12 @@ test("a name in the builder's /etc/hosts leads to the registry of a base image, 
   assert.equal(await pageOn(builder), '0\n');
 });
 
-test('if all nodes have lost a built image, problems and why name the command that builds it again', async () => {
+test('if all nodes have lost a built image, the controller builds it again', async () => {
   const image = (await readRecord<Service>(cluster, 'services/shop-web'))?.run?.image ?? assert.fail();
   await ctl('stack', 'stop', 'shop', '--wait');
   for (const machine of [one, builder]) await machine.must(`docker rmi --force ${image}`);
   await ctl('stack', 'start', 'shop');
-  for (const command of [['why', 'shop-web'], ['problems']])
-    await waitFor(`the advice of ${command[0]}`, async () =>
-      (await cluster.admin.ctl(command)).stdout.includes('build it again: photoncloud-ctl stack resume shop'),
-    );
-  await ctl('stack', 'resume', 'shop', '--wait');
+  await waitFor('an instance', async () => /^shop-web .*1\/1/m.test(await ctl('stack', 'status', 'shop')));
   assert.equal(await pageOn(builder), '0\n');
 });
 

@@ -7,13 +7,14 @@ import { join } from 'node:path';
 import { count } from '#model/core/count.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import { prefixOf } from '#model/core/keys.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import { type NewBackupTarget, addBackupTarget } from '#ops/backups/targets.ts';
 import { createRun, forEverMs, runRows } from '#ops/jobs/runs.ts';
 import { createMove, moveRows } from '#ops/moves/moves.ts';
 import { changeRecord } from '#ops/store/change.ts';
-import { readSnapshot } from '#ops/store/snapshot.ts';
+import { readSnapshot, tableReader } from '#ops/store/snapshot.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { type Row, type Rows, waitRows } from '#ops/store/wait-rows.ts';
 import { serviceRows } from '#ops/apps/wait/services.ts';
@@ -35,6 +36,7 @@ import {
   whyNotContinued,
   withMissingPaths,
 } from '#plan/install/recovery/total-loss.ts';
+import { rebuildProgress, servicesWithLostImage } from '#plan/stacks/recreation.ts';
 import { lacksOnlyNodes } from '#plan/volumes/replicated.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import { visible } from '#platform/terminal.ts';
@@ -46,6 +48,7 @@ import { confirmRestore } from '#ops/install/restore.ts';
 import { mirroredEntry } from '#ops/store/mirrored-records.ts';
 
 const servicesMs = 600_000;
+const buildsMs = 3_600_000;
 const writesAtOnce = 20;
 
 const snapshotOf = async (context: InstallContext): Promise<ClusterSnapshot> => (await readSnapshot(context)).snapshot;
@@ -105,7 +108,7 @@ export function restoreServices(
     const { tables } = await snapshotOf(context);
     const held = unsavedPaths(tables).filter((path) => tables.meta?.record.restore?.missing?.paths.includes(path));
     await holdMissing(context, successor.nodeId, held);
-    const missing = await restoreData(host, context, successor.nodeId);
+    const missing = await restoreWithImages(host, context, successor.nodeId);
     missing.push(...(await setPasswords(host, context)));
     missing.push(...(await awaitServices(host, context, missing)));
     // Only services on other nodes mount the remaining paths, and no later run would end their holds.
@@ -196,6 +199,41 @@ async function awaitNode(context: InstallContext, nodeId: string): Promise<void>
       (node.entry?.record.last_heartbeat ?? '') > (snapshot.tables.meta?.record.restore?.restored_at ?? '') || undefined
     );
   });
+}
+
+/**
+ * Restores the data, and waits for the images that the controller builds again. The data of their services comes last,
+ * because its restore needs the image, and the git server may be one of the other services.
+ */
+async function restoreWithImages(host: InstallHost, context: InstallContext, nodeId: string): Promise<Shortfall[]> {
+  const unbuilt = servicesWithLostImage((await snapshotOf(context)).tables);
+  const missing = await restoreData(host, context, nodeId);
+  if (unbuilt.length === 0) return missing;
+
+  const stacks = [...new Set(unbuilt.flatMap(({ stack }) => stack ?? []))];
+  context.terminal.out(`building the images of ${count(stacks.length, 'stack')}\n`);
+  const left = await awaitAll(host, context, rebuildRows(context, stacks), buildsMs);
+  const failed = left.map(([{ name }, { text }]) => ({
+    name: `stack ${name}`,
+    services: unbuilt.filter(({ stack }) => stack === name).map((service) => service.name),
+    problem: `its images are lost: ${text}`,
+    advice: `fix the cause, or deploy the latest commit: photoncloud-ctl stack resume ${name}`,
+  }));
+  return [...failed, ...(await restoreData(host, context, nodeId))];
+}
+
+function rebuildRows({ clusterId }: InstallContext, stacks: readonly string[]): Rows {
+  const kinds = ['service', 'service-status', 'node', 'liveness', 'stack', 'stack-status'] as const;
+  const watched = kinds.map((kind) => prefixOf(clusterId, kind));
+  const readTables = tableReader(clusterId, watched);
+  const rows = stacks.map(
+    (stack): Row => ({
+      name: stack,
+      evaluate: (mirror) =>
+        rebuildProgress(readTables(mirror), stack, mirroredEntry(clusterId, mirror, 'stack-status', stack)?.record),
+    }),
+  );
+  return { rows, watched };
 }
 
 async function restoreData(host: InstallHost, context: InstallContext, nodeId: string): Promise<Shortfall[]> {

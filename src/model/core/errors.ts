@@ -32,6 +32,7 @@ const catalog = {
   disk_full: 'retryable',
   mount_missing: 'retryable',
   copy_missing: 'retryable',
+  files_missing: 'retryable',
   process_failed: 'retryable',
   policy_refused: 'terminal',
   filter_failed: 'retryable',

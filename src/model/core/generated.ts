@@ -7606,6 +7606,31 @@ export interface StackStatus {
     is_lasting: boolean;
   };
   /**
+   * Set while the controller cannot replace lost images.
+   */
+  rebuild?: {
+    /**
+     * `source.git.request` of the stack at that time.
+     */
+    request: string;
+    /**
+     * The code of the error.
+     */
+    code: string;
+    /**
+     * What has failed.
+     */
+    message: string;
+    /**
+     * RFC 3339 date and time with zone.
+     */
+    since: string;
+    /**
+     * It needs a user, or has failed for five minutes.
+     */
+    is_lasting: boolean;
+  };
+  /**
    * RFC 3339 date and time with zone.
    */
   webhook_at?: string;

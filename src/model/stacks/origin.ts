@@ -22,7 +22,7 @@ export function describeOrigin({
     edit: `edit of ${subject ?? 'a file'}`,
     variables: `change of ${subject ?? 'environment variables'}`,
     overrides: subject ?? 'change of a domain or a database',
-    pull: 'newer images',
+    pull: subject ?? 'newer images',
     rollback: `rollback to deployment ${to}`,
     commit: `commit ${id}${subject ? `: ${subject}` : ''}`,
     template: `template${template ? ` ${template}` : ''}${id ? ` at ${id}` : ''}`,

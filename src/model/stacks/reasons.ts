@@ -90,6 +90,12 @@ export const stackReasons = {
     (_about, { stack }) =>
       `fix the cause; the controller retries. To change the credentials: photoncloud-ctl stack deploy ${stack} --from URL`,
   ),
+  rebuild_failed: row(
+    { stack: 'text', problem: 'text' },
+    ({ problem }) => `could not replace its lost images: ${problem}`,
+    (_about, { stack }) =>
+      `fix the cause; the controller retries. Or deploy the latest commit now: photoncloud-ctl stack resume ${stack}`,
+  ),
   following_paused: row(
     { stack: 'text', by: 'text', cause: 'text' },
     ({ by, cause }) =>

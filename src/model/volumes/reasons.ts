@@ -210,6 +210,7 @@ export const volumeReasons = {
     ({ path }) => `the disk with ${path} is read-only`,
     'look for disk errors in the log of the kernel (journalctl -k), repair the file system, and mount it writable',
   ),
+  files_missing: failure('wait for the controller to send them; if the stack has not kept them, deploy it again'),
   mount_missing: failure('mount it on the node; the agent then starts the app'),
   pool_unmounted: row(
     { node: 'text', pool: 'text' },

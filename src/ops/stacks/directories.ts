@@ -369,7 +369,10 @@ export async function* sendDirectories(
       const problem = `could not send ${name} to ${node}: ${error.message}`;
       if (isCommit && !isTurnedOff(error) && (await readOne(context, 'liveness', [node])))
         throw new PhotonError('api_unreachable', problem);
-      yield { type: 'warning', message: `${problem}. An instance there waits until you deploy again` };
+      yield {
+        type: 'warning',
+        message: `${problem}. The controller retries if an instance there needs it, unless it is too large to keep`,
+      };
     }
   }
 }

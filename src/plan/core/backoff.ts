@@ -71,7 +71,7 @@ export function isTransientFailure(failure: { code: string; failures: number }):
 }
 
 /** After this many attempts, a start needs a person: 15 to 35 seconds after the first failure. */
-const lastingAfter: Readonly<Record<string, number>> = { image_missing: 4, process_failed: 7 };
+const lastingAfter: Readonly<Record<string, number>> = { files_missing: 7, image_missing: 4, process_failed: 7 };
 
 /**
  * Returns the attempts after which a failure counts as lasting, once it has had them. Later attempts change no report.

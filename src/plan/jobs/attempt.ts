@@ -112,6 +112,7 @@ const startFailures = [
   'unit_broken',
   'mount_missing',
   'copy_missing',
+  'files_missing',
   'driver_off',
   'policy_refused',
   'grant_missing',

@@ -141,7 +141,7 @@ export function sourceAfter(
 /** Explains what keeps a stack from running the latest commit of its ref. */
 export function followingObstacles(stack: string, git: GitSource, status: StackStatus | undefined): ExplainedReason[] {
   const { paused, request } = git;
-  const { failure, poll } = status ?? {};
+  const { failure, poll, rebuild } = status ?? {};
   const attempt = !paused && status?.attempt?.request === request ? status.attempt : undefined;
   const ofCommit = (
     code: 'commit_failed' | 'commit_needs_grant',
@@ -169,6 +169,9 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
       : []),
     ...ofTrouble(poll),
     ...ofTrouble(attempt?.retry),
+    ...(rebuild?.request === request && rebuild.is_lasting
+      ? [{ ...explain('rebuild_failed', { stack, problem: rebuild.message }), since: rebuild.since }]
+      : []),
   ];
 }
 

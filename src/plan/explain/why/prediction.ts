@@ -22,6 +22,7 @@ const failures: readonly ErrorCode[] = [
   'disk_full',
   'mount_missing',
   'copy_missing',
+  'files_missing',
 ];
 
 /**

@@ -56,7 +56,7 @@ export function restoreSteps(tables: ClusterTables, states: readonly NodeState[]
     },
     {
       // A wait for the deployment would not end before the next step.
-      text: `If images were lost with node/${lostId}, build them again. Continue once stack status shows that the build has ended`,
+      text: `If images were lost with node/${lostId}, the controller builds those of commits. If problems shows rebuild_failed, or a stack has no repository, build them yourself. Continue once stack status shows that the build has ended`,
       commands: stacks.map(rebuildCommand),
     },
     { text: restoreText, commands: restores(slots.filter((slot) => !early.includes(slot))) },

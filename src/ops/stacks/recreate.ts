@@ -1,0 +1,116 @@
+// Recreates lost files and built images of a stack from the inputs of its current deployment, for the controller.
+// Guarantees: sends only archives that have the hash in a service's record. Builds only the commit that is deployed,
+// and replaces only the images that are lost.
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import type { Deployment, Stack } from '#model/core/generated.ts';
+import { withAgents } from '#ops/core/agents.ts';
+import { follow } from '#ops/core/stream.ts';
+import { originOfFiles } from '#plan/stacks/deployments.ts';
+import type { MissingFiles } from '#plan/stacks/recreation.ts';
+import { buildProject } from './build.ts';
+import { readCommit, remoteOf } from './commit.ts';
+import { deployBundle } from './deploy.ts';
+import { keptDirectories, type LocalDirectories, type StackContext, withArchives } from './directories.ts';
+import { type Content, readContent, readVariables, recordOrEmpty } from './record.ts';
+import { openRepository } from './repository.ts';
+
+/** Opens the repository with the files of a deployment; undefined unless they are those of a commit. */
+async function openCommit(context: StackContext, record: Stack, deployment: Deployment) {
+  const { commit, type } = originOfFiles(record.deployments ?? [], deployment);
+  const { source: { git } = {}, stack } = record;
+  if (!git || type !== 'commit' || commit === undefined) return undefined;
+
+  const remote = await remoteOf(context, stack, git);
+  return { commit, git, remote, repository: await openRepository(context, { stack, remote }) };
+}
+
+/**
+ * Sends files to a node, from the kept content or else from the deployed commit. It tries all of them, and then throws
+ * the first error: `not_found` if neither has them, and as `Repository` and `sendArchive`.
+ */
+export async function resendFiles(context: StackContext, { archives, node, stack }: MissingFiles): Promise<void> {
+  const record = await recordOrEmpty(context, stack);
+  const { content, deployment } = await readContent(context, record);
+  const kept = withArchives(keptDirectories(content.directories), content.bundle);
+
+  /** Returns false if these directories have other files, or none. */
+  async function sendFrom(directories: LocalDirectories, volume: string, path: string): Promise<boolean> {
+    const { bytes, sha256 } = await directories.measure(path);
+    if (bytes === 0 || sha256 !== archives.get(volume)) return false;
+    const read = () => directories.read(path);
+    await withAgents(context, (agents) => agents.sendArchive(node, { volume, sha256, bytes }, read, context.signal));
+    return true;
+  }
+
+  async function send(volume: string): Promise<void> {
+    const path = Object.entries(content.directories).find(([, sha256]) => sha256 === archives.get(volume))?.[0];
+    if (path !== undefined) {
+      if (await sendFrom(kept, volume, path)) return;
+      const source = await openCommit(context, record, deployment);
+      if (source && (await sendFrom(source.repository.directories(source.commit), volume, path))) return;
+    }
+    throw new PhotonError('not_found', `deployment ${deployment.number} has not kept the files of ${volume}`);
+  }
+
+  const errors: PhotonError[] = [];
+  for (const volume of archives.keys())
+    await send(volume).catch((thrown: unknown) => errors.push(asPhotonError(thrown)));
+  if (errors[0]) throw errors[0];
+}
+
+/** New images for a deployment. */
+export interface RebuiltImages {
+  stack: string;
+  basedOn: number;
+  content: Content;
+  /** The id of each, by its name. */
+  images: Map<string, string>;
+}
+
+/**
+ * Builds the deployed commit, and returns the images that replace the `lost` ones; undefined if they have the same ids.
+ * Throws `conflict` if the current deployment has none of the lost images, `unsupported` if it has no commit, and as
+ * `readProject` and `buildProject`.
+ */
+export async function rebuildImages(
+  context: StackContext,
+  stack: string,
+  lost: ReadonlyMap<string, string>,
+): Promise<RebuiltImages | undefined> {
+  const record = await recordOrEmpty(context, stack);
+  const { content, deployment } = await readContent(context, record);
+  const deployed = new Map(Object.entries(content.bundle.built ?? {}));
+  const names = [...lost.keys()].filter((name) => deployed.get(name) === lost.get(name));
+  if (names.length === 0) throw new PhotonError('conflict', `deployment ${deployment.number} has other images`);
+
+  const source = await openCommit(context, record, deployment);
+  if (!source) throw new PhotonError('unsupported', `deployment ${deployment.number} has the files of no commit`);
+  const { commit, git, remote, repository } = source;
+  const variables = await readVariables(context, record);
+  const project = await readCommit(repository, git, commit, variables);
+  // One image may be the base of another, so the builder builds all.
+  const { built = {} } = await buildProject(context, { stack, remote, project, variables });
+
+  const rebuilt = Object.entries(built).filter(([name]) => names.includes(name));
+  if (rebuilt.length < names.length) throw new PhotonError('invalid_argument', 'the commit builds other images now');
+  const images = new Map(rebuilt.filter(([name, id]) => lost.get(name) !== id));
+  return images.size === 0 ? undefined : { stack, basedOn: deployment.number, content, images };
+}
+
+/** Deploys the kept content with the new images. Throws as `deployBundle`, and the error of a record. */
+export async function deployRebuilt(
+  context: StackContext,
+  { basedOn, content, images, stack }: RebuiltImages,
+): Promise<void> {
+  const bundle = { ...content.bundle, built: { ...content.bundle.built, ...Object.fromEntries(images) } };
+  // Unlike a commit, this origin keeps a pause, and is not rolled back to the lost images.
+  const origin = { type: 'pull', subject: 'rebuild of lost images' } as const;
+  const deployment = deployBundle(
+    { ...context, directories: keptDirectories(content.directories) },
+    { stack, bundle, basedOn, origin, keepImages: true },
+    { type: 'edit', seen: {}, changed: [] },
+  );
+
+  for (const { error } of await follow(deployment, () => undefined))
+    if (error) throw new PhotonError(error.code, error.message);
+}

@@ -35,7 +35,7 @@ const compose = {
     db: {
       image: postgres(15),
       environment: { POSTGRES_PASSWORD: 'sesame' },
-      volumes: ['data:/var/lib/postgresql', './conf:/conf:ro'],
+      volumes: ['data:/var/lib/postgresql/data', './conf:/conf:ro'],
     },
   },
   volumes: { data: {} },

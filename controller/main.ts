@@ -41,6 +41,7 @@ import { createControllerMetrics } from './metrics.ts';
 import { Deployments } from './stacks/deployments.ts';
 import { Follower } from './stacks/follower.ts';
 import { keylessContexts } from './stacks/keyless-context.ts';
+import { Recreator } from './stacks/recreator.ts';
 import { openOwnStore } from './store/connect.ts';
 import { backupArgument, runBackupWorker } from '#controller/store/backup-worker.ts';
 import { whenAborted } from '#platform/promises.ts';
@@ -133,12 +134,13 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const backups = api && backUpDaily(settings, { api, authorities, controller, log, store });
   const ofAlerts = { lead: () => controller.lead(), inspect: () => inspector.state(), send: sendAlert };
   const alerts = new Alerts({ ...ports, ...ofAlerts, clusterId: cluster.cluster_id });
-  const follower =
-    api && new Follower({ ...ports, lead: ofAlerts.lead, contextOf: api.contextOf, clusterId: cluster.cluster_id });
-  const inCluster = { ...ports, clusterId: cluster.cluster_id };
-  const keyless = keylessContexts(inCluster);
+  const ofStacks = { ...ports, lead: ofAlerts.lead, clusterId: cluster.cluster_id };
+  const keyless = keylessContexts(ofStacks);
   const { contextOf } = api ?? keyless;
-  const deployments = new Deployments({ ...inCluster, lead: ofAlerts.lead, mirror: controller.mirror, contextOf });
+  const deployments = new Deployments({ ...ofStacks, mirror: controller.mirror, contextOf });
+  const follower = api && new Follower({ ...ofStacks, contextOf });
+  const knownTables = () => (controller.knowsCluster() ? controller.tables : undefined);
+  const recreator = api && new Recreator({ ...ofStacks, contextOf, tables: knownTables });
   const copier =
     eventLog &&
     new EventCopier({ ...ports, ...ofAlerts, eventLog, mirror: controller.mirror, clusterId: cluster.cluster_id });
@@ -154,6 +156,7 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   await follower?.close();
   await deployments.close();
   keyless.close();
+  await recreator?.close();
   await alerts.close();
   await api?.close();
   await controller.close();

@@ -162,7 +162,7 @@ export function sourceAfter(
 /** Explains what keeps a stack from running the latest commit of its ref. */
 export function followingObstacles(stack: string, git: GitSource, status: StackStatus | undefined): ExplainedReason[] {
   const { paused, request } = git;
-  const poll = status?.poll;
+  const { poll, rebuild } = status ?? {};
   const attempt = !paused && status?.attempt?.request === request ? status.attempt : undefined;
   const ofCommit = (code: 'commit_failed' | 'commit_needs_grant', { commit, message = '', since }: CommitAttempt) => ({
     ...explain(code, { stack, commit, problem: message }),
@@ -183,6 +183,9 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
     ...(attempt?.state === 'needs_grant' ? [ofCommit('commit_needs_grant', attempt)] : []),
     ...ofTrouble(poll),
     ...ofTrouble(attempt?.retry),
+    ...(rebuild?.request === request && rebuild.is_lasting
+      ? [{ ...explain('rebuild_failed', { stack, problem: rebuild.message }), since: rebuild.since }]
+      : []),
   ];
 }
 

@@ -138,9 +138,9 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
   const keyless = keylessContexts(ofStacks);
   const { contextOf } = api ?? keyless;
   const deployments = new Deployments({ ...ofStacks, mirror: controller.mirror, contextOf });
-  const follower = api && new Follower({ ...ofStacks, contextOf });
+  const follower = api && new Follower({ ...ofStacks, contextOf: api.contextOf });
   const knownTables = () => (controller.knowsCluster() ? controller.tables : undefined);
-  const recreator = api && new Recreator({ ...ofStacks, contextOf, tables: knownTables });
+  const recreator = api && new Recreator({ ...ofStacks, contextOf: api.contextOf, tables: knownTables });
   const copier =
     eventLog &&
     new EventCopier({ ...ports, ...ofAlerts, eventLog, mirror: controller.mirror, clusterId: cluster.cluster_id });

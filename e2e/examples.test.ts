@@ -98,14 +98,15 @@ async function deploy(
     image_volumes: Object.fromEntries(images.map((image) => [image, []])),
   };
   const context = { ...cluster, findImage: imagesOf(built) };
-  const { events, result } = await withConsent((consent) =>
+  const { events } = await withConsent((consent) =>
     collect(ops.deployStack(context, { stack, bundle: whole, ...consent })),
   );
   const messages = events.flatMap((event) => {
     if (event.type === 'finding') return describeFinding(event);
+    if (event.type === 'planned') return notesOf(event.changes);
     return event.type === 'warning' ? event.message : [];
   });
-  return [...messages.filter((message) => !unavoidableNote.test(message)), ...notesOf(result)];
+  return messages.filter((message) => !unavoidableNote.test(message));
 }
 
 for (const file of globSync('examples/**/compose.yaml', { cwd: root }))

@@ -8,7 +8,7 @@ import { startDashboard } from '#e2e/harness/dashboard.ts';
 import { keyOf, leaderKey } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { deploymentEvents, gapEvent, markEvent } from '#plan/explain/past-events.ts';
+import { deploymentEvent, gapEvent, markEvent } from '#plan/explain/past-events.ts';
 import { getRecord } from '#store/read.ts';
 
 const { api, logIn } = await startDashboard();
@@ -120,20 +120,23 @@ test('recent changes show a whole crash loop, a reboot, and a deployment that di
     'n1',
     undefined,
   );
-  const killed = {
-    number: 2,
+  const ids = { stack: 'wiki', number: 2, uid: '0123456789abcdef' };
+  const failed = deploymentEvent({
+    ...ids,
     created_at: night,
     created_by: 'bob',
+    roles: [{ role: 'operator' }],
     origin: { type: 'edit' },
-    state: 'writing',
-  } as const;
-  const events = [...crashes, reboot, ...deploymentEvents({ stack: 'wiki', deployments: [killed] }, Date.now())];
+    services: {},
+    status: { ...ids, state: 'failed', started_at: night, since: night, failure: { message: 'wiki-web has crashed' } },
+  });
+  const events = [...crashes, reboot, failed];
   await api.eventLog.add(events.map((event) => ({ key: event.id, event })));
   await page.goto(api.url());
   for (const hasText of [
     /^Crash docs 214 times since .*: the app exited with code 3/,
     'Reboot Node n1 the machine has rebooted unexpectedly',
-    'Failed deployment wiki deployment 2 by bob (edit of a file) did not report success',
+    'Failed deployment wiki deployment 2 by bob (edit of a file) failed: wiki-web has crashed',
   ])
     await region('Recent changes').getByRole('listitem').filter({ hasText }).waitFor();
 });

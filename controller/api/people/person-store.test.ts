@@ -9,6 +9,7 @@ import * as ops from '#ops/index.ts';
 import { readValid } from '#ops/store/change.ts';
 import { testWrite } from '#ops/store/write-access.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
+import { carryOutDeployments } from '#ops/testing/deployments.ts';
 import { type PersonRole, personRoles, type RoleBinding } from '#plan/access/person.ts';
 import { recordRules } from '#plan/access/record-rules.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -136,6 +137,7 @@ const readers: Partial<Record<Kind, PersonRole | 'none'>> = {
 };
 const writers: typeof readers = {
   stack: 'deployer',
+  deployment: 'deployer',
   service: 'deployer',
   policy: 'deployer',
   'job-run': 'deployer',
@@ -147,6 +149,7 @@ const writers: typeof readers = {
   'audit-record': 'none',
   'audit-head': 'none',
   'stack-status': 'none',
+  'deployment-status': 'none',
   user: 'none',
   'login-budget': 'none',
   'api-request': 'none',
@@ -461,14 +464,19 @@ test('guards and failed transactions reveal nothing, and a write cannot be aimed
 
 test('a deployer of a stack deploys it on a common network, and the audit log has the real name', async (t) => {
   const { as, root } = await start(t);
-  const context = as(ofShop('deployer'));
+  await assert.rejects(
+    collect(ops.deployStack(as(ofShop('deployer')), stackOf('services: {web: {image: "app:2"}}'))),
+    /it names another user as its author/,
+  );
+  const context = { ...as(ofShop('deployer')), operator: 'eve' };
   const web = 'services:\n  web: {image: "app:1", networks: [proxy], volumes: ["data:/data"], expose: [80]}\n';
   const rest = 'networks: {proxy: {external: true}}\nvolumes: {data: {}}\n';
   const { result } = await collect(ops.deployStack(context, stackOf(web + rest)));
   assert.deepEqual(
     result.map(({ action, id }) => `${id} ${action}`),
-    ['shop-web updated'],
+    ['shop/1 created'],
   );
+  await carryOutDeployments(root, 'shop');
   await putAs(root, key('cluster'), { ...(await readValid(root, 'cluster', [])).record, mesh_access: 'deny' });
   const ruleOf = async (source: string, target: string) =>
     (await ops.explainPolicy(context, { source, target })).access_rule;
@@ -478,7 +486,7 @@ test('a deployer of a stack deploys it on a common network, and the audit log ha
   const acts = (await ops.listAudit(root, {})).filter(({ subject }) => !String(subject).startsWith('secret/'));
   assert.deepEqual(
     new Set(acts.map(({ actor, subject }) => [actor, subject].join(' '))),
-    new Set(['eve stack/shop', 'eve service/shop-web']),
+    new Set(['eve stack/shop', 'eve deployment/shop/1', 'ctl service/shop-web']),
   );
   const { revision } = await root.store.get(key('cluster'));
   const attack = stackOf(`${web}  evil: {image: "app:1", ports: ["8080:80"]}\n${rest}`);
@@ -497,7 +505,7 @@ test('a deployer of a stack deploys it on a common network, and the audit log ha
 
 test('no warning or preview of a deployer of a stack takes a service that it cannot see for absent', async (t) => {
   const { as, root } = await start(t);
-  const context = as(ofShop('deployer'));
+  const context = { ...as(ofShop('deployer')), operator: 'eve' };
   await ops.createDatabaseServer(root, {
     image: 'postgres:17',
     name: 'main',
@@ -510,16 +518,19 @@ test('no warning or preview of a deployer of a stack takes a service that it can
     stackOf(
       `services: {web: {image: "app:${tag}", networks: [proxy], x-photoncloud: {${fields}}}}\nnetworks: {proxy: {external: true}}`,
     );
-  await collect(ops.deployStack(as({ role: 'deployer' }), release(1)));
+  await collect(ops.deployStack({ ...as({ role: 'deployer' }), operator: 'eve' }, release(1)));
+  await carryOutDeployments(root, 'shop');
   await ops.deleteRecords(root, { kind: 'policy', ids: ['shop-web-to-main'] });
   const { result: preview } = await collect(ops.diffStack(context, release(2)));
   assert.doesNotMatch(JSON.stringify(preview.blocked), /no such service/);
-  const { result } = await collect(ops.deployStack(context, release(2)));
+  const { events } = await collect(ops.deployStack(context, release(2)));
+  await carryOutDeployments(root, 'shop');
   assert.deepEqual(
-    result
+    events
+      .flatMap((event) => (event.type === 'planned' ? event.changes : []))
       .filter(({ action }) => action !== 'unchanged')
       .map(({ action, id, notes = [] }) => [`${id} ${action}`, ...notes]),
-    [['shop-web-to-main created'], ['shop-web updated']],
+    [['shop-web update'], ['shop-web-to-main create']],
   );
   const blocked = [
     {

@@ -331,7 +331,8 @@ test('a stack asks once for all its services, before it writes one', async () =>
     /service\/shop-web asks for access to the machine:\n.* shop_web\.at\.\*.*\n {2}- a privileged container/,
   );
   await refused(context, deploy, /a privileged container: full control of the machine/);
-  const text = await expect(deploy(allow), 0, /grant\/shop-web created/);
+  const text = await expect(deploy(allow), 0, /deployment\/shop\/1 created/);
+  assert.ok(await grantIn(context, 'shop-web'));
   assert.equal(text.match(/oom_score_adj is ignored/g)?.length, 1);
   await expect(run(context, ['stack', 'delete', 'shop', '--yes']), 0);
   assert.equal(await grantIn(context, 'shop-web'), null);
@@ -452,10 +453,8 @@ test('a stack is granted as a whole: with its jobs, and without the services tha
   const waits = { init: { condition: 'service_completed_successfully' } };
   const services = { init: writer, web: { ...writer, volumes: ['data:/data', '/srv:/srv'], depends_on: waits } };
   assert.match((await deploy(services, allow)).join(), /^2,.*service\/shop-old uses data:shop_data/s);
-  assert.match(
-    (await deploy(services, allow, '--prune')).join(),
-    /^0,.*grant\/shop-init created.*grant\/shop-web created/s,
-  );
+  assert.equal((await deploy(services, allow, '--prune'))[0], 0);
+  for (const service of ['shop-init', 'shop-web']) assert.ok(await grantIn(context, service), service);
 });
 
 test('two operators grant unrelated services at the same time', async () => {

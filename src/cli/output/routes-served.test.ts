@@ -9,11 +9,12 @@ import { type TestContext, testContext } from '#cli/testing/context.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import { showWait } from './wait.ts';
 import { waitServices } from '#ops/apps/wait/services.ts';
-import { waitDeployed } from '#ops/stacks/deploy.ts';
+import { waitStack } from '#ops/stacks/wait.ts';
 import { planChanges } from '#ops/write/write.ts';
 
 const service = (name: string, host = 'shop.example', options: object = {}) => ({
   name,
+  stack: 'shop',
   protocol: 'http',
   ports: { http: 80 },
   run: { image: 'x' },
@@ -86,12 +87,13 @@ test('if two services have one host, the wait fails for the service without the 
 test('the wait for a deployment accepts that a service which is deleted afterwards still has the route', async () => {
   const context = testContext();
   await ready(context, 'a');
-  const deployed = [
-    { kind: 'service', id: 'b', key: '', action: 'created', mod_revision: await ready(context, 'b') },
-  ] as const;
+  await ready(context, 'b');
   await serve(context, 2);
   const codeWith = (leaving: string[]) =>
-    settle(context, showWait(context, waitDeployed(context, { deployed, leaving, timeoutMs: 10_000 }), 10_000));
+    settle(
+      context,
+      showWait(context, waitStack(context, { stack: 'shop', services: ['b'], leaving, timeoutMs: 10_000 }), 10_000),
+    );
   assert.deepEqual([await codeWith(['a']), await codeWith(['c'])], [0, 1]);
 });
 

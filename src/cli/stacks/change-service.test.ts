@@ -271,5 +271,5 @@ test('a domain that another service has is refused before any write, in a stack 
     2,
     /in use by service\/bank; nothing was written/,
   );
-  assert.equal((await record())?.deployments?.length, 1);
+  assert.equal((await record())?.deployment, 1);
 });

@@ -82,18 +82,16 @@ test("a deployed commit warns of a cron job's failed run, and the status marks a
 test('another --host names the route that it removes, and the wait says why a service is not ready', async () => {
   const { answered, context } = await bed();
   await answered(() => ctl(context, ...from, '--host', 'a.example.org'), { state: 'deployed' });
-  const deployment = {
+  await putAs(context, keyOf('demo', 'deployment-status', 'shop', '1'), {
+    stack: 'shop',
     number: 1,
-    created_at: since,
-    created_by: 'git/shop',
-    origin: { type: 'commit' },
-    state: 'written',
-  };
-  const deployments = [{ ...deployment, services: ['shop-web'] }];
-  await putAs(context, keyOf('demo', 'stack', 'shop'), {
-    ...(await readRecord(context, 'stack', ['shop'])),
-    deployments,
+    uid: '0123456789abcdef',
+    state: 'verifying',
+    started_at: since,
+    since,
+    services: ['shop-web'],
   });
+  const deploying = { state: 'deploying', deployment: 1 } as const;
   await putAs(context, keyOf('demo', 'service', 'shop-web'), {
     name: 'shop-web',
     protocol: 'http',
@@ -102,10 +100,7 @@ test('another --host names the route that it removes, and the wait says why a se
   const blocked = [{ slot: 0, reason: 'no_node', message: 'it needs a GPU', since }];
   const status = { observed_mod_revision: 1000, desired: 1, ready: 0, updated: 0, blocked, conditions: [] };
   await putAs(context, keyOf('demo', 'service-status', 'shop-web'), status);
-  assert.equal(
-    await answered(() => ctl(context, ...from, '--host', 'b.example.org', '--wait=5s'), { state: 'deploying' }),
-    3,
-  );
+  assert.equal(await answered(() => ctl(context, ...from, '--host', 'b.example.org', '--wait=5s'), deploying), 3);
   assert.match(context.printed.err, /removes the route for a\.example\.org/);
   assert.match(context.printed.out, /deploying; shop-web: \w+: it needs a GPU/);
 
@@ -133,7 +128,7 @@ test('another --host names the route that it removes, and the wait says why a se
   await putAs(context, keyOf('demo', 'liveness', 'edge'), liveness);
   await putAs(context, keyOf('demo', 'ingress', 'edge'), { revision: 1, listen: [], routes: [route] });
   await putAs(context, keyOf('demo', 'node', 'edge'), { node_id: 'edge', ip: '10.0.0.9', roles: ['ingress'], caddy });
-  assert.equal(await answered(() => ctl(context, 'stack', 'resume', 'shop', '--wait=5s'), { state: 'deploying' }), 3);
+  assert.equal(await answered(() => ctl(context, 'stack', 'resume', 'shop', '--wait=5s'), deploying), 3);
   assert.match(context.printed.out, /deploying; shop-web: https_unusable: .*it has no key/);
 });
 

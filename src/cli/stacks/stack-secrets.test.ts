@@ -154,7 +154,7 @@ test("a deployment's secret stays while a rollback needs it, and a person's secr
     'token',
   ]);
   await context.store.transact([], [{ type: 'delete', key }]);
-  await deploy(context, web('environment: { A: b }'));
+  await deploy(context, web('environment: { A: c }'));
   assert.deepEqual(await secretNames(context, 'shop'), ['compose.env.shop-web', 'stack:deployments', 'token']);
   await record(context, 2);
   await ctl(context, 'stack', 'delete', 'shop', '--yes');

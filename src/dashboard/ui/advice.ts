@@ -63,6 +63,7 @@ const rows: readonly Row[] = [
   ['env \\w+ *', 'open the settings of $1', '/services/$1/settings'],
   ['job (?:logs|stop) *', 'open the run', '/jobs/$1'],
   ['job run *', 'open the job $1', '/jobs/$1'],
+  ['stack logs * --build', 'open the build log of $1', '/stacks/$1'],
   ['stack logs * --previous', 'open the logs of $1', '/stacks/$1/logs?previous=1'],
   ['stack (?:history|diff|rollback) *', 'open the deployments of $1', '/stacks/$1/deployments'],
   ['stack (?:set-env|unset-env|env) *', 'open the variables of $1', '/stacks/$1/variables'],

@@ -136,8 +136,8 @@ function idsFor(kind: Kind, value: Record<string, unknown>): { ids: string[]; ot
   const subject = typeof value['subject'] === 'string' ? value['subject'] : '';
   const last = subject.slice(subject.lastIndexOf('/') + 1) || 'x';
   const ids = idFields(kind).map((field) =>
-    typeof value[field] === 'string'
-      ? value[field]
+    ['string', 'number'].includes(typeof value[field])
+      ? String(value[field])
       : kind === 'issued-certificate' || kind.endsWith('certificate')
         ? last
         : 'x',

@@ -183,7 +183,8 @@ async function verify(work: Work): Promise<StatusChange> {
 
   const statuses = await readEntries(context, 'service-status');
   const keys = new Set(status.services?.map((name) => keyOf(context.clusterId, 'service-status', name)));
-  if (!statuses.some(({ key, record }) => keys.has(key) && record.rollout?.unverified)) return { state: 'succeeded' };
+  const rollouts = statuses.filter(({ key }) => keys.has(key)).map(({ record }) => record.rollout);
+  if (!rollouts.some((rollout) => rollout?.state === 'complete' && rollout.unverified)) return { state: 'succeeded' };
   return { state: 'succeeded', unverified: true, message: 'it is unverified, because its route failed before it too' };
 }
 

@@ -11,12 +11,12 @@ import { buildProject } from './build.ts';
 import { readCommit, remoteOf } from './commit.ts';
 import { deployBundle } from './deploy.ts';
 import { keptDirectories, type LocalDirectories, type StackContext, withArchives } from './directories.ts';
-import { type Content, readContent, readVariables, recordOrEmpty } from './record.ts';
+import { type Content, readContent, readHistory, readVariables, recordOrEmpty } from './record.ts';
 import { openRepository } from './repository.ts';
 
 /** Opens the repository with the files of a deployment; undefined unless they are those of a commit. */
 async function openCommit(context: StackContext, record: Stack, deployment: Deployment) {
-  const { commit, type } = originOfFiles(record.deployments ?? [], deployment);
+  const { commit, type } = originOfFiles(await readHistory(context, record), deployment);
   const { source: { git } = {}, stack } = record;
   if (!git || type !== 'commit' || commit === undefined) return undefined;
 
@@ -97,20 +97,18 @@ export async function rebuildImages(
   return images.size === 0 ? undefined : { stack, basedOn: deployment.number, content, images };
 }
 
-/** Deploys the kept content with the new images. Throws as `deployBundle`, and the error of a record. */
+/** Deploys the kept content with the new images. Throws as `deployBundle`. */
 export async function deployRebuilt(
   context: StackContext,
   { basedOn, content, images, stack }: RebuiltImages,
 ): Promise<void> {
   const bundle = { ...content.bundle, built: { ...content.bundle.built, ...Object.fromEntries(images) } };
-  // Unlike a commit, this origin keeps a pause, and is not rolled back to the lost images.
+  // Unlike a commit, this origin keeps a pause.
   const origin = { type: 'pull', subject: 'rebuild of lost images' } as const;
   const deployment = deployBundle(
     { ...context, directories: keptDirectories(content.directories) },
     { stack, bundle, basedOn, origin, keepImages: true },
     { type: 'edit', seen: {}, changed: [] },
   );
-
-  for (const { error } of await follow(deployment, () => undefined))
-    if (error) throw new PhotonError(error.code, error.message);
+  await follow(deployment, () => undefined);
 }

@@ -262,8 +262,11 @@ async function describe(context: OpContext, draft: Draft, version: string | unde
   const namesOf = (services: readonly Service[]): string[] => services.map(({ name }) => name);
   const recordsOf = (some: readonly Change[]) => some.map((change) => change.record as Service);
 
+  // A new job may find the runs of a deleted one with its name.
+  const created = namesOf(recordsOf(ofServices.filter(({ verdict }) => verdict === 'create')));
   const jobs: Service[] = [];
-  for (const job of draft.jobs) if (!currentRun(job, await runsOf(context, job.name))) jobs.push(job);
+  for (const job of draft.jobs)
+    if (created.includes(job.name) || !currentRun(job, await runsOf(context, job.name))) jobs.push(job);
   const { previous, unused } = await readPrevious(context, draft);
   const grants = draft.grants.flatMap(({ after, service }) => (after ? [[service, termsDigest(after)] as const] : []));
 

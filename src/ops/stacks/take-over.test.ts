@@ -13,8 +13,9 @@ import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ExternalNetwork } from '#plan/stacks/external-networks.ts';
 import type { ComposeContainer } from '#plan/volumes/outside-writers.ts';
 import { deleteStack } from './delete.ts';
-import { type DeployInput, deployStack, diffStack } from './deploy.ts';
+import { deployStack, diffStack } from './deploy.ts';
 import { handBackStack } from './hand-back.ts';
+import type { DeployInput } from './stored-input.ts';
 
 const at = '2026-12-01T00:00:00Z';
 const hash = (digit: string): string => `sha256:${digit.repeat(64)}`;
@@ -100,12 +101,12 @@ async function cluster() {
   };
   const deploy = async (given: Parameters<typeof inputOf>[0] = {}) => {
     const run = (confirmed: string[]) => collect(deployStack(context, { ...inputOf(given), confirmed }));
-    const { events, result } = await run([]).catch((error: Error) =>
+    const { events } = await run([]).catch((error: Error) =>
       error instanceof GrantNeeded ? run(error.requests.map(({ id }) => id)) : Promise.reject(error),
     );
     return {
       said: JSON.stringify(events),
-      actions: result.flatMap(({ action, kind }) => (kind === 'service' ? action : [])),
+      actions: events.flatMap((event) => (event.type === 'planned' ? event.changes.map(({ action }) => action) : [])),
     };
   };
   const service = async (name: string): Promise<Service> =>

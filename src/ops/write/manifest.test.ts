@@ -196,7 +196,8 @@ for (const kind of allKinds) {
       .map((part) => {
         const field = part.slice(1, -1);
         const own = (record as unknown as Record<string, unknown>)[field];
-        return typeof own === 'string' ? own : kind === 'node-certificate' ? 'node-1' : (subject.at(-1) ?? 'x');
+        if (typeof own === 'string' || typeof own === 'number') return String(own);
+        return kind === 'node-certificate' ? 'node-1' : (subject.at(-1) ?? 'x');
       });
     for (const format of ['json', 'yaml'] as const) {
       const text = renderData(format, documentOf(kind, entry));

@@ -1,18 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Deployment } from '#model/core/generated.ts';
-import { imagesAfter, keptOf, rollbackTarget } from './deployments.ts';
-
-const common = {
-  created_at: '2026-12-01T00:00:00Z',
-  created_by: 'anna',
-  origin: { type: 'files' },
-  state: 'written',
-} as const;
-
-/** Takes the oldest first. By default, each has other files, and changes a service. */
-const historyOf = (...all: Partial<Deployment>[]): Deployment[] =>
-  all.map((one, at) => ({ ...common, number: at + 1, version: String(at), services: ['web'], ...one })).toReversed();
+import { expiredDeployments, imagesAfter, lineageOf, rollbackTarget } from './deployments.ts';
+import { historyOf } from './testing/history.ts';
 
 test('a deployment that only starts or scales services again is not the one that a rollback undoes, but a pull is', () => {
   assert.equal(rollbackTarget(historyOf({}, { version: 'a' }, { version: 'a' }))?.number, 1);
@@ -20,7 +9,14 @@ test('a deployment that only starts or scales services again is not the one that
     rollbackTarget(historyOf({}, { version: 'a' }, { version: 'a', previous_images: { web: 'x' } }))?.number,
     2,
   );
-  assert.equal(rollbackTarget(historyOf({ state: 'incomplete' }, { state: 'failed' }, {})), undefined);
+});
+
+test('after several failures, a rollback goes to the last deployment that was verified', () => {
+  const failed = { status: { state: 'failed' } } as const;
+  const unverified = { status: { state: 'succeeded', unverified: true } } as const;
+  assert.equal(rollbackTarget(historyOf({}, {}, failed, failed))?.number, 2);
+  assert.equal(rollbackTarget(historyOf({}, unverified, { status: { state: 'superseded' } }, {}))?.number, 1);
+  assert.equal(rollbackTarget(historyOf(failed, failed, {})), undefined);
 });
 
 test('a rollback restores the image that the first later deployment has replaced, and no other', () => {
@@ -33,11 +29,25 @@ test('a rollback restores the image that the first later deployment has replaced
   assert.deepEqual([...imagesAfter(history, 2)], [['web', '2']]);
 });
 
-test('the history of a large stack loses its oldest deployments before its record gets too large', () => {
-  const services = Array.from({ length: 1000 }, (_, at) => `shop-${'a'.repeat(50)}${at}`);
-  const kept = keptOf(historyOf(...Array.from({ length: 20 }, () => ({ services }))));
+test('a deployment that was rolled back is not in the lineage of a later one', () => {
+  const history = historyOf({}, { status: { state: 'rolled_back' } }, { previous: { deployment: 1, settings: '{}' } });
   assert.deepEqual(
-    kept.map(({ number }) => number),
-    [20, 19, 18, 17],
+    lineageOf({ stack: 'shop', deployment: 3 }, history).map(({ number }) => number),
+    [3, 1],
   );
+});
+
+const expiredOf = ([next, ...history]: ReturnType<typeof historyOf>): number[] =>
+  expiredDeployments(next ?? assert.fail(), history).map(({ number }) => number);
+
+test('the history keeps 20 deployments, and the one that runs even after 20 failures', () => {
+  assert.deepEqual(expiredOf(historyOf(...Array.from({ length: 22 }, () => ({})))), [2, 1]);
+
+  const failed = { previous: { deployment: 1, settings: '{}' }, status: { state: 'failed' } } as const;
+  assert.deepEqual(expiredOf(historyOf({}, ...Array.from({ length: 21 }, () => failed))), [2]);
+});
+
+test('the history of a large stack loses its oldest deployments sooner', () => {
+  const services = { web: 'x'.repeat(1_300_000) };
+  assert.deepEqual(expiredOf(historyOf(...Array.from({ length: 5 }, () => ({ services })))), [2, 1]);
 });

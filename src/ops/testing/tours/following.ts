@@ -33,7 +33,7 @@ export const tour: Tour = async (ops, cluster) => {
   const wait = async () =>
     (await settle(context, collect(ops.waitCommit(context, { stack, request, timeoutMs: 1000 })))).result.outcome;
   assert.deepEqual([await wait(), await ops.commitNotes(context, { stack })], ['failed', []]);
-  assert.equal((await collect(ops.approveCommit(context, { stack, commit }))).result.written[0]?.action, 'created');
+  assert.deepEqual((await collect(ops.approveCommit(context, { stack, commit }))).result, { request, commit });
   assert.equal(await wait(), 'timed_out');
   assert.equal(await ops.disconnectStack(context, { stack }), true);
 };

@@ -28,10 +28,7 @@ export const tour: Tour = async (ops, cluster) => {
   );
   assert.equal((await ops.pauseRollout(context, { service })).changed, true);
   assert.equal((await ops.resumeRollout(context, { service })).changed, true);
-  assert.deepEqual(
-    (await collect(ops.diffUndo(context, { service }))).result.changes[0]?.differences,
-    image('app:2', 'app:1'),
-  );
+  assert.deepEqual((await ops.diffUndo(context, { service })).changes[0]?.differences, image('app:2', 'app:1'));
   assert.equal((await ops.undoRollout(context, { service })).target.number, 1);
   assert.equal((await ops.rolloutHistory(context, { service })).find(({ current }) => current)?.number, 1);
   const { mod_revision: modRevision } = await ops.restartService(context, { service });

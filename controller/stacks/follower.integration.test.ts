@@ -1,5 +1,5 @@
-// The follower with the controller's real permissions, vault and API, on a store in memory. The builder and the
-// rollouts are simulated.
+// The follower and the deployments with the controller's real permissions, vault and API, on a store in memory. The
+// builder, the pulls and the rollouts are simulated.
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
@@ -17,17 +17,19 @@ import { gitSecret } from '#model/secrets/secrets.ts';
 import * as ops from '#ops/index.ts';
 import { putText } from '#ops/stacks/commit.ts';
 import type { ConnectInput } from '#ops/stacks/following.ts';
+import { readHistory } from '#ops/stacks/record.ts';
 import { readEntries, readRecord, readRecords } from '#ops/store/read.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect } from '#ops/testing/context.ts';
 import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import type { Person } from '#plan/access/person.ts';
-import type { Store } from '#platform/ports.ts';
+import type { Clock, Store } from '#platform/ports.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { openMirror } from '#store/mirror.ts';
 import { overriding } from '#store/overriding.ts';
-import { Follower } from './follower.ts';
+import { Deployments } from './deployments.ts';
+import { Follower, type FollowerOptions } from './follower.ts';
 
 const [stack, url] = ['shop', 'https://git.example/shop.git'];
 const composeOf = (image: string, more = ''): Record<string, string> => ({
@@ -55,9 +57,10 @@ async function bed(t: TestContext, controllers = 1) {
   await putBuilder({ ...admin, store: api.store }, 'n1');
   const mirror = openMirror(api.store, [clusterPrefix('demo')], api);
   await mirror.ready;
-  const followers: Follower[] = [];
+  const running: (Deployments | Follower)[] = [];
+  const stop = () => Promise.all(running.splice(0).map((part) => part.close()));
   t.after(async () => {
-    for (const follower of followers) await follower.close();
+    await stop();
     end.abort();
     mirror.close();
     await api.close();
@@ -66,7 +69,7 @@ async function bed(t: TestContext, controllers = 1) {
   /** Starts a leader. After this number of writes it writes nothing more, as if it had been killed. */
   async function lead(writes = Infinity, start = memoryDisk(polls)) {
     const kills = await start();
-    await followers.at(-1)?.close();
+    await stop();
     const life = { writes, isKilled: false };
     const mortal =
       <A extends unknown[], R>(write: (...given: A) => Promise<R>) =>
@@ -77,7 +80,7 @@ async function bed(t: TestContext, controllers = 1) {
     const storeOf = (store: Store): Store =>
       overriding(store, { transact: mortal((...given) => store.transact(...given)) });
     const fence = { key: leaderKey('demo'), modRevision: (await api.put(leaderKey('demo'), 'c')).revision };
-    const follower = new Follower({
+    const options: FollowerOptions = {
       ...api,
       store: storeOf(api.store),
       clock: polls,
@@ -92,17 +95,27 @@ async function bed(t: TestContext, controllers = 1) {
           openSecrets: mortal(openSecrets),
         };
       },
-    });
-    followers.push(follower);
+    };
+    // A status has the time of the operations, which measure its age.
+    const timers: Clock = {
+      now: () => clock.now(),
+      monotonic: () => polls.monotonic(),
+      after: (delayMs, run) => polls.after(delayMs, run),
+      deadline: (delayMs, onLate) => polls.deadline(delayMs, onLate),
+      sleep: (delayMs, signal) => polls.sleep(delayMs, signal),
+    };
+    running.push(new Follower(options), new Deployments({ ...options, clock: timers, mirror }));
     return life;
   }
 
-  /** Ends each rollout at once: that of the image `bad` fails, and that of `slow` never ends. */
+  /** Ends each pull and each rollout at once: that of the image `bad` fails, and that of `slow` never ends. */
   async function rollOut(): Promise<void> {
     const [node, { images } = {}] = [await readRecord(api, 'node', ['n1']), agents.nodes['n1']];
     if (images && !sameJson(node?.images, images)) await api.put(keyOf('demo', 'node', 'n1'), { ...node, images });
     // A deployment polls for this report.
     if (images) await clock.advance(20);
+    for (const { key, record } of await readEntries(api, 'deployment-status'))
+      if (record.state === 'preparing') await api.put(key, { ...record, state: 'rolling_out' });
     for (const { modRevision, record } of await readEntries(api, 'service')) {
       const { name, run } = record;
       if (
@@ -203,7 +216,7 @@ async function bed(t: TestContext, controllers = 1) {
       ),
     notes: async () => (await ops.commitNotes(admin, { stack })).join('\n'),
     image: async () => (await readRecord(api, 'service', ['shop-web']))?.run?.image,
-    history: async () => (await readRecord(api, 'stack', [stack]))?.deployments ?? [],
+    history: () => readHistory(admin, { stack }),
     problems: async () =>
       (await ops.listProblems(admin))
         .filter(({ subject }) => subject === 'stack/shop')
@@ -259,37 +272,29 @@ test('a refused commit changes nothing, only a deployer sees why, and only a use
   assert.deepEqual([(await attemptOf(commit)).state, await image(), await problems()], ['deployed', 'web:2', []]);
 });
 
-test('a failed rollout restores the last commit that was ready, even after one that was replaced, and following continues', async (t) => {
-  const { attemptOf, described, git, image, open, push, until } = await bed(t);
+test('a failed rollout restores the commit before it, and following continues', async (t) => {
+  const { described, image, open, push } = await bed(t);
   const { commit } = await open();
-  await attemptOf(git.push(url, composeOf('slow')), ['deploying']);
-  await until(async () => (await image()) === 'slow');
-  assert.match(
-    (await push('bad')).message ?? '',
-    /^a rollback to deployment 1 was started, because shop-web: .*it crashes/,
-  );
+  assert.match((await push('bad')).message ?? '', /^shop-web: .*it crashes.*; rolled back to deployment 1$/);
   assert.equal(await image(), 'web:1');
-  assert.match(await described(), new RegExp(`deployment 4 has commit ${commit.slice(0, 12)}`));
+  assert.match(await described(), new RegExp(`deployment 1 has commit ${commit.slice(0, 12)}`));
   assert.deepEqual([(await push('web:2')).state, await image()], ['deployed', 'web:2']);
 });
 
 test('a commit that still waits is rolled back when it fails, even after a refused commit, and during a pause', async (t) => {
-  const { admin, attemptOf, crash, described, git, image, open, problems, push, status, until } = await bed(t);
+  const { admin, attemptOf, crash, described, git, history, image, open, problems, push, until } = await bed(t);
   await open();
   const disturbances = [() => push('web:2', 'ports: [x]'), () => ops.pauseStack(admin, { stack })];
   for (const [at, disturb] of disturbances.entries()) {
-    const commit = git.push(url, composeOf('slow', `command: ["${at}"]`));
-    await attemptOf(commit, ['deploying']);
+    await attemptOf(git.push(url, composeOf('slow', `command: ["${at}"]`)), ['deploying']);
+    await until(async () => (await image()) === 'slow');
     await disturb();
-    assert.equal(await image(), 'slow');
     await crash();
-    await until(async () => (await status())?.failure?.commit === commit && !(await status())?.failure?.is_restoring);
+    await until(async () => (await history())[0]?.status?.state === 'rolled_back');
     assert.equal(await image(), 'web:1');
-    assert.match(await described(), new RegExp(`${commit} has failed: a rollback to deployment \\d was started`));
+    assert.match(await described(), /failed: shop-web: .*it crashes.*; rolled back to deployment 1/);
   }
-  assert.deepEqual(await problems(), ['warning commit_failed', 'notice following_paused']);
-  for (const text of [await described(), JSON.stringify(await ops.listProblems(admin))])
-    assert.match(text, /stack logs shop --previous/);
+  assert.deepEqual(await problems(), ['notice following_paused']);
 });
 
 test('a dropped service is deleted when its commit is ready, even after a refused commit and a pause', async (t) => {
@@ -298,6 +303,7 @@ test('a dropped service is deleted when its commit is ready, even after a refuse
   await attemptOf(git.push(url, { 'compose.yaml': 'services: { app: { image: slow } }' }), ['deploying']);
   await push('web:2', 'ports: [x]');
   await ops.pauseStack(admin, { stack });
+  await until(() => readRecord(api, 'service', ['shop-app']));
   assert.ok(await readRecord(api, 'service', ['shop-web']));
   await report('shop-app');
   await until(async () => !(await readRecord(api, 'service', ['shop-web'])));
@@ -335,27 +341,7 @@ test('a stop that only the next leader finds does not count as a deployed commit
   await lead();
   const { message = '', state } = await attemptOf(commit);
   assert.deepEqual([state, (await history()).length], ['failed', 2]);
-  assert.match(message, /^a user has stopped or changed shop-web, .* stack resume shop$/);
-});
-
-test('a rollback that changes no service ends', async (t) => {
-  const { admin, api, attemptOf, connect, crash, git, image, lead, polled, report, until } = await bed(t);
-  const commit = git.push(url, composeOf('slow'));
-  await connect();
-  await lead();
-  await attemptOf(commit, ['deploying']);
-  const counts = { desired: 1, ready: 1, updated: 1, blocked: [], conditions: [] };
-  await api.put(keyOf('demo', 'service-status', 'shop-web'), { observed_mod_revision: 1, ...counts });
-  await report('shop-web');
-  await attemptOf(commit, ['deployed']);
-  const service = (await readRecord(api, 'service', ['shop-web'])) ?? assert.fail();
-  await api.put(keyOf('demo', 'service', 'shop-web'), { ...service, run: { ...service.run, image: 'other' } });
-  // The same commit becomes a second deployment.
-  await ops.resumeStack(admin, { stack });
-  await until(async () => (await image()) === 'slow');
-  await polled();
-  await crash();
-  assert.match((await attemptOf(commit, ['failed'])).message ?? '', /a rollback to deployment 1/);
+  assert.match(message, /^cancelled; a user has changed or deleted shop-web$/);
 });
 
 test('a first commit that fails stays, and is observed again after a resume', async (t) => {
@@ -371,18 +357,24 @@ test('a first commit that fails stays, and is observed again after a resume', as
     rollout: undefined,
   });
   await ops.resumeStack(admin, { stack });
-  assert.deepEqual([(await attemptOf(commit)).state, (await history()).length, await problems()], ['deployed', 1, []]);
+  assert.deepEqual([(await attemptOf(commit)).state, (await history()).length, await problems()], ['deployed', 3, []]);
 });
 
-test('a variable that is set during a bad rollout neither prevents the rollback nor is lost by it', async (t) => {
-  const { admin, api, attemptOf, git, history, image, open, push, until } = await bed(t);
+test('a variable that is set during a rollout is not lost by the rollback of a later commit', async (t) => {
+  const { admin, api, attemptOf, git, history, image, open, report, until } = await bed(t);
   await open();
   const uses = 'command: ["${COLOR:-red}"]';
-  await push('web:2', uses);
-  await attemptOf(git.push(url, composeOf('slow', uses)), ['deploying']);
-  await until(async () => (await history())[0]?.state === 'written' && (await image()) === 'slow');
+  const commit = git.push(url, composeOf('slow', uses));
+  await until(async () => (await image()) === 'slow');
   await collect(ops.setStackVariables(admin, { stack, setVariables: { COLOR: 'blue' } }));
-  assert.deepEqual([(await push('bad', uses)).state, await image()], ['failed', 'web:2']);
+  await until(async () => (await history())[0]?.status?.state === 'verifying');
+  await report('shop-web');
+  assert.equal((await attemptOf(commit)).state, 'deployed');
+
+  const failed = git.push(url, composeOf('bad', uses));
+  await until(async () => (await history())[0]?.status?.state === 'verifying_rollback');
+  await report('shop-web');
+  assert.deepEqual([(await attemptOf(failed)).state, await image()], ['failed', 'slow']);
   assert.deepEqual((await readRecord(api, 'stack', [stack]))?.variables?.names, ['COLOR']);
 });
 
@@ -477,12 +469,12 @@ test('a rollout that never ends delays no other stack, and fails after its time,
   await until(
     async () => (clock.now() < lateMs && (await clock.advance(10_000)), (await status())?.attempt?.state === 'failed'),
   );
-  assert.match((await status())?.attempt?.message ?? '', /not ready after 30 minutes/);
+  assert.match((await status())?.attempt?.message ?? '', /not ready after 30m/);
   assert.equal(await image(), 'web:1');
 });
 
 test('a leader that is killed before any one of its writes is continued by the next one, with the same result', async (t) => {
-  const { attemptOf, clock, git, history, image, lead, open, status, until } = await bed(t);
+  const { attemptOf, git, history, image, lead, open, status, until } = await bed(t);
   await open();
   for (const isGood of [true, false]) {
     const states = new Set<string | undefined>();
@@ -501,18 +493,15 @@ test('a leader that is killed before any one of its writes is continued by the n
       wasKilled = life.isKilled;
       states.add((await status())?.attempt?.state);
       await lead();
-      // The claim of the killed deployment expires.
-      await clock.advance(61_000);
       const { message, state } = await attemptOf(commit);
       assert.deepEqual(
         [state, await image()],
         isGood ? ['deployed', `web:${writes + 2}`] : ['failed', before],
         `${writes}: ${message}`,
       );
-      assert.equal((await history())[0]?.state, 'written');
+      assert.equal((await history())[0]?.status?.state, isGood ? 'succeeded' : 'rolled_back');
     }
-    for (const state of ['fetching', 'building', 'deploying', ...(isGood ? [] : ['restoring'])])
-      assert.ok(states.has(state), state);
+    for (const state of ['fetching', 'building', 'deploying']) assert.ok(states.has(state), state);
   }
 });
 
@@ -606,17 +595,15 @@ test('an approval gives a commit no data of the Compose project that it names', 
   assert.doesNotMatch(JSON.stringify([asked.requests, searches.mock.calls.map((call) => call.arguments[1])]), /bank/);
 });
 
-test('if an approved commit fails, and its rollback needs a grant, the problem names the deployment for the operator', async (t) => {
-  const { admin, attemptOf, open, push } = await bed(t);
+test('if an approved commit fails, and its rollback needs a grant, the status names the command for the operator', async (t) => {
+  const { admin, attemptOf, described, open, push } = await bed(t);
   await open();
   const { commit } = await push(`bad@sha256:${'a'.repeat(64)}`, 'privileged: true');
   const asked = await collect(ops.approveCommit(admin, { stack, commit })).catch((thrown: unknown) => thrown);
   assert.ok(asked instanceof GrantNeeded, String(asked));
   await collect(ops.approveCommit(admin, { stack, commit, confirmed: asked.requests.map(({ id }) => id) }));
-  assert.match(
-    (await attemptOf(commit, ['deployed', 'failed'])).message ?? '',
-    /could not roll back .*grant.* rollback shop --to 1 /,
-  );
+  assert.match((await attemptOf(commit, ['deployed', 'failed'])).message ?? '', /shop-web needs a grant now$/);
+  assert.match(await described(), /stack rollback shop --allow-host-access/);
 });
 
 test('a token is stored only after it has worked, never in plaintext, and goes to no other URL', async (t) => {
@@ -750,7 +737,7 @@ test('a service that a commit drops runs until that commit is ready, unless anot
     [(await commit('app: { image: app, ports: ["8080:80"] }')).state, await names()],
     ['deployed', ['shop-app']],
   );
-  assert.partialDeepStrictEqual((await history())[0], { services: ['shop-app'], dropped: ['shop-web'] });
+  assert.partialDeepStrictEqual((await history())[0], { changed: ['shop-app', 'shop-web'], dropped: ['shop-web'] });
   assert.equal((await commit('site: { image: app, ports: ["8080:80"] }')).state, 'deployed');
   assert.deepEqual([(await history())[0]?.dropped, await names()], [undefined, ['shop-site']]);
 });

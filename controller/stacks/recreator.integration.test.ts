@@ -53,6 +53,7 @@ class Agents extends MemoryAgents {
 /** Deploys these files as a commit, pushes a later one, and starts the recreator. */
 async function bed(t: TestContext, files: Record<string, string>) {
   const api = await startTestApi(1);
+  const carriedOut = await api.carryOutDeployments();
   const git = new MemoryGit();
   const agents = new Agents({ n1: { git }, n2: {} });
   const builder = agents.nodes['n1'] ?? assert.fail();
@@ -114,6 +115,7 @@ async function bed(t: TestContext, files: Record<string, string>) {
     return deploy(error.requests.map(({ id }) => id));
   });
   await Promise.all([deployed.finally(() => (isDeployed = true)), until(() => isDeployed)]);
+  await carriedOut();
   git.push(url, { ...files, 'assets/film': 'later' });
   agents.received.length = 0;
   agents.built.length = 0;

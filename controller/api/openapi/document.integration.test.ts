@@ -112,7 +112,7 @@ test('a client that a foreign tool generates from the document deploys a stack',
     requestBody: { stack: 'shop', bundle },
     idempotencyKey: crypto.randomUUID(),
   });
-  assert.deepEqual([written.id, written.action], ['shop-web', 'created']);
+  assert.deepEqual([written.id, written.action], ['shop/1', 'created']);
   assert.ok((await api.store.get(keyOf('demo', 'service', 'shop-web'))).kv);
   assert.equal((await stacks.listStacks({ requestBody: {}, limit: 1 }))[0].stack, 'shop');
   await assert.rejects(stacks.stackStatus({ requestBody: { stack: 'other' } }), { status: 404 });

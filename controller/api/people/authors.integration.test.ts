@@ -16,6 +16,7 @@ const web = { name: 'shop-web', stack: 'shop', run: { image: 'web:1', secrets: [
 async function start(t: TestContext, policies: NodePolicy[]) {
   const api = await startTestApi();
   t.after(() => api.close());
+  await api.carryOutDeployments();
   for (const [at, policy] of policies.entries())
     await api.put(keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at + 1}`, policy });
 
@@ -91,7 +92,7 @@ test("an operator's deployment of kept files counts as a deployer's only if a de
   const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files };
   const setTag = (tag: string) => operator.call('setStackVariables', { stack: 'shop', setVariables: { TAG: tag } });
   await operator.call('deployStack', { stack: 'shop', bundle });
-  assert.match(await setTag('2'), /"updated"/);
+  assert.match(await setTag('2'), /"created"/);
   assert.equal(await isMarked('shop-app'), false);
 
   await deployer.call('setStackVariables', { stack: 'shop', setVariables: { UNUSED: '1' } });

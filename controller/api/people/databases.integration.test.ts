@@ -16,6 +16,7 @@ const documentsOf = (...records: object[]) => ({
 async function start(t: TestContext, stack?: string) {
   const api = await startTestApi();
   t.after(() => api.close());
+  await api.carryOutDeployments();
   const callerOf = (headers: object) => async (name: string, input: object) => {
     const { body, status } = await api.call(name, input, { headers: { ...headers } });
     return { status, text: JSON.stringify(body) };

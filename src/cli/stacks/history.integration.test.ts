@@ -13,10 +13,11 @@ import type { Stack } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { deploymentsSecret } from '#model/secrets/secrets.ts';
 import { editStack, readStackFile } from '#ops/stacks/redeploy.ts';
-import { changeStackRecord, type Content, encodeContent, readContent } from '#ops/stacks/record.ts';
+import { changeStackRecord, type Content, encodeContent, readContent, readHistory } from '#ops/stacks/record.ts';
 import { secretNames } from '#ops/stacks/secrets.ts';
 import { readRecord } from '#ops/store/read.ts';
 import { collect, putAs } from '#ops/testing/context.ts';
+import { carryOutDeployments, type Verdict } from '#ops/testing/deployments.ts';
 import { vaultOf } from '#ops/testing/secrets.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import { Owners } from '#plan/access/owners.ts';
@@ -29,10 +30,14 @@ const web = (keys = '', tag: number | string = 1, rest = '') => ({
 });
 const withPassword = 'environment: { PASSWORD: "${PASSWORD:?}" }';
 const editor = (script: string) => ({ env: { EDITOR: `sed -i '${script}'` } });
-const numbersOf = (record: Stack | undefined) => record?.deployments?.map(({ number }) => number);
+const historyOf = (context: TestContext) => readHistory(context, { stack: 'shop' });
+const numbersOf = async (context: TestContext) => (await historyOf(context)).map(({ number }) => number);
+/** The services of a deployment do not become ready, and it is not rolled back. */
+const staysFailed: Verdict = ({ type }) =>
+  type === 'verifying' ? { state: 'failed', failure: { message: 'shop-web: it crashes' } } : undefined;
 
 test('the history has who, when and from where, keeps 20 deployments with their files, and no deployment that changes nothing', async (t) => {
-  const { context, deploy, record, root, service, stack } = await stackProject(t);
+  const { context, deploy, root, service, stack } = await stackProject(t);
   for (let tag = 1; tag <= 23; tag++) await deploy({ ...web('', tag), '.env': `UNUSED=hunter${tag}` });
   const { revision } = await context.store.list('');
   await deploy({});
@@ -41,9 +46,9 @@ test('the history has who, when and from where, keeps 20 deployments with their 
   await expect(
     stack(['history']),
     0,
-    new RegExp(`CHANGED\n23 +\\w+ +anna@ops-1 +applied +files of \\S+:${root}/shop +web\n22 `),
+    new RegExp(`CHANGED\n23 +\\w+ +anna@ops-1 +succeeded, current +0s +files of \\S+:${root}/shop +web\n22 `),
   );
-  assert.deepEqual([numbersOf(await record())?.length, numbersOf(await record())?.at(-1)], [20, 4]);
+  assert.deepEqual([(await numbersOf(context)).length, (await numbersOf(context)).at(-1)], [20, 4]);
   assert.ok(((await readRecord(context, 'secret', ['shop', 'stack:deployments']))?.versions.length ?? 0) <= 21);
   rmSync(join(root, 'shop'), { recursive: true });
   await expect(stack(['rollback', '--to', '3']), 1, /has no deployment 3/);
@@ -93,7 +98,7 @@ test('a note about a job, downtime or variables is printed when it is new and in
   await deploy(files(2, 2));
   await succeed();
   const printed = await expect(stack(['rollback']), 0, /shop-migrate runs again, .* does not undo a schema migration/);
-  assert.match(printed, /job-run\S+ created/);
+  assert.deepEqual((await historyOf(context))[0]?.jobs, ['shop-migrate']);
   assert.deepEqual(notesIn(printed), []);
 });
 
@@ -112,42 +117,50 @@ test('a new password of a database gets a warning with the plan', async (t) => {
   );
 });
 
-test('a deployment whose app crashes is failed, the status names the rollback, and that one is no repetition later', async (t) => {
+test('after two deployments that have failed, a rollback restores the last one that has worked, also later', async (t) => {
   const { context, deploy, service, stack } = await stackProject(t);
-  for (const tag of [1, 2]) await deploy(web('', tag));
-  const { kv } = await context.store.get(keyOf('demo', 'service', 'shop-web'));
-  const revision = revisionOf(await service());
-  const rollout = { state: 'progressing', revision, from_revision: revision, since: '2026-12-01T00:00:00Z' };
-  const status = {
-    observed_mod_revision: kv?.modRevision,
-    revision,
-    desired: 1,
-    ready: 0,
-    updated: 0,
-    blocked: [],
-    conditions: [],
-  };
-  const instance = {
-    instance_id: 'i',
-    service: 'shop-web',
-    node_id: 'a',
-    ip: '10.0.0.1',
-    port: 1,
-    slot: 0,
-    revision,
-    state: 'unhealthy',
-  };
-  await putAs(context, keyOf('demo', 'service-status', 'shop-web'), { ...status, rollout });
-  await putAs(context, keyOf('demo', 'instance', 'shop-web', 'i'), {
-    ...instance,
-    ...reasonFields(reasonOf('exited', { exit_code: 1 })),
-  });
-  await expect(stack(['history']), 0, /\n2 .* failed .*\n1 .* applied /);
-  await expect(stack(['status']), 0, /shop-web: do: .*stack rollback shop\n/);
+  await deploy(web('', 1));
+  context.controller.verdict = staysFailed;
+  for (const tag of [2, 3]) await deploy(web('', tag));
+  await expect(stack(['history']), 0, /\n3 .* failed, current .*\n2 .* failed .*\n1 .* succeeded /);
+  await expect(stack(['status']), 0, /deployment 3.* failed: shop-web: it crashes/);
+
+  context.controller.verdict = undefined;
   await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
-  await putAs(context, keyOf('demo', 'service-status', 'shop-web'), status);
-  await deploy(web('', 3));
+  assert.equal((await service()).run?.image, 'localhost/web:1');
+  await deploy(web('', 4));
   await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
+  assert.equal((await service()).run?.image, 'localhost/web:1');
+});
+
+test('an automatic rollback restores a granted service with its grant, and the variable that has broken it', async (t) => {
+  const { context, deploy, service, stack } = await stackProject(t);
+  const grantOf = async () => (await readRecord(context, 'grant', ['shop-web']))?.spec_sha256;
+  await expect(stack(['set-env', 'PASSWORD'], { input: 'right' }), 0);
+  await deploy(web(`privileged: true\n    ${withPassword}`), '--allow-host-access');
+  const before = [await service(), await grantOf()];
+
+  context.controller.verdict = ({ type }) =>
+    type === 'verifying' ? { state: 'rolling_back', failure: { message: 'shop-web: it crashes' } } : undefined;
+  await expect(stack(['set-env', 'PASSWORD', '--allow-host-access'], { input: 'wrong' }), 0);
+  await expect(stack(['history']), 0, /\n2 .* rolled back .*\n1 .* succeeded, current /);
+  assert.deepEqual([await service(), await grantOf()], before);
+  await expect(stack(['env']), 0, /^PASSWORD=right$/m);
+});
+
+test('a change of one service keeps the replicas of another, and new files say that they replace them', async (t) => {
+  const { context, deploy, service } = await stackProject(t);
+  const files = web('', 1, '  api: { image: localhost/api:1 }\n');
+  await deploy(files);
+  await expect(run(context, ['scale', 'shop-web=5']), 0);
+  const scaled = await context.store.get(keyOf('demo', 'service', 'shop-web'));
+
+  await expect(run(context, ['env', 'set', 'shop-api', 'A'], { input: 'b' }), 0);
+  assert.deepEqual((await historyOf(context))[0]?.changed, ['shop-api']);
+  assert.deepEqual((await context.store.get(keyOf('demo', 'service', 'shop-web'))).kv, scaled.kv);
+
+  assert.match(await deploy(files), /This replaces what was changed in shop-web .*: replicas/);
+  assert.equal((await service()).replicas ?? 1, 1);
 });
 
 test('a failed job has its advice in the status, and a redirect is no address of the stack', async (t) => {
@@ -253,20 +266,10 @@ test('a rollback says that it undoes scale and stop', async (t) => {
 test('a rollback passes over a deployment that has failed, ends a pause, and needs no promotion', async (t) => {
   const { context, deploy, service, stack } = await stackProject(t);
   const canary = 'x-photoncloud: { update: { canary: 1 } }';
-  for (const tag of [1, 2]) await deploy(web(canary, tag));
-  const rollout = { revision: 'a'.repeat(16), state: 'failed', since: '2026-12-01T00:00:00Z' };
-  const status = {
-    service: 'shop-web',
-    observed_mod_revision: 1000,
-    desired: 1,
-    ready: 0,
-    updated: 0,
-    blocked: [],
-    conditions: [],
-    rollout,
-  };
-  await putAs(context, keyOf('demo', 'service-status', 'shop-web'), status);
-  await expect(stack(['history']), 0, /\n2 .* failed /);
+  await deploy(web(canary, 1));
+  context.controller.verdict = staysFailed;
+  await deploy(web(canary, 2));
+  context.controller.verdict = undefined;
   await deploy(web(canary, 3));
   await run(context, ['rollout', 'pause', 'shop-web']);
   await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
@@ -275,18 +278,18 @@ test('a rollback passes over a deployment that has failed, ends a pause, and nee
 });
 
 test('edit deploys a changed file, keeps a text that is refused, and a deployment of files says that it replaces the edit', async (t) => {
-  const { deploy, record, service, stack } = await stackProject(t);
+  const { context, deploy, service, stack } = await stackProject(t);
   await deploy({ ...web('', '${TAG}'), '.env': 'TAG=1\n' });
   await expect(stack(['edit'], editor('')), 0, /^compose.yaml unchanged\n$/);
   await expect(stack(['edit', '.env'], editor('s/1/2/')), 0, /"localhost\/web:1" → "localhost\/web:2"/);
   const [, kept = ''] = /kept in (.*)/.exec(await expect(stack(['edit'], editor('s/image/imag/')), 2)) ?? [];
   assert.match(readFileSync(kept, 'utf8'), /imag:/);
   rmSync(dirname(kept), { recursive: true });
-  assert.deepEqual([(await service()).run?.image, numbersOf(await record())], ['localhost/web:2', [2, 1]]);
+  assert.deepEqual([(await service()).run?.image, await numbersOf(context)], ['localhost/web:2', [2, 1]]);
   await expect(
     stack(['edit', 'new.env'], { env: { EDITOR: 'echo A=b >' } }),
     0,
-    /new.env is a new file[^]*has changed no service/,
+    /new.env is a new file[^]*changes no service/,
   );
   await expect(stack(['edit'], editor('$a\\    env_file: new.env')), 0);
   await expect(stack(['env']), 0, /^A=b$/m);
@@ -308,45 +311,32 @@ test('of two edits of the same deployment, the second is a conflict, and changes
   assert.equal((await service()).run?.image, `localhost/web:${results[0]?.status === 'fulfilled' ? 2 : 3}`);
 });
 
-test('no deployment begins while another writes, and one that was killed blocks others only for a minute', async (t) => {
-  const { context, deploy, file, record, stack, write } = await stackProject(t);
-  await deploy(web());
-  let isKilled = false;
-  const commit: TestContext['audit']['commit'] = (group, acts) => {
-    isKilled ||= group.writes.some(({ key }) => key === keyOf('demo', 'service', 'shop-web'));
-    return isKilled ? Promise.reject(new Error('killed')) : context.audit.commit(group, acts);
-  };
-  write(web('', 2));
-  await stack(
-    ['deploy', '-f', file],
-    {},
-    { ...context, audit: Object.assign(Object.create(context.audit), { commit }) },
-  );
-  for (const args of [['deploy', '-f', file], ['pull'], ['rollback', '--to', '1'], ['delete', '--yes']])
-    await expect(stack(args), 4, /anna@ops-1 is writing deployment 2[^]*was killed, it blocks others until 60 seconds/);
-  await context.clock.advance(60_000);
-  await deploy({});
-  assert.deepEqual(
-    (await record())?.deployments?.map(({ state }) => state),
-    ['written', 'incomplete', 'written'],
-  );
+test('the CLI writes no service, so a controller completes a deployment whose CLI is lost', async (t) => {
+  const { context, deploy, service } = await stackProject(t);
+  const files = (tag: number) => web('', tag, `  api: { image: localhost/api:${tag} }\n`);
+  const images = async () => [(await service()).run?.image, (await service('api')).run?.image];
+  await deploy(files(1));
+  context.controller.verdict = () => 'waits';
+  await deploy(files(2));
+  assert.deepEqual(await images(), ['localhost/web:1', 'localhost/api:1']);
+
+  await carryOutDeployments(context, 'shop');
+  assert.deepEqual(await images(), ['localhost/web:2', 'localhost/api:2']);
 });
 
-test('a deployment counts as written, even if the first write of that state fails', async (t) => {
-  const { context, deploy, file, record, stack, write } = await stackProject(t);
+test('the same files wait for the deployment that is under way, and other files supersede it', async (t) => {
+  const { context, deploy, file, stack } = await stackProject(t);
   await deploy(web());
-  let writes = 0;
-  const commit: TestContext['audit']['commit'] = (group, acts) => {
-    const isLost = group.writes.some(({ key }) => key === keyOf('demo', 'stack', 'shop')) && ++writes === 2;
-    return isLost ? Promise.reject(new Error('timed out')) : context.audit.commit(group, acts);
-  };
-  write(web('', 2));
-  await stack(
-    ['deploy', '-f', file],
-    {},
-    { ...context, audit: Object.assign(Object.create(context.audit), { commit }) },
+  context.controller.verdict = ({ type }) => (type === 'verifying' ? 'waits' : undefined);
+  await deploy(web('', 2));
+  await expect(stack(['deploy', '-f', file, '-o', 'json']), 0, /"id": "shop\/2"[^}]*"unchanged"/);
+
+  context.controller.verdict = undefined;
+  await deploy(web('', 3));
+  assert.deepEqual(
+    (await historyOf(context)).map(({ status }) => status?.state),
+    ['succeeded', 'superseded', 'succeeded'],
   );
-  assert.deepEqual([(await record())?.deployments?.[0]?.state, writes], ['written', 3]);
 });
 
 test('diff shows compose files and plain files, and of passwords only which have changed', async (t) => {
@@ -411,7 +401,7 @@ test('files that are too large, or a missing controller, cause a warning, and no
     openSecrets: () => Promise.reject(new PhotonError('api_unreachable', 'no controller runs')),
   };
   await expect(stack(['deploy', '-f', file], {}, offline), 0, /could not keep the files .*: no controller runs/);
-  await expect(stack(['history']), 0, /\n3 .* applied, not kept /);
+  await expect(stack(['history']), 0, /\n3 .* succeeded, current, not kept /);
   await expect(stack(['rollback', '--to', '1']), 0);
 });
 
@@ -431,7 +421,7 @@ test('the record has the backup settings of the files, and those of an operator 
   const input = JSON.stringify({ kind: 'Stack', stack: 'shop', backup: { keep: { last: 9 } } });
   await expect(run(context, ['apply', '-f', '-'], { input }), 0);
   await deploy(web(data, 2, 'volumes: { data: {} }'));
-  assert.deepEqual([(await record())?.backup, numbersOf(await record())], [{ keep: { last: 9 } }, [3, 2, 1]]);
+  assert.deepEqual([(await record())?.backup, await numbersOf(context)], [{ keep: { last: 9 } }, [3, 2, 1]]);
 });
 
 test('history and variables go with the stack, but stay as long as its data does, even with --purge', async (t) => {
@@ -518,10 +508,11 @@ async function forge(context: TestContext, change: Buffer | ((content: Content) 
     { ...deploymentsSecret('shop'), value: Buffer.isBuffer(next) ? next : encodeContent(next) },
     'eve',
   );
-  await changeStackRecord(context, 'shop', (one) => ({
-    ...one,
-    deployments: one.deployments?.map((it, at) => (at === 0 ? { ...it, version } : it)),
-  }));
+  const ids = ['shop', String(record.deployment)];
+  await putAs(context, keyOf('demo', 'deployment', ...ids), {
+    ...(await readRecord(context, 'deployment', ids)),
+    version,
+  });
 }
 
 const withFiles = (content: Content, texts: Record<string, string>): Content => {
@@ -649,14 +640,14 @@ test("a deployer's variable takes nothing from another user's machine without a 
 });
 
 test('an edit that cannot be kept changes nothing, and its text stays', async (t) => {
-  const { deploy, record, service, stack } = await stackProject(t);
+  const { context, deploy, service, stack } = await stackProject(t);
   await deploy({ ...web('secrets: [key]', 1, 'secrets: { key: { file: key } }\n'), key: randomBytes(200_000) });
   const EDITOR = `f() { sed -i s/web:1/web:2/ "$1"; head -c 120000 /dev/urandom | base64 | sed 's/^/#/' >>"$1"; }; f`;
   const [, kept = ''] =
     /kept in (.*)/.exec(await expect(stack(['edit'], { env: { EDITOR } }), 2, /could not keep the files/)) ?? [];
   assert.match(readFileSync(kept, 'utf8'), /web:2/);
   rmSync(dirname(kept), { recursive: true });
-  assert.deepEqual([(await service()).run?.image, numbersOf(await record())], ['localhost/web:1', [1]]);
+  assert.deepEqual([(await service()).run?.image, await numbersOf(context)], ['localhost/web:1', [1]]);
 });
 
 test('a variable of the cluster that becomes readable causes a note, whatever its name is', async (t) => {

@@ -7,6 +7,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { listed } from '#model/core/phrases.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { type KeptDeployment, maxStepMs, type StatusChange } from '#model/stacks/deployments.ts';
 import { compute } from '#ops/core/context.ts';
@@ -14,6 +15,7 @@ import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { follow } from '#ops/core/stream.ts';
 import { readValid } from '#ops/store/change.ts';
 import { readEntries, readRecords } from '#ops/store/read.ts';
+import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { isDeployer } from '#plan/access/person.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { decideRollback, previousStates } from '#plan/stacks/automatic-rollback.ts';
@@ -67,6 +69,7 @@ export async function takeStep({ deployment, type }: DeploymentStep, input: Step
     const error = asPhotonError(thrown);
     const mayPass = error.class === 'retryable' && remainingMs(context, status?.since ?? deployment.created_at) > 0;
     if (error.class === 'conflict' || mayPass) throw error;
+    if (type === 'rolling_back' && error instanceof GrantNeeded) return awaitsGrant(deployment, error);
     return afterError(type, error.explain());
   }
 }
@@ -80,6 +83,16 @@ function afterError(type: DeploymentStep['type'], problem: string): StatusChange
     return { state: 'rolled_back', message: `could not check the rollback: ${message}` };
   if (type === 'rolling_out') return { state: 'rolling_back', applied: true, partial: true, failure: { message } };
   return { state: 'failed', failure: { message } };
+}
+
+/** A grant of the failed deployment reserves the service's volumes, and the controller adds no grant. */
+function awaitsGrant({ stack }: KeptDeployment, { requests }: GrantNeeded): StatusChange {
+  const services = listed(requests.map(({ service }) => service));
+  return {
+    state: 'failed',
+    message: `it is not rolled back, because the previous version of ${services} needs a grant now`,
+    advice: `as an operator, roll back: photoncloud-ctl stack rollback ${stack} --allow-host-access`,
+  };
 }
 
 function recordsOf({ policies = {}, services }: KeptDeployment): StackRecords {

@@ -41,7 +41,7 @@ export function opContext(): TestOpContext {
     const outcome = await root.audit.commit(group, acts);
     const stored = group.writes.flatMap(({ key, value }) => (value === undefined ? [] : (parseKey('demo', key) ?? [])));
     const stack = stored.find(({ kind }) => kind === 'deployment')?.ids['stack'];
-    if (stack !== undefined) await carryOutDeployments(root, stack, controller.verdict);
+    if (stack !== undefined) await carryOutDeployments(root, stack, controller);
     return outcome;
   };
   return { ...root, controller, audit: { commit, close: () => root.audit.close() } };

@@ -7,13 +7,25 @@ import { takeStep } from '#ops/stacks/carry-out.ts';
 import { readHistory } from '#ops/stacks/record.ts';
 import { deleteRecordsOf } from '#ops/stacks/write-records.ts';
 import { readRecord } from '#ops/store/read.ts';
+import type { Person } from '#plan/access/person.ts';
 import { type DeploymentStep, nextStep } from '#plan/stacks/deployment-steps.ts';
 
 /** What the nodes would make of a deployment. By default, all images exist and all services become ready. */
 export type Verdict = (step: DeploymentStep) => StatusChange | 'waits' | undefined;
 
+/** The options of `carryOutDeployments`. */
+export interface StandInOptions {
+  verdict?: Verdict | undefined;
+  /** Returns the context of an author. By default, it has the author's name, and the store checks no role. */
+  contextOf?: (person: Person) => SecretsContext;
+}
+
 /** Carries out the deployments of a stack until they have ended, or wait. */
-export async function carryOutDeployments(context: SecretsContext, stack: string, verdict?: Verdict): Promise<void> {
+export async function carryOutDeployments(
+  context: SecretsContext,
+  stack: string,
+  { contextOf = (person) => ({ ...context, operator: person.name, person }), verdict }: StandInOptions = {},
+): Promise<void> {
   for (;;) {
     const record = await readRecord(context, 'stack', [stack]);
     const history = await readHistory(context, record ?? { stack });
@@ -22,11 +34,7 @@ export async function carryOutDeployments(context: SecretsContext, stack: string
     if (!step || given === 'waits') return;
 
     const { deployment, type } = step;
-    const author = {
-      ...context,
-      operator: deployment.created_by,
-      person: { name: deployment.created_by, roles: deployment.roles },
-    };
+    const author = contextOf({ name: deployment.created_by, roles: deployment.roles });
     const assumed = !given && type.startsWith('verifying') ? await assumeReady(author, step) : undefined;
     const change = given ?? assumed ?? (await takeStep(step, { context: author, history, guards: [] }));
     const status = statusAfter(

@@ -48,7 +48,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       placement.preferences.constraint placement.preferences.weight
       health.start_interval_s placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after
       health.max_status health.start_period_s health.restart_after_s pre_stop.timeout_s update.order update.max_unavailable update.max_surge
-      update.min_ready_s update.deadline_s update.auto_rollback update.paused routes.host routes.path routes.port routes.tls routes.tls_secret upstreams.service
+      update.min_ready_s update.deadline_s update.auto_rollback update.paused update.verify routes.host routes.path routes.port routes.tls routes.tls_secret upstreams.service
       upstreams.port upstreams.bind traffic.timeout_ms traffic.try_timeout_ms traffic.retries traffic.max_requests traffic.queue_ms
       traffic.prefer_local traffic.peer_id disconnect.replace_after_s disconnect.stop_after_s recover.max_age_s
       job.parallelism job.retries job.deadline_s job.stops
@@ -85,13 +85,22 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       source.template.hosts.service source.template.hosts.port variables.version variables.names variables.of_operators
       deployments.version deployments.previous_images deployments.changed_specs source.git.url source.git.ref source.git.path source.git.files
       source.git.env_files source.git.profiles source.git.routes.host source.git.routes.service source.git.routes.port
-      source.git.host_key source.git.request source.git.paused.by source.git.paused.at source.git.paused.cause overrides`,
-    harmless: `by_deployer stack backup.enabled backup.schedule backup.time_zone backup.target backup.keep.last backup.keep.hourly
+      source.git.host_key source.git.request source.git.paused.by source.git.paused.at source.git.paused.cause overrides
+      deployment`,
+    harmless: `cancelled by_deployer stack backup.enabled backup.schedule backup.time_zone backup.target backup.keep.last backup.keep.hourly
       backup.keep.daily backup.keep.weekly backup.keep.monthly backup.verify backup.point_in_time backup.stop backup.dump
       backup.load backup.before backup.after backup.include backup.exclude deployments.number deployments.created_at
       deployments.created_by deployments.origin.rolled_back deployments.origin.type deployments.origin.machine deployments.origin.directory
       deployments.origin.commit deployments.origin.subject deployments.origin.template deployments.origin.to deployments.state
       deployments.services deployments.dropped deployments.built_images deployments.sets_backup revisions deployments.origin.author`,
+  },
+  deployment: {
+    // The controller writes its records with the roles of its author, and so a deployer's `grants` give nothing.
+    executes: `created_by roles.role roles.stack services policies converted version jobs grants later_revisions
+      previous_images previous.deployment previous.settings previous.secrets`,
+    harmless: `stack number uid created_at origin.type origin.machine origin.directory origin.commit origin.author
+      origin.subject origin.template origin.to origin.rolled_back changed replaced dropped dropped_policies
+      unused_secrets uses_data built_images sets_backup`,
   },
   policy: {
     harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at',

@@ -1,4 +1,5 @@
 // The API of a controller on a store in memory, for tests.
+import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { type Agent, request } from 'node:https';
@@ -8,17 +9,19 @@ import { operationPath } from '#api/people-protocol.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { Kills } from '#loop/kills.ts';
-import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
+import { carryOutDeployments, type Verdict } from '#ops/testing/deployments.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import type { DirectRole } from '#plan/access/access-roles.ts';
-import type { RoleBinding } from '#plan/access/person.ts';
+import type { Person, RoleBinding } from '#plan/access/person.ts';
 import { systemRandom } from '#platform/random.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
 import { Credentials } from '#store/access/credentials.ts';
+import { type Mirror, openMirror } from '#store/mirror.ts';
 import { addMasterKey } from '#store/testing/master-key.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
 import { type Api, createApi } from '#controller/api/server.ts';
@@ -94,8 +97,27 @@ export async function startTestApi(controllers = 1, log = silentLog, kills?: Kil
         .on('error', reject)
         .end(typeof body === 'string' ? body : JSON.stringify(body));
     });
+  const end = new AbortController();
+  let standIn: { mirror: Mirror; work: Promise<void> } | undefined;
   return {
     ...ports,
+    /**
+     * From now on, carries out each deployment with the rights of its author, as if all its services became ready.
+     * `call` then resolves after that, and so does the returned function.
+     */
+    async carryOutDeployments(verdict?: Verdict): Promise<() => Promise<void>> {
+      const contextOf = (person: Person) => apis[0]?.contextOf(person, end.signal) ?? assert.fail();
+      const controller = { ...contextOf({ name: 'controller', roles: [{ role: 'admin' }] }), store };
+      const mirror = openMirror(store, [prefixOf(clusterId, 'deployment')], ports);
+      const own = { mirror, work: mirror.ready };
+      standIn = own;
+      mirror.onChange(({ changes }) => {
+        for (const stack of new Set(changes.flatMap(({ key }) => parseKey(clusterId, key)?.ids['stack'] ?? [])))
+          own.work = own.work.then(() => carryOutDeployments(controller, stack, { contextOf, verdict }));
+      });
+      await mirror.ready;
+      return () => own.work;
+    },
     authorities,
     apis,
     eventLog,
@@ -121,9 +143,14 @@ export async function startTestApi(controllers = 1, log = silentLog, kills?: Kil
     /** Calls an operation. `query` starts with a question mark. */
     async call(name: string, input: unknown, { query = '', ...more }: TestRequest & { query?: string } = {}) {
       const response = await send(operationPath(name) + query, { method: 'POST', body: input, ...more });
-      return { status: response.statusCode, headers: response.headers, body: await json(response) };
+      const body = await json(response);
+      await standIn?.work;
+      return { status: response.statusCode, headers: response.headers, body };
     },
     async close(): Promise<void> {
+      standIn?.mirror.close();
+      await standIn?.work;
+      end.abort();
       for (const one of [...identities, ...apis]) await one.close();
       await eventLog.close();
       caDirectory.close();

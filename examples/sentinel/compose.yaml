@@ -1,6 +1,6 @@
 # Redis that survives the loss of a machine. Sentinel chooses the primary; apps of the stack call `redis`, and need not know Sentinel.
 #
-#   PASSWORD=… photoncloud-ctl stack deploy cache --wait
+#   PASSWORD=… photoncloud-ctl stack deploy cache
 #
 # Redis replicates asynchronously: a failover can lose the last writes.
 # To change the password, stop the stack first: a replica with the new one cannot follow the previous primary.

@@ -1,6 +1,6 @@
 # A directory that is replicated between all machines, with Syncthing. See docs/guides/replicated-directory.md.
 #
-#   photoncloud-ctl stack deploy shared --wait
+#   photoncloud-ctl stack deploy shared
 #
 # Replication is asynchronous and has no locks: never put a database there. It is no backup either, as it replicates deletions.
 services:

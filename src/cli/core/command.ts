@@ -79,11 +79,13 @@ export function deploymentFlags<Arguments extends unknown[], Options extends Rec
 ) {
   const wait = new Option(
     '--wait [timeout]',
-    `wait for its outcome at most this long, or ${defaultWait}; without this flag, ${deploymentWait}`,
+    `stop waiting after this time instead of ${deploymentWait}; ${defaultWait} if you give none`,
   )
     .preset(defaultWait)
     .argParser((text) => parseDuration(text, '--wait'));
-  return command.addOption(wait).addOption(new Option('--detach', 'do not wait for its outcome').conflicts('wait'));
+  return command
+    .addOption(wait)
+    .addOption(new Option('--detach', 'do not wait for the outcome of the deployment').conflicts('wait'));
 }
 
 /** The values of `deploymentFlags`. */

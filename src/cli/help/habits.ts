@@ -257,7 +257,7 @@ const optionHints: Readonly<Record<string, string>> = {
   '* -n|--namespace|-A|--all-namespaces': noNamespaces,
   // The parser suggests only options that the help lists.
   '* --endpoint': 'Did you mean --endpoints?',
-  'stack deploy -d|--detach': 'Omit it: the command waits only with --wait.',
+  'stack deploy -d': 'Use --detach.',
   'stack deploy --remove-orphans': 'Use --prune.',
   'stack deploy --with-registry-auth': `Log the cluster in once: ${programName} registry login HOST --user NAME`,
   'stack delete -v|--volumes': `Volumes always stay. To delete one afterwards: ${programName} volume delete VOLUME`,

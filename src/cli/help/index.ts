@@ -33,7 +33,7 @@ const start = `Run apps on your own Linux machines with PhotonCloud. ${shortName
 Start here:
   ${programName} install                   make this machine a cluster
   ${programName} login URL                 or use one from your laptop
-  ${programName} stack deploy shop --wait  run compose.yaml as "shop"
+  ${programName} stack deploy shop         run compose.yaml as "shop"
   ${programName} domain add shop-web HOST  publish its service "web"
   ${programName} status                    see whether all is well
   ${programName} why shop-web              find out why a service fails`;

@@ -121,7 +121,7 @@ volumes:
     compose: rescue('files', 'image: busybox\ncommand: [sleep, 1d]\ninit: true', '/old'),
     examples: {
       'Restore into a new volume; nothing stops': 'backup restore shop-web --as old-files',
-      'Start the temporary stack': 'stack deploy rescue --allow-host-access --wait',
+      'Start the temporary stack': 'stack deploy rescue --allow-host-access',
       'Fetch a file': 'cp rescue-files:/old/logo.png logo.png',
       'Put it back': 'cp logo.png shop-web:/data/logo.png',
       ...afterRescue('old-files'),
@@ -138,7 +138,7 @@ volumes:
     ),
     examples: {
       'Restore into a new volume; nothing stops': 'backup restore shop-db --as old-db',
-      'Start the temporary stack': 'stack deploy rescue --allow-host-access --wait',
+      'Start the temporary stack': 'stack deploy rescue --allow-host-access',
       'Save the rows': 'exec -T rescue-db psql -U shop -c "COPY (SELECT * FROM orders WHERE id = 7) TO STDOUT" > rows',
       'Load them into the database in use': 'exec -T shop-db psql -U shop -c "COPY orders FROM STDIN" < rows',
       ...afterRescue('old-db'),
@@ -266,11 +266,11 @@ access: allow`,
   'rolling-update': {
     summary: 'zero-downtime deployments, canaries, automatic rollback',
     aliases: ['zero-downtime', 'canary', 'update', 'rollback'],
-    text: 'By default, a new instance must be ready before an old one stops. A service with a writable volume or a published port stops first, and so has a short downtime. To avoid that, keep its files in a database or in object storage, and use `expose` with a route instead of `ports`. With `canary: 1`, an update waits for `rollout promote`. A stack that follows a git repository rolls back by itself if an app keeps crashing, which takes a minute or two; other updates only with `auto_rollback`.',
+    text: 'By default, a new instance must be ready before an old one stops. A service with a writable volume or a published port stops first, and so has a short downtime. To avoid that, keep its files in a database or in object storage, and use `expose` with a route instead of `ports`. With `canary: 1`, an update waits for `rollout promote`. A failed deployment of a stack rolls back, unless the new version may have changed data, or a changed service has `auto_rollback: false`. A service outside of a stack rolls back only with `auto_rollback: true`.',
     compose: web(`expose: [8080]
 x-photoncloud:
   health: { type: http, path: /healthz }
-  update: { auto_rollback: true, deadline_s: 300 }`),
+  update: { deadline_s: 300 }`),
     examples: { 'Roll back a stack by hand': 'stack rollback shop', 'Roll back one service': 'rollout undo shop-web' },
     fields: ['service.update'],
     guides: ['rollouts', 'canary'],
@@ -283,7 +283,7 @@ x-photoncloud:
       'services:\n  db:\n    image: postgres:18\n    environment: { POSTGRES_USER: shop, POSTGRES_PASSWORD: "${DB_PASSWORD:-example}" }',
     examples: {
       'Open psql, and type \\password': 'exec shop-db psql -U shop',
-      'Give the stack the same password': 'stack set-env shop DB_PASSWORD --wait',
+      'Give the stack the same password': 'stack set-env shop DB_PASSWORD',
       'If a migration has failed in between, run it again': 'job run shop-migrate',
     },
     guides: ['secrets'],

@@ -3,6 +3,7 @@ import { type Command, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { count } from '#model/core/count.ts';
+import { firstFormatWithDeployments } from '#model/stacks/deployments.ts';
 import type { Upgraded } from '#install/upgrade/upgrade.ts';
 import type { DirectContext } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
@@ -38,8 +39,9 @@ export function addUpgradeCommand(program: Command, env: Environment): void {
 function printUpgraded(context: DirectContext, { format, result, version }: Upgraded): void {
   printResult(context, result, () => {
     context.terminal.out(`All machines run PhotonCloud ${version}.\n`);
+    const limit = format < firstFormatWithDeployments ? ', in which no stack can be deployed' : '';
     if (result.may_finish)
-      context.terminal.out(`The cluster keeps format ${format}. Next:
+      context.terminal.out(`The cluster keeps format ${format}${limit}. Next:
   photoncloud-ctl upgrade --finish     raise the format, for good
   photoncloud-ctl upgrade --rollback   roll back to the previous release\n`);
   });

@@ -220,7 +220,7 @@ function Editor(props: {
   return (
     <div className="card padded column">
       {stack !== undefined && (
-        <Notice tone="warn" title={`The next deployment of the stack ${stack} replaces this record`}>
+        <Notice tone="warn" title={`The next deployment of the files of ${stack} replaces this record`}>
           {mayDeploy && <Link href={`/stacks/${stack}/edit`}>Edit the compose file instead</Link>}
         </Notice>
       )}

@@ -565,7 +565,7 @@ Users must log in again, because a restore ends all sessions.${backup?.target ? 
     ? `Dashboard: ${await firstLogin(host, firstAdminName(user?.name))}\n`
     : '';
   const next = ` Next:
-  photoncloud-ctl stack deploy NAME --wait   run the compose file of this directory
+  photoncloud-ctl stack deploy NAME          run the compose file of this directory
   photoncloud-ctl backup target add --help   add an S3 bucket or SFTP server; backups of your data need one
   photoncloud-ctl login --help               use the cluster from your laptop
   photoncloud-ctl node add root@HOST         add a machine${mesh ? '\n  photoncloud-ctl peer add laptop            let your device reach the dashboard and the routes' : ''}`;

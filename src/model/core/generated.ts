@@ -7658,7 +7658,7 @@ export interface Service {
      */
     deadline_s?: number;
     /**
-     * Whether the service rolls back to the previous revision when the deadline passes.
+     * Whether the service rolls back to the previous revision when the deadline passes. A failed deployment of a stack rolls back even without this field, but not if a changed service has an explicit `false`.
      */
     auto_rollback?: boolean;
     /**

@@ -75,7 +75,7 @@ export async function refuseOutdatedBuilds(
 /**
  * Stores variables that change build arguments, without a deployment of the previous images. A stack that follows a
  * repository gets a request, for which the controller builds and deploys it. Returns false, and writes nothing, if no
- * build argument changes. `content`: of the latest deployment.
+ * build argument changes. `content`: of the current deployment.
  */
 export async function* setBuildVariables(
   context: SecretsContext,

@@ -270,7 +270,7 @@ async function rollBack(work: Work): Promise<StatusChange> {
     if (current || !deployed) services.push(await withoutHolds(context, restored, current));
   }
 
-  // The job of a database stands for that database, which stays.
+  // The job of a database represents that database, which stays.
   const isKept = (name: string | undefined): boolean =>
     [desired.services.get(name ?? '') ?? []].flat().some(isInternalJob);
   const createdIn = (texts: Record<string, string> = {}) => Object.keys(texts).filter((name) => texts[name] === '');

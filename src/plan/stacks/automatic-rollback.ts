@@ -1,6 +1,6 @@
 // Decides whether a deployment that has failed rolls back, and to what. Pure.
 // Guarantees: never starts an older image on data that a newer one may have used. In doubt, the deployment stays. The
-// target is what was in force when the deployment began, and never something older.
+// target is what was in effect when the deployment began, and never something older.
 import { desiredOf } from '#model/apps/defaults.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { DeploymentStatus, JobRun, Service, ServiceInstance, ServiceRevision } from '#model/core/generated.ts';

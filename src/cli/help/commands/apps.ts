@@ -7,7 +7,7 @@ const registry = { host: 'host name of the registry, as in the names of its imag
 export const appTexts: CommandTexts = {
   scale: {
     summary: 'change the number of replicas of services',
-    text: 'Change the number of replicas of services. For a service of a stack, this lasts until the next deployment: to keep it, set `deploy.replicas` in the compose file.',
+    text: 'Change the number of replicas of services. For a service of a stack, this lasts until the next `stack deploy` or commit: to keep it, set `deploy.replicas` in the compose file.',
     examples: { 'Run three replicas': 'scale shop-web=3 --wait', 'Stop a service': 'scale worker=0' },
     guides: ['scaling'],
   },
@@ -28,7 +28,7 @@ export const appTexts: CommandTexts = {
   },
   'rollout undo': {
     summary: 'roll back to the previous revision',
-    text: 'Roll back a service to its previous revision. In a stack, this also restores the environment variables and files that have changed the service.',
+    text: 'Roll back a service to its previous revision. In a stack, the next deployment of its files undoes this: to restore the files too, use `stack rollback`.',
     examples: {
       'Undo a bad update': 'rollout undo shop-web --wait',
       'Roll back to revision 3': 'rollout undo shop-web --to-revision 3',
@@ -115,7 +115,7 @@ export const appTexts: CommandTexts = {
     args: { name: 'name of the environment variable' },
     examples: {
       'Type the value at a prompt': 'env set shop-web API_KEY',
-      'Set it in a script': 'echo debug | env set shop-web LOG_LEVEL --wait',
+      'Set it in a script': 'echo debug | env set shop-web LOG_LEVEL',
     },
   },
   'env unset': {

@@ -203,7 +203,7 @@ export const dataTexts: CommandTexts = {
   'db attach': {
     summary: 'give a service a database on a server',
     text: 'Create a database for a service, and give it the URL as an environment variable. Later deployments of its stack keep it.',
-    examples: { 'Give an app DATABASE_URL': 'db attach main shop-web --wait' },
+    examples: { 'Give an app DATABASE_URL': 'db attach main shop-web' },
   },
   'db detach': {
     summary: 'remove a database from a service; its data stays',

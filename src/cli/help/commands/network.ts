@@ -15,7 +15,7 @@ export const networkTexts: CommandTexts = {
     text: 'Route a host name to a service, and check its DNS. Point the name at an ingress node; a public name then gets HTTPS by itself. In a stack, the domain stays for later deployments.',
     args: host,
     examples: {
-      'Publish a service': 'domain add shop-web shop.example.org --wait',
+      'Publish a service': 'domain add shop-web shop.example.org',
       'Choose one of several ports': 'domain add shop-web admin.example.org --port 9000',
     },
   },

@@ -10,9 +10,9 @@ export const observeTexts: CommandTexts = {
     guides: ['troubleshooting'],
   },
   why: {
-    summary: 'find out why a service or a node does not work',
-    text: 'Show the desired and the actual state of a service, an instance, a node or a run of a job, what blocks it, and what to do.',
-    args: { subject: 'SERVICE, instance/ID, node/ID or job-run/JOB/RUN' },
+    summary: 'find out why a stack, a service or a node does not work',
+    text: 'Show the desired and the actual state of a stack, a service, an instance, a node or a run of a job, what blocks it, and what to do.',
+    args: { subject: 'SERVICE, STACK, instance/ID, node/ID or job-run/JOB/RUN' },
     examples: { 'Find out why a service does not start': 'why shop-web', 'Examine a node': 'why node/node-2' },
     guides: ['troubleshooting'],
   },

@@ -50,7 +50,7 @@ export const recordTexts: CommandTexts = {
   },
   edit: {
     summary: 'edit a record, or the settings of the cluster',
-    text: 'Edit a record in $EDITOR. For a service of a stack, the next deployment undoes the change: use `stack edit` instead.',
+    text: 'Edit a record in $EDITOR. For a service of a stack, the next deployment of its files undoes the change: use `stack edit` instead.',
     args: { id },
     examples: {
       'Change the settings of the cluster': 'edit cluster',

@@ -8,18 +8,18 @@ export const stackTexts: CommandTexts = {
     summary: 'deploy a compose file, and manage its services',
     text: 'A stack is the set of services of one compose file, like a project of Docker Compose. The service `web` of the stack `shop` is named `shop-web` in other commands.',
     examples: {
-      'Deploy compose.yaml of this directory': 'stack deploy shop --wait',
+      'Deploy compose.yaml of this directory': 'stack deploy shop',
       'See whether it runs': 'stack status shop',
     },
     guides: ['compose'],
   },
   'stack deploy': {
     summary: 'create or update a stack from compose files or from git',
-    text: 'Create or update the services of a stack, like `docker compose up -d`. It reads compose.yaml or docker-compose.yml in this directory, their override file, and .env. Run it again after each change: changed services get a rolling update.\nWith --from, the cluster looks for a new commit every minute. -f and --env-file then name files in the repository: store passwords with `stack set-env`. Options that you leave out stay as they are.\nMigrations, health checks, resource limits, volumes and backup schedules are set in the compose file: `explain` shows how.',
+    text: 'Create or update the services of a stack, like `docker compose up -d --wait`. It reads compose.yaml or docker-compose.yml in this directory, their override file, and .env. Run it again after each change: changed services get a rolling update. If that fails, the stack rolls back, unless the new version may have changed data. The cluster continues if you interrupt the command.\nWith --from, the cluster looks for a new commit every minute. -f and --env-file then name files in the repository: store passwords with `stack set-env`. Options that you leave out stay as they are.\nMigrations, health checks, resource limits, volumes and backup schedules are set in the compose file: `explain` shows how.',
     examples: {
-      'Deploy, and wait until all services are ready': 'stack deploy shop --wait',
+      'Deploy, and wait until all services are ready': 'stack deploy shop',
       'Show what would change': 'stack deploy shop -f compose.yaml -f compose.prod.yaml --dry-run',
-      'Build the images on this machine first': 'stack deploy shop --build --wait',
+      'Build the images on this machine first': 'stack deploy shop --build',
       'Deploy each new commit of a git repository':
         'stack deploy shop --from https://git.example.org/shop.git --host shop.example.org',
       'Run a branch as a staging copy; see `explain staging`':
@@ -34,7 +34,7 @@ export const stackTexts: CommandTexts = {
   },
   'stack status': {
     summary: 'show the services of a stack, and what they wait for',
-    text: 'Show the state, the image and the published ports of each service of a stack, like `docker compose ps`.',
+    text: 'Show the state, the image and the published ports of each service of a stack, like `docker compose ps`. Also show the progress or the outcome of its latest deployment, and the services that have drifted from its files.',
     examples: { 'See whether the stack is ready': 'stack status shop' },
   },
   'stack logs': {
@@ -51,12 +51,12 @@ export const stackTexts: CommandTexts = {
     summary: 'update services to the newest image of their tag',
     text: 'Update services to the images that their tags name now. Unlike `stack deploy`, this also updates databases and services with host access. It needs no compose file. To deploy the latest commit of a repository at once, use `stack resume`.',
     args: ofStack,
-    examples: { 'Update the image of the database': 'stack pull shop db --wait' },
+    examples: { 'Update the image of the database': 'stack pull shop db' },
     guides: ['images'],
   },
   'stack stop': {
     summary: 'stop the services of a stack, and keep their data',
-    text: 'Stop services and cron jobs until `stack start` or the next deployment. Their settings and volumes stay. The containers are removed, so files outside of volumes are lost.',
+    text: 'Stop services and cron jobs until `stack start` or the next `stack deploy`. Their settings and volumes stay. The containers are removed, so files outside of volumes are lost.',
     args: ofStack,
     examples: { 'Stop all services': 'stack stop shop', 'Stop one service': 'stack stop shop worker' },
     guides: ['verbs'],
@@ -81,14 +81,14 @@ export const stackTexts: CommandTexts = {
   },
   'stack history': {
     summary: 'list the last 20 deployments of a stack',
-    examples: { 'See which user deployed what': 'stack history shop' },
+    examples: { 'See which user deployed what, and its outcome': 'stack history shop' },
     guides: ['stack-history'],
   },
   'stack rollback': {
     summary: 'roll back to a previous deployment',
-    text: 'Deploy the files and images of a previous deployment. Data stays as it is, and so do the environment variables that are set in the cluster. A changed job runs again in its previous version, which does not undo a schema migration.',
+    text: 'Deploy the files and images of a previous deployment, by default of the last one that succeeded before the last change. Data stays as it is, and so do the environment variables that are set in the cluster. A changed job runs again in its previous version, which does not undo a schema migration.',
     examples: {
-      'Undo the last deployment': 'stack rollback shop --wait',
+      'Undo the last deployment': 'stack rollback shop',
       'Roll back to deployment 3': 'stack rollback shop --to 3',
     },
     guides: ['stack-history'],
@@ -104,7 +104,7 @@ export const stackTexts: CommandTexts = {
   },
   'stack edit': {
     summary: 'edit the compose file in the cluster, and deploy it',
-    text: 'Open a file of the latest deployment in $EDITOR, and deploy the result. The next `stack deploy` from your own files replaces the edit.',
+    text: 'Open a file of the current deployment in $EDITOR, and deploy the result. The next `stack deploy` from your own files replaces the edit.',
     examples: { 'Edit the compose file': 'stack edit shop', 'Edit its .env': 'stack edit shop .env' },
     guides: ['stack-history'],
   },

@@ -1,4 +1,4 @@
-// Edits a file of the latest deployment.
+// Edits a file of the current deployment.
 // Guarantees: a text stays until it is deployed or discarded, or the browser leaves the dashboard. It replaces a later
 // change of the same file only after the user has seen that.
 import { keepPreviousData, useQuery } from '@tanstack/react-query';

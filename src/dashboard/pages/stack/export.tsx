@@ -1,4 +1,4 @@
-// Saves the latest deployment of a stack as a project of Docker Compose, in a zip file.
+// Saves the current deployment of a stack as a project of Docker Compose, in a zip file.
 import { type ZipOptions, zipSync } from 'fflate';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';

@@ -42,8 +42,8 @@ export function restoreSteps(tables: ClusterTables, states: readonly NodeState[]
   const restoreText = `If the disk of node/${lostId} is lost, restore the last backups of its volumes. Later writes are lost`;
   const steps: RestoreStep[] = [
     {
-      text: `Deploy again, without --wait, what you changed after the backup and want to keep (${[...new Set(unknown)].join(', ')})`,
-      commands: unknown.length > 0 ? ['photoncloud-ctl stack deploy STACK'] : [],
+      text: `Deploy again what you changed after the backup and want to keep (${[...new Set(unknown)].join(', ')})`,
+      commands: unknown.length > 0 ? ['photoncloud-ctl stack deploy STACK --detach'] : [],
     },
     { text: restoreText, commands: restores(early, ' --detach') },
     {

@@ -79,7 +79,7 @@ export function deploymentFlags<Arguments extends unknown[], Options extends Rec
 ) {
   const wait = new Option(
     '--wait [timeout]',
-    `stop waiting after this time instead of ${deploymentWait}; ${defaultWait} if you give none`,
+    `set the timeout of the wait; ${deploymentWait} by default, ${defaultWait} if this has no value`,
   )
     .preset(defaultWait)
     .argParser((text) => parseDuration(text, '--wait'));

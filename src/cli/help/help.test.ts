@@ -116,7 +116,7 @@ test('the help of a command has its examples and its guide, even after the word 
   const { out } = await run('env', 'set', '--help');
   assert.match(
     out,
-    /\nExamples:\n.*\n {2}echo debug \| photoncloud-ctl env set shop-web LOG_LEVEL --wait\n\nGuide on each node: \/.*\.md\n/s,
+    /\nExamples:\n.*\n {2}echo debug \| photoncloud-ctl env set shop-web LOG_LEVEL\n\nGuide on each node: \/.*\.md\n/s,
   );
   assert.doesNotMatch(out, /default: false|preset/);
   for (const line of ['help env set', 'env help set']) assert.equal((await run(...line.split(' '))).out, out);

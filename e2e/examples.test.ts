@@ -49,7 +49,7 @@ async function startCluster(environment = 'prod') {
   return { ...context, directories, openAgents: agents.openAgents };
 }
 
-const notesOf = (written: readonly Written[]): string[] =>
+const notesOf = (written: readonly Pick<Written, 'error' | 'id' | 'notes'>[]): string[] =>
   written.flatMap(({ error, id, notes = [] }) =>
     [...notes, ...(error ? [error.message] : [])].map((note) => `${id}: ${note}`),
   );

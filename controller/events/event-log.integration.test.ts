@@ -5,8 +5,10 @@ import { rm } from 'node:fs/promises';
 import { test, type TestContext } from 'node:test';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
+import type { Deployment, DeploymentStatus } from '#model/core/generated.ts';
 import { clusterPrefix, keyOf, leaderKey, reportedKeyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
+import type { OpContext } from '#ops/core/context.ts';
 import type { EventSelection } from '#ops/explain/events.ts';
 import * as ops from '#ops/index.ts';
 import { commitAudited } from '#ops/store/audited-commit.ts';
@@ -21,6 +23,22 @@ import { EventLog } from './event-log.ts';
 
 const [minuteMs, hourMs] = [60_000, 3_600_000];
 const eventsPerWrite = 200;
+
+/** Stores deployment 4 of the stack `shop`, which changes `shop-web`, and its status. */
+async function putDeployment(context: OpContext, fields: Partial<Deployment>, status: Partial<DeploymentStatus>) {
+  const now = timestamp(context.clock.now());
+  const ids = { stack: 'shop', number: 4, uid: '0123456789abcdef' };
+  const { created_at: began = now } = fields;
+  const author = { created_at: began, created_by: context.operator, roles: [{ role: 'operator' }] };
+  const deployment = { ...ids, ...author, origin: { type: 'files' }, services: {}, changed: ['shop-web'], ...fields };
+  await putAs(context, keyOf('demo', 'deployment', 'shop', '4'), deployment);
+  await putAs(context, keyOf('demo', 'deployment-status', 'shop', '4'), {
+    ...ids,
+    started_at: began,
+    since: now,
+    ...status,
+  });
+}
 
 async function bed(t: TestContext, mostBytes = 2 ** 24) {
   const direct = opContext();
@@ -133,11 +151,7 @@ test('a viewer of a stack reads only its events, even of a deleted service, and 
 
 test('notable events name the authors of deployments and of changes, and show a deployment once', async (t) => {
   const { context, list, now, report, run, until } = await bed(t);
-  const origin = { type: 'commit', commit: 'a'.repeat(40) };
-  const deployments = [
-    { number: 4, created_at: now(), created_by: context.operator, origin, state: 'written', services: ['shop-web'] },
-  ];
-  await putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments });
+  await putDeployment(context, { origin: { type: 'commit', commit: 'a'.repeat(40) } }, { state: 'verifying' });
   await report('shop-web', 'caddy_unreachable_over');
   await report('', 'agent_started', { kind: 'node', id: 'node-1', service: undefined });
   const times = { count: 1, first_at: now(), last_at: now() };
@@ -165,7 +179,7 @@ test('notable events name the authors of deployments and of changes, and show a 
   const notable = async (subject?: string) =>
     (await list({ notable: true, subject })).map(({ id, mark, message }) => `${mark} ${id}: ${message}`);
   assert.deepEqual(await notable(), [
-    'deployment shop: deployment 4 by anna@ops-1 (commit aaaaaaaaaaaa) was applied',
+    'deployment shop: deployment 4 by anna@ops-1 (commit aaaaaaaaaaaa) has begun',
     'change blog-web: updated by anna@ops-1: number of instances',
     'change bob: invited by anna@ops-1',
   ]);
@@ -173,12 +187,8 @@ test('notable events name the authors of deployments and of changes, and show a 
 });
 
 test('the secret with the environment variables of a stack is not called a secret, and a rollback is called a rollback', async (t) => {
-  const { context, list, now, run, until } = await bed(t);
-  const origin = { type: 'variables', rolled_back: 'shop-web' };
-  const deployments = [
-    { number: 4, created_at: now(), created_by: context.operator, origin, state: 'written', services: ['shop-web'] },
-  ];
-  await putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments });
+  const { context, list, run, until } = await bed(t);
+  await putDeployment(context, { origin: { type: 'rollback', to: 2 } }, { state: 'verifying' });
   const variable = [{ path: '$.run.secrets[0].version' }, { path: '$.run.secrets[0].variables.THEME' }];
   const acts = [
     ['shop-web', variable],
@@ -209,63 +219,19 @@ test('the secret with the environment variables of a stack is not called a secre
   ]);
 });
 
-test('a deployment is listed once, with its latest outcome, even if its command was killed', async (t) => {
-  const { clock, context, list, now, run, until } = await bed(t);
-  const deployment = { number: 1, created_at: now(), created_by: 'anna', origin: { type: 'files' } };
-  const write = (state: string) =>
-    putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments: [{ ...deployment, state }] });
-  const listed = async () => (await list()).map(({ count, mark, reason }) => `${reason} ${mark} ${count}`);
-  await run(async () => {
-    await write('writing');
-    await clock.advance(1000);
-    assert.deepEqual(await listed(), []);
-    await until('the end of its claim', async () => (await listed()).length > 0);
-  });
-  assert.deepEqual(await listed(), ['deployment_incomplete failed_deployment 1']);
-  await run(() => write('written'));
-  assert.deepEqual(await listed(), ['deployed deployment 1']);
-  await run(() => write('failed'));
-  assert.deepEqual(
-    await listed(),
-    ['deployed deployment 1'],
-    'the next deployment sets this state, for a failure at any time',
-  );
-});
-
-test('a deployment fails with its own rollout and stays so, but not with an earlier or a later one', async (t) => {
+test('a deployment is listed once, with its latest outcome and its duration', async (t) => {
   const { clock, context, list, now, run } = await bed(t);
-  const deployments: object[] = [];
-  const deploy = (fields: object = { changed_specs: { 'shop-web': { to: 'a'.repeat(16) } } }) => {
-    const known = { created_by: 'anna', origin: { type: 'files' }, state: 'written', services: ['shop-web'] };
-    deployments.unshift({ number: deployments.length + 1, created_at: now(), ...known, ...fields });
-    return putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployments });
-  };
-  const rollOut = (state: string, since: string, observed = 1000) => {
-    const status = { observed_mod_revision: observed, desired: 1, ready: 0, updated: 0, conditions: [], blocked: [] };
-    const rollout = { state, since, revision: 'b'.repeat(16), deadline: now() };
-    return putAs(context, keyOf('demo', 'service-status', 'shop-web'), { ...status, rollout });
-  };
-  const marks = async () => (await list()).map(({ mark }) => mark);
-  await run(deploy);
-  await clock.advance(hourMs);
-  await run(() => rollOut('failed', now()));
-  await clock.advance(10_000);
-  await run(deploy);
-  await run();
-  await run(() => rollOut('failed', now(), 1));
-  assert.deepEqual(await marks(), ['deployment', 'deployment']);
-  const since = now();
-  await rollOut('progressing', since);
-  await clock.advance(10_000);
-  await run(() => deploy({}));
-  await clock.advance(10 * minuteMs);
-  await run(async () => {
-    await rollOut('rolled_back', since);
-    await clock.advance(1);
-    await rollOut('complete', now());
-  });
-  await run();
-  assert.deepEqual(await marks(), ['deployment', 'failed_deployment', 'deployment']);
+  const listed = async () => (await list()).map(({ count, mark, message }) => `${mark} ${count}: ${message}`);
+  const began = { created_at: now() };
+  await run(() => putDeployment(context, began, { state: 'verifying' }));
+  assert.deepEqual(await listed(), ['deployment 1: deployment 4 by anna@ops-1 (files) has begun']);
+
+  await clock.advance(12_000);
+  await run(() => putDeployment(context, began, { state: 'succeeded' }));
+  assert.deepEqual(await listed(), ['deployment 1: deployment 4 by anna@ops-1 (files) succeeded in 12s']);
+
+  await run(() => putDeployment(context, began, { state: 'rolled_back', failure: { message: 'it crashes' } }));
+  assert.deepEqual(await listed(), ['failed_deployment 1: deployment 4 by anna@ops-1 (files) failed: it crashes']);
 });
 
 test('a reboot is notable once for the cluster, and for each stack on the machine, but not if another node reports it', async (t) => {

@@ -197,10 +197,10 @@ test('a service with a grant gets no new image without an operator', async (t) =
 });
 
 test('a lost image starts no service that a user has stopped', async (t) => {
-  const { admin, agents, builder, failure, until } = await bed(t, withWeb('build: .', 'worker: { build: . }'));
+  const { admin, builder, imageOf, until } = await bed(t, withWeb('build: .', 'worker: { build: . }'));
   await collect(ops.stopStack(admin, { stack, services: ['worker'] }));
+  const lost = await imageOf();
   builder.images = [];
-  await until(failure);
-  assert.match((await failure()) ?? '', /shop-worker is stopped/);
-  assert.deepEqual(agents.built, []);
+  await until(async () => (await imageOf()) !== lost);
+  assert.equal((await readRecord(admin, 'service', ['shop-worker']))?.stopped, true);
 });

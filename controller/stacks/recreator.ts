@@ -15,7 +15,7 @@ import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { afterFailure, type Backoff } from '#plan/core/backoff.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { afterTrouble, dueCommit, followerOf } from '#plan/stacks/following.ts';
-import { findMissingFiles, findRebuilds, type Rebuild, recreationBackoff } from '#plan/stacks/recreation.ts';
+import { findMissingFiles, findRebuilds, type LostImages, recreationBackoff } from '#plan/stacks/recreation.ts';
 import type { Guard, KeyValue, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { changeStackStatus } from '#store/stack-status.ts';
@@ -84,7 +84,7 @@ export class Recreator {
       (kv) => this.#statusIn(kv) ?? [],
     );
 
-    for (const [stack, rebuild] of rebuilds) {
+    for (const [stack, lost] of rebuilds) {
       const entry = tables.stacks.get(stack);
       const request = entry?.record.source?.git?.request;
       if (!entry || request === undefined) continue;
@@ -94,7 +94,7 @@ export class Recreator {
 
       this.#run(lead, `images of ${stack}`, async (stop) => {
         try {
-          await this.#rebuild(this.#contextOf(followerOf(stack), stack, stop), stack, rebuild);
+          await this.#rebuild(this.#contextOf(followerOf(stack), stack, stop), stack, lost);
         } catch (thrown) {
           stop.throwIfAborted();
           const failure = { ...describeFailure(asPhotonError(thrown), stack), request };
@@ -115,16 +115,11 @@ export class Recreator {
         );
   }
 
-  async #rebuild(context: StackContext, stack: string, rebuild: Rebuild): Promise<void> {
-    refuseStopped(rebuild);
-    const rebuilt = await rebuildImages(context, stack, rebuild.images);
-    // During the build, a node may have returned with the images, or a user may have stopped a service.
+  async #rebuild(context: StackContext, stack: string, lost: LostImages): Promise<void> {
+    const rebuilt = await rebuildImages(context, stack, lost);
+    // During the build, a node may have returned with the images.
     const tables = this.#options.tables();
-    const current = tables && findRebuilds(tables).get(stack);
-    if (!rebuilt || !current) return;
-
-    refuseStopped(current);
-    await deployRebuilt(context, rebuilt);
+    if (rebuilt && tables && findRebuilds(tables).has(stack)) await deployRebuilt(context, rebuilt);
   }
 
   #contextOf(name: string, stack: string, signal: AbortSignal): StackContext {
@@ -155,16 +150,8 @@ export class Recreator {
   }
 }
 
-class ServicesStopped extends PhotonError {}
-
-function refuseStopped({ stopped: [service] }: Rebuild): void {
-  if (service !== undefined)
-    throw new ServicesStopped('policy_refused', `${service} is stopped, and a deployment would start it`);
-}
-
 function describeFailure(error: PhotonError, stack: string): { code: ErrorCode; message: string } {
   const { code } = error;
-  if (error instanceof ServicesStopped) return { code, message: error.message };
   if (error instanceof GrantNeeded) return { code, message: 'the new image needs the grant of an operator' };
   if (code === 'process_failed')
     return { code, message: `the build has failed, see photoncloud-ctl stack logs ${stack} --build` };

@@ -113,7 +113,7 @@ test('a client that a foreign tool generates from the document deploys a stack',
     idempotencyKey: crypto.randomUUID(),
   });
   assert.deepEqual([written.id, written.action], ['shop/1', 'created']);
-  assert.ok((await api.store.get(keyOf('demo', 'service', 'shop-web'))).kv);
+  assert.ok((await api.store.get(keyOf('demo', 'deployment', 'shop', '1'))).kv);
   assert.equal((await stacks.listStacks({ requestBody: {}, limit: 1 }))[0].stack, 'shop');
   await assert.rejects(stacks.stackStatus({ requestBody: { stack: 'other' } }), { status: 404 });
 });

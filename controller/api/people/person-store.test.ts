@@ -486,7 +486,7 @@ test('a deployer of a stack deploys it on a common network, and the audit log ha
   const acts = (await ops.listAudit(root, {})).filter(({ subject }) => !String(subject).startsWith('secret/'));
   assert.deepEqual(
     new Set(acts.map(({ actor, subject }) => [actor, subject].join(' '))),
-    new Set(['eve stack/shop', 'eve deployment/shop/1', 'ctl service/shop-web']),
+    new Set(['eve stack/shop', 'eve deployment/shop/1', 'eve service/shop-web']),
   );
   const { revision } = await root.store.get(key('cluster'));
   const attack = stackOf(`${web}  evil: {image: "app:1", ports: ["8080:80"]}\n${rest}`);

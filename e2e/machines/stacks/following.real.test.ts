@@ -92,7 +92,8 @@ async function ctl(args: string[], input?: string): Promise<string> {
 }
 
 const status = () => readRecord<StackStatus>(cluster, 'status/stacks/shop');
-const history = async () => (await readRecord<Stack>(cluster, 'stacks/shop'))?.deployments ?? [];
+const history = async () => [...(await readStore(cluster, 'deployments/shop/')).records.keys()];
+const current = async () => (await readRecord<Stack>(cluster, 'stacks/shop'))?.deployment;
 const ends: CommitAttempt['state'][] = ['deployed', 'failed', 'needs_grant'];
 
 function attemptOf(commit: string, states = ends): Promise<CommitAttempt> {
@@ -185,7 +186,8 @@ test('a commit that does not build, or whose app crashes, leaves the running one
   assert.deepEqual(await history(), before);
   assert.match(await ctl(['stack', 'logs', 'shop', '--build']), /no compiler/);
   await waitFor('the alert', () => alerts.some((one) => one.includes('commit_failed')));
-  assert.match(await refused(crashing), new RegExp(`rollback to deployment ${before[0]?.number} was started`));
+  const working = await current();
+  assert.match(await refused(crashing), new RegExp(`rolled back to deployment ${working}$`));
   await restored();
   await served('rewritten');
   assert.ok(!responses.includes('broken'));
@@ -261,14 +263,12 @@ test('a controller that is killed in each phase of a commit finishes it, and als
     release();
     await deployed(commit, phase);
   }
-  // Nothing can hold a rollback, so a kill may come too late, and is then repeated with another commit.
-  for (let [round, phase]: [number, string | undefined] = [0, undefined]; phase !== 'restoring'; round++) {
-    assert.ok(round < 10, 'no kill has hit a rollback');
-    const broken = await repository.push('Eight', { ...crashing, page: 'broken' });
-    await attemptOf(broken, ['restoring', ...ends]);
-    phase = await kill();
-    assert.match((await attemptOf(broken)).message ?? '', /rollback to deployment \d+ was started/);
-    await restored();
-  }
+
+  // The previous instances serve on, so the rollback is short: the simulation has a kill at each of its writes.
+  const broken = await repository.push('Eight', { ...crashing, page: 'broken' });
+  await attemptOf(broken, ['deploying', ...ends]);
+  assert.equal(await kill(), 'deploying');
+  assert.match((await attemptOf(broken)).message ?? '', /rolled back to deployment \d+$/);
+  await restored();
   await served('deploying');
 });

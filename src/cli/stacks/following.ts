@@ -8,7 +8,7 @@ import { follow } from '#ops/core/stream.ts';
 import type { ConnectInput } from '#ops/stacks/following.ts';
 import { type CommitRequest, pollEveryMs } from '#plan/stacks/following.ts';
 import { visible } from '#platform/terminal.ts';
-import { collect, waitFlag } from '#cli/core/command.ts';
+import { collect, type DeploymentFlags, deploymentFlags, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { readSources } from '#cli/core/sources.ts';
 import { allowFlag, type GrantFlags, laterFlag, withConsent } from '#cli/output/host-access.ts';
@@ -188,13 +188,18 @@ async function printBuild(
   timer.cancel();
 }
 
-async function approve(context: Context, stack: string, commit: string, flags: GrantFlags): Promise<number> {
+async function approve(
+  context: Context,
+  stack: string,
+  commit: string,
+  flags: GrantFlags & DeploymentFlags,
+): Promise<number> {
   const { terminal } = progressContext(context);
   const approved = await withConsent(context, { ...flags, isStored: true }, (consent) =>
     followCompose(terminal, context.ops.approveCommit({ stack, commit, ...consent }), consent.confirmed !== undefined),
   );
   if (!approved) return exitCodes.invalid;
-  return showCommit(context, stack, approved);
+  return flags.detach ? exitCodes.done : showCommit(context, stack, approved, flags.wait);
 }
 
 /** Adds these commands below `stack`. */
@@ -215,8 +220,7 @@ export function addFollowingCommands(stacks: Command): void {
         () => `${stack} follows its repository; to see the progress: photoncloud-ctl stack status ${stack}\n`,
       );
     });
-  stacks
-    .command('approve <stack> <commit>')
+  deploymentFlags(stacks.command('approve <stack> <commit>'))
     .addOption(allowFlag())
     .addOption(laterFlag())
     .run((context, stack, commit, flags) => approve(context, stack, commit, flags));

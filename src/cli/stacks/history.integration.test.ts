@@ -6,10 +6,9 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import tar from 'tar-stream';
 import { revisionOf } from '#model/apps/revision.ts';
-import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import { confirmRestore } from '#ops/install/restore.ts';
 import { stackUrls } from '#ops/stacks/urls.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Stack } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { deploymentsSecret } from '#model/secrets/secrets.ts';
 import { editStack, readStackFile } from '#ops/stacks/redeploy.ts';
@@ -322,6 +321,21 @@ test('the CLI writes no service, so a controller completes a deployment whose CL
 
   await carryOutDeployments(context, 'shop');
   assert.deepEqual(await images(), ['localhost/web:2', 'localhost/api:2']);
+});
+
+test('a restored cluster continues with what an operator has deployed while it was frozen', async (t) => {
+  const { context, deploy, service } = await stackProject(t);
+  await deploy(web('', 1));
+  const cluster = await readRecord(context, 'cluster', []);
+  const restore = { backup_at: '2026-11-30T00:00:00Z', restored_at: '2026-12-01T00:00:00Z', confirmed: false };
+  await putAs(context, keyOf('demo', 'cluster'), { ...cluster, restore });
+  context.controller.verdict = () => 'waits';
+  await deploy(web('', 2));
+
+  await confirmRestore(context);
+  assert.equal((await service()).run?.image, 'localhost/web:2');
+  await carryOutDeployments(context, 'shop');
+  assert.partialDeepStrictEqual((await historyOf(context))[0]?.status, { state: 'succeeded', services: ['shop-web'] });
 });
 
 test('the same files wait for the deployment that is under way, and other files supersede it', async (t) => {

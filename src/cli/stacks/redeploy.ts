@@ -117,7 +117,7 @@ function setVariable(
   flags: Flags,
 ): Promise<number> {
   const run = (consent: Consent) => context.ops.setStackVariables({ stack, setVariables, ...consent });
-  return showingRequestedBuild(context, stack, flags.wait, () => deploy(context, stack, run, deployFlags(flags)));
+  return showingRequestedBuild(context, stack, timeoutOf(flags), () => deploy(context, stack, run, deployFlags(flags)));
 }
 
 async function edit(

@@ -7658,7 +7658,7 @@ export interface Service {
      */
     deadline_s?: number;
     /**
-     * Whether the service rolls back to the previous revision when the deadline passes. A failed deployment of a stack rolls back even without this field, but not if a changed service has an explicit `false`.
+     * Whether the service rolls back to the previous revision when the deadline passes. Without this field, it does so only in a failed deployment of a stack; `false` turns that off too.
      */
     auto_rollback?: boolean;
     /**

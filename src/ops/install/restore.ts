@@ -7,6 +7,10 @@ import { raisedEpoch } from '#plan/store/copy-order.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
+import { readStackState } from '#ops/stacks/record.ts';
+import { writeRecords } from '#ops/stacks/write-records.ts';
+import { hasRole } from '#plan/access/person.ts';
+import { policiesIn, servicesIn } from '#plan/stacks/deployment-records.ts';
 import { readRecords } from '#ops/store/read.ts';
 
 /**
@@ -25,10 +29,13 @@ export async function readRestore(context: OpContext): Promise<Restored & { rest
 
 /**
  * Lets a restored cluster continue: instances that its backup does not know are then stopped. `steps`: what remains to
- * do, if this call has confirmed it. Throws `not_found` without a restore.
+ * do, if this call has confirmed it. Throws `not_found` without a restore, and as
+ * `writeRecords`.
  * @role operator, changes
  */
 export async function confirmRestore(context: OpContext): Promise<Changed & { steps: RestoreStep[] }> {
+  if ((await readValid(context, 'cluster', [])).record.restore?.confirmed === false) await writeQueued(context);
+
   const result = await changeRecord(context, 'cluster', [], (meta) => {
     const { epoch, restore } = meta;
     if (!restore) throw new PhotonError('not_found', 'this cluster was not restored with install --restore');
@@ -39,6 +46,25 @@ export async function confirmRestore(context: OpContext): Promise<Changed & { st
   });
   // Later, a restore of a backup would replace newer data.
   return { ...result, steps: result.changed ? restoreSteps((await readSnapshot(context)).snapshot.tables) : [] };
+}
+
+/**
+ * Writes the services that operators have deployed while the cluster was frozen. Otherwise the cluster would continue
+ * with those of its backup at first, and start older images on newer data.
+ */
+async function writeQueued(context: OpContext): Promise<void> {
+  for (const { stack } of await readRecords(context, 'stack')) {
+    const [current] = (await readStackState(context, stack)).lineage;
+    if (!current || current.status || !hasRole({ name: current.created_by, roles: current.roles }, 'operator'))
+      continue;
+    await writeRecords(context, {
+      services: [...servicesIn(current.services).values()],
+      policies: [...policiesIn(current.policies).values()],
+      jobs: [],
+      consent: { grants: current.grants ?? {}, laterRevisions: current.later_revisions === true },
+      leaving: [...(current.replaced ?? []), ...(current.dropped ?? [])],
+    });
+  }
 }
 
 /** Enters the new address of a node. @role operator, changes */

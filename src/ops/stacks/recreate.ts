@@ -6,7 +6,7 @@ import type { Deployment, Stack } from '#model/core/generated.ts';
 import { withAgents } from '#ops/core/agents.ts';
 import { follow } from '#ops/core/stream.ts';
 import { originOfFiles } from '#plan/stacks/deployments.ts';
-import type { MissingFiles } from '#plan/stacks/recreation.ts';
+import type { LostImages, MissingFiles } from '#plan/stacks/recreation.ts';
 import { buildProject } from './build.ts';
 import { readCommit, remoteOf } from './commit.ts';
 import { deployBundle } from './deploy.ts';
@@ -75,7 +75,7 @@ export interface RebuiltImages {
 export async function rebuildImages(
   context: StackContext,
   stack: string,
-  lost: ReadonlyMap<string, string>,
+  lost: LostImages,
 ): Promise<RebuiltImages | undefined> {
   const record = await recordOrEmpty(context, stack);
   const { content, deployment } = await readContent(context, record);

@@ -129,13 +129,14 @@ function stackAfter(
   {
     deployment,
     files,
+    origin,
     state,
     variables,
   }: Draft & { deployment: Deployment | undefined; variables: Stack['variables'] },
 ) {
   refuseChanged(record, state.record);
   const { git } = record.source ?? {};
-  if (operator === followerOf(record.stack) && (!git || git.paused))
+  if (origin.type === 'commit' && operator === followerOf(record.stack) && (!git || git.paused))
     throw new PhotonError('conflict', 'a user has paused or disconnected the stack');
 
   const source = files?.source ?? (deployment ? sourceAfter(record, deployment) : record.source) ?? {};

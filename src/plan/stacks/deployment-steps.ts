@@ -84,7 +84,8 @@ export function beginDeployment(deployment: KeptDeployment, desired: StackRecord
   const earlier = facts.history.filter(({ number, status }) => number < deployment.number && status?.applied);
   const unproven = earlier[0]?.status?.state === 'succeeded' ? [] : (earlier[0]?.status?.services ?? []);
   const changedNames = changed.map(({ name }) => name);
-  const services = [...new Set([...changedNames, ...(deployment.jobs ?? []), ...unproven])].filter(isOwn);
+  const planned = [...(deployment.changed ?? []), ...(deployment.jobs ?? [])];
+  const services = [...new Set([...changedNames, ...planned, ...unproven])].filter(isOwn);
 
   const isFirst = ![...facts.services.values()].some(({ stack }) => stack === deployment.stack);
   const hasWorked =

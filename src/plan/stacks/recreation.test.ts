@@ -107,7 +107,7 @@ function failHolder(cluster: ModelCluster): ModelCluster {
   return cluster;
 }
 
-const lostIn = ({ tables }: ModelCluster): string[] => [...(findRebuilds(tables).get('shop')?.images.keys() ?? [])];
+const lostIn = ({ tables }: ModelCluster): string[] => [...(findRebuilds(tables).get('shop')?.keys() ?? [])];
 
 test('an image is built again once its last node has failed, and not while that node may return', () => {
   const cluster = withImage();

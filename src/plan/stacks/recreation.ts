@@ -96,25 +96,14 @@ export function servicesWithLostImage(tables: ClusterTables): Service[] {
     .filter((service) => !service.stopped && hasLostImage(service, remaining));
 }
 
-/** The images of a stack to build again. */
-export interface Rebuild {
-  /** The id of each lost image, by its name. */
-  images: Map<string, string>;
-  /** A deployment would start these services again. */
-  stopped: string[];
-}
+/** The id of each lost image of a stack, by its name. */
+export type LostImages = ReadonlyMap<string, string>;
 
 /** Returns, by stack, the lost images of services that lack an instance. */
-export function findRebuilds(tables: ClusterTables): Map<string, Rebuild> {
+export function findRebuilds(tables: ClusterTables): Map<string, LostImages> {
   const waiting = servicesWithLostImage(tables).filter(({ name }) => isWaiting(tables.statuses.get(name)?.record));
-  const rebuilds = new Map<string, Rebuild>();
-  for (const [stack, services] of Map.groupBy(waiting, (service) => service.stack ?? '')) {
-    const stopped = [...tables.services.values()]
-      .filter(({ record }) => record.stack === stack && record.stopped)
-      .map(({ record }) => record.name);
-    rebuilds.set(stack, { images: builtImagesOf(services), stopped });
-  }
-  return rebuilds;
+  const byStack = Map.groupBy(waiting, (service) => service.stack ?? '');
+  return new Map([...byStack].map(([stack, services]) => [stack, builtImagesOf(services)]));
 }
 
 function isWaiting(status: ServiceStatus | undefined): boolean {

@@ -36,7 +36,7 @@ export const tour: Tour = async (ops, cluster) => {
   const { result: deployed } = await collect(ops.deployStack(context, { stack, bundle }));
   assert.deepEqual(
     deployed.map(({ action, id }) => [id, action]),
-    [['shop-db', 'created']],
+    [['shop/1', 'created']],
   );
   const destination = await ops.findTunnelDestination(context, { subject: 'shop-db', ports: [{ local: 5432 }] });
   assert.deepEqual(destination, { service: 'shop-db', same_ports: true });
@@ -61,7 +61,7 @@ export const tour: Tour = async (ops, cluster) => {
   assert.deepEqual((await ops.readStackVariables(context, { stack })).values, { TAG: '2' });
   assert.equal((await ops.compareDeployments(context, { stack, from: 1 })).changes[0]?.name, file);
   assert.equal((await ops.exportStack(context, { stack })).files.length, 2);
-  assert.equal((await collect(ops.rollbackStack(context, { stack, to: 1 }))).result[0]?.action, 'updated');
+  assert.equal((await collect(ops.rollbackStack(context, { stack, to: 1 }))).result[0]?.id, 'shop/4');
   assert.equal((await ops.stackHistory(context, { stack })).length, 4);
   await collect(
     ops.changeService(context, { service: 'shop-db', domains: { 'db.example.org': { port: 80 } }, dryRun: true }),

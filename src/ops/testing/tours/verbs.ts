@@ -20,7 +20,7 @@ export const tour: Tour = async (ops, context) => {
   for (const operation of [ops.stopStack, ops.startStack, ops.restartStack])
     assert.equal((await collect(operation(context, { stack }))).result[0]?.changed, true);
   const openSecrets = memorySecrets(context, () => ({ digest: `db@sha256:${'1'.repeat(64)}` }));
-  assert.equal((await collect(ops.pullStack({ ...context, openSecrets }, { stack }))).result[0]?.action, 'updated');
+  assert.equal((await collect(ops.pullStack({ ...context, openSecrets }, { stack }))).result[0]?.action, 'created');
   const interrupted = { ...context, openAgents: new MemoryAgents().openAgents, signal: AbortSignal.abort() };
   assert.equal(
     (await settle(context, collect(ops.runOnce(interrupted, { service: name, id: 'a1', command: ['id'] })))).result,

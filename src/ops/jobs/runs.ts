@@ -89,6 +89,13 @@ export async function runsOf(context: OpContext, job: string): Promise<JobRun[]>
   return runs.filter(({ createRevision }) => createRevision > since).map(({ record }) => record);
 }
 
+/** Returns `runsOf` these jobs, by name. */
+export async function runsByJob(context: OpContext, jobs: readonly string[]): Promise<Map<string, JobRun[]>> {
+  const runs = new Map<string, JobRun[]>();
+  for (const job of jobs) runs.set(job, await runsOf(context, job));
+  return runs;
+}
+
 /**
  * Requests the end of the run `RUN` or `JOB/RUN`, unless it has ended. Throws as `runOf`.
  * @role deployer for stacks, changes

@@ -2,9 +2,8 @@
 // Guarantees: the kept content of a deployment has the build arguments of its images, unless it is a rollback or has
 // `keepImages`. So that content is the only record of them. No message has the value of an argument.
 import type { ImageBuild } from '#compose/build.ts';
-import type { ComposeBundle } from '#compose/bundle.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Service, Stack } from '#model/core/generated.ts';
+import type { Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { listed } from '#model/core/phrases.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
@@ -12,9 +11,10 @@ import type { MessageEvent } from '#ops/core/stream.ts';
 import { parse } from '#ops/write/parsers.ts';
 import { imagesWithOtherArguments } from '#plan/stacks/build-arguments.ts';
 import { builtImagesOf } from '#plan/stacks/built-images.ts';
+import type { StackFacts } from '#plan/stacks/deployment-request.ts';
 import type { DryRun } from './events.ts';
 import { changeStackRecord, type Content, readContent, readVariables } from './record.ts';
-import type { Basis } from './stored-input.ts';
+import type { StackRequest } from './stored-input.ts';
 import { planVariables, putVariables } from './variables.ts';
 
 async function buildsOf(
@@ -32,15 +32,11 @@ function commandToBuild({ source, stack }: Stack): string {
   return source.git.paused ? `${fromGit}, or from your own files: ${fromFiles}` : fromGit;
 }
 
-/**
- * Throws `build_needed` if a deployment would keep an image whose build arguments have changed. `variables`: those of
- * the cluster. `services`: those that the stack has.
- */
+/** Throws `build_needed` if a deployment would keep an image whose build arguments have changed. */
 export async function refuseOutdatedBuilds(
   context: SecretsContext,
-  { bundle, keepImages }: { bundle: ComposeBundle; keepImages?: boolean },
-  { type }: Basis,
-  { read, services, variables }: { read: Stack; services: readonly Service[]; variables: Record<string, string> },
+  { basis: { type }, bundle, keepImages, stack }: StackRequest,
+  { services, state: { record }, variables }: StackFacts,
 ): Promise<void> {
   // A commit is always built, and a rollback is to restore the previous images.
   if (type !== 'edit' && (type !== 'own' || keepImages === true)) return;
@@ -49,25 +45,27 @@ export async function refuseOutdatedBuilds(
   if (kept.length === 0) return;
 
   // The files may not have been kept, and a viewer's preview may not read them.
-  const last = await readContent(context, read).catch((thrown: unknown) => {
+  const last = await readContent(context, record).catch((thrown: unknown) => {
     const { code } = asPhotonError(thrown);
     if (code !== 'not_found' && code !== 'invalid_record' && !code.endsWith('_denied')) throw thrown;
   });
   if (!last) return;
   (await import('#compose/bundle.ts')).checkBundle(bundle);
-  const before = await buildsOf(context, read.stack, last.content);
-  const after = await buildsOf(context, read.stack, { bundle, variables });
+  const before = await buildsOf(context, stack, last.content);
+  const after = await buildsOf(context, stack, { bundle, variables: variables.values });
 
   const outdated = imagesWithOtherArguments(before, after).filter((image) => kept.includes(image));
   if (outdated.length === 0) return;
   const isEditOfFiles = type === 'edit' && !sameJson(bundle.files, last.content.bundle.files);
-  const first = isEditOfFiles ? `Make this change in ${read.source?.git ? 'the repository' : 'your own files'}. ` : '';
+  const first = isEditOfFiles
+    ? `Make this change in ${record.source?.git ? 'the repository' : 'your own files'}. `
+    : '';
   throw new PhotonError(
     'build_needed',
     `the build arguments of ${listed(outdated)} have changed; nothing was written`,
     {
-      where: `stack ${read.stack}`,
-      next: `${first}To build and deploy: ${commandToBuild(read)}`,
+      where: `stack ${stack}`,
+      next: `${first}To build and deploy: ${commandToBuild(record)}`,
     },
   );
 }

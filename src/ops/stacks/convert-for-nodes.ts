@@ -1,20 +1,25 @@
 // Converts compose files to services, with the data, the containers and the networks that exist on the nodes.
 // Guarantees: writes nothing.
 import type { Conversion } from '#compose/convert.ts';
-import type { Service, Stack } from '#model/core/generated.ts';
+import type { Service, Takeover } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { isWithin } from '#model/core/path.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
 import { compute } from '#ops/core/context.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 import { withAllowedName } from '#plan/stacks/container-names.ts';
-import { decideOldData, type OldProject } from '#plan/stacks/takeover.ts';
+import { downtimeWarning } from '#plan/stacks/deploy.ts';
+import { inactiveServices, note, type StackFacts, unlistedServices, warning } from '#plan/stacks/deployment-request.ts';
+import { isFromCommit } from '#plan/stacks/deployments.ts';
 import { withAttachment } from '#plan/stacks/external-networks.ts';
-import { convertRecords } from './convert.ts';
+import { decideOldData, type OldProject } from '#plan/stacks/takeover.ts';
+import { beginConversion, finishConversion, type Placement } from './convert.ts';
 import { type Placed, placePaths, readFacts, type StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { checkNamedNodes, findExisting } from './existing.ts';
 import { findAttachments } from './external-networks.ts';
 import type { LeftFacts } from './left-behind.ts';
+import type { StackRequest } from './stored-input.ts';
 import {
   findOldNames,
   findOldProject,
@@ -23,93 +28,145 @@ import {
   withTakenHostnames,
   withTakenImages,
 } from './take-over.ts';
-import type { Basis, DeployInput } from './stored-input.ts';
 
-/** The records of the compose files, and what was decided about their data and the containers that they replace. */
-export interface Converted {
-  converted: Conversion;
-  placed: Placed;
-  ofData: LeftFacts | undefined;
-  old: OldProject | undefined;
+/** What the store has before a deployment. */
+export interface StoredFacts extends StackFacts {
+  /** The services outside of the stack. */
+  otherServices: readonly Service[];
 }
 
-/**
- * Converts the files with what exists on the nodes. `services`: those that the stack has. `others`: all other services.
- */
+/** The result of `convertForNodes`. */
+export interface ConvertedFacts extends StoredFacts {
+  conversion: Conversion;
+  /** The places of the relative paths, and the directories to send. */
+  placed: Placed;
+  volumeFacts: LeftFacts;
+  /** The containers of Docker Compose that the deployment takes over. */
+  composeProject: OldProject | undefined;
+}
+
+/** Yields the findings, and returns the facts with the conversion. Throws as `deployStack`. */
 export async function* convertForNodes(
   context: StackContext,
-  { bundle, dataOn, ignoreDataOn, prune, stack, takeOver }: DeployInput,
-  {
-    basis,
-    wasCommit,
-    ...stored
-  }: { basis: Basis; clusterVariables: Record<string, string>; known: readonly Service[]; wasCommit: boolean } & Pick<
-    Stack,
-    'overrides'
-  >,
-  services: readonly Service[],
-  others: readonly Service[],
-): AsyncGenerator<StackEvent, Converted> {
-  let placed: Placed = { places: new Map(), transfers: [], unsent: new Map() };
-  let ofData: LeftFacts | undefined;
-  let old: OldProject | undefined;
-  const isCommit = basis.type === 'commit';
-  const isVersioned =
-    !!bundle.template_files || (bundle.machine_id === undefined && isWithin(bundle.directory, repositoryRoot));
+  request: StackRequest,
+  stored: StoredFacts,
+): AsyncGenerator<StackEvent, ConvertedFacts> {
+  const { bundle, isPreview, stack, takeOver } = request;
+  const { overrides, services, variables } = stored;
   const last = await readLastTakeover(context, stack);
-  const done = services.length > 0 && last.record?.phase === 'running' ? last.record : undefined;
-  const converted = yield* convertRecords(context, { bundle, stack, ...stored }, services, async function* (first) {
-    const { project, relative, services: desired } = first;
-    const given = {
-      stack,
-      present: services,
-      machineId: bundle.machine_id,
-      dataOn,
-      ignoreDataOn,
-      isTakenOver: done !== undefined,
-    };
-    const readImages = Object.keys(bundle.image_volumes ?? {});
-    const facts = { ...given, desired, project, readImages, relative, ...(await readFacts(context, first)) };
-    const pathsOf = ({ run }: Service) =>
-      ownField(bundle.image_volumes ?? {}, run?.image ?? '') as string[] | undefined;
-    ofData = { ...facts, declared: new Map(desired.map((one) => [one.name, pathsOf(one)])), inactive: first.inactive };
-    checkNamedNodes(facts);
-    old = yield* findOldProject(context, facts, { isAsked: takeOver !== undefined, last });
-    const existing = old
-      ? { warnings: [], ...decideOldData(facts, old) }
-      : await findExisting(context, facts, isCommit);
-    const { desired: confined, notes, places, taken, warnings } = existing;
-    for (const message of warnings) yield { type: 'warning', message };
-    for (const message of notes) yield { type: 'note', message };
-    const attached = yield* findAttachments(context, {
-      ...facts,
-      desired: confined,
-      named: first.namedNetworks,
-      replacedOn: old?.node,
-    });
-    const pinned = confined.map((one) => withAttachment(one, attached.get(one.name)));
-    placed = yield* placePaths(context, relative, { ...facts, desired: pinned, basis, isVersioned, wasCommit }, places);
-    return {
-      places: placed.places,
-      taken,
-      attached,
-      ...(old && { built: new Set(first.builds.map(({ image }) => image)) }),
-    };
-  });
-  if (old) converted.services = await withOldImages(context, { bundle, stack }, old, converted);
-  else if (last.record?.phase === 'running') converted.services = withTakenHostnames(last.record, converted.services);
-  if (done) converted.services = yield* withTakenImages(done, converted, services);
-  const isStaying = ({ name }: Service): boolean => prune !== true || converted.inactive.includes(name);
-  const staying = services.filter((one) => isStaying(one) && !converted.services.some(({ name }) => name === one.name));
-  const holders = {
-    services: [...others, ...staying],
-    containers: ofData && !old ? await findOldNames(context, ofData) : [],
+  const earlierTakeover = last.record?.phase === 'running' ? last.record : undefined;
+  const known = isPreview ? [] : services;
+
+  const input = { bundle, stack, clusterVariables: variables.values, overrides, known, isDeployment: true };
+  const unplaced = yield* beginConversion(context, input, services);
+  const isTakenOver = services.length > 0 && earlierTakeover !== undefined;
+  const volumeFacts = await readVolumeFacts(context, request, unplaced.conversion, { present: services, isTakenOver });
+  checkNamedNodes(volumeFacts);
+
+  const composeProject = yield* findOldProject(context, volumeFacts, { isAsked: takeOver !== undefined, last });
+  const found = { ...stored, volumeFacts, composeProject };
+  const { placed, placement } = yield* findPlaces(context, request, { ...found, conversion: unplaced.conversion });
+  const conversion = yield* finishConversion(unplaced, placement);
+  yield* warnAboutDowntime(conversion.services, known);
+
+  const facts = { ...found, conversion, placed };
+  conversion.services = yield* withTakenContainers(context, request, facts, earlierTakeover);
+  conversion.services = yield* withAllowedNames(context, request, facts);
+  return facts;
+}
+
+async function readVolumeFacts(
+  context: StackContext,
+  { bundle, dataOn, ignoreDataOn, stack }: StackRequest,
+  conversion: Conversion,
+  before: { present: readonly Service[]; isTakenOver: boolean },
+): Promise<LeftFacts> {
+  const { inactive, project, relative, services } = conversion;
+  const { image_volumes: imageVolumes = {}, machine_id: machineId } = bundle;
+  const pathsOf = ({ run }: Service) => ownField(imageVolumes, run?.image ?? '') as string[] | undefined;
+
+  return {
+    ...before,
+    ...(await readFacts(context, conversion)),
+    stack,
+    machineId,
+    dataOn,
+    ignoreDataOn,
+    desired: services,
+    inactive,
+    project,
+    relative,
+    readImages: Object.keys(imageVolumes),
+    declared: new Map(services.map((service) => [service.name, pathsOf(service)])),
   };
-  const forNames = ofData && { ...ofData, mayGrant: ofData.mayGrant && basis.type === 'own' };
+}
+
+/** Asks the nodes for the data and the networks that the files name, and places the remaining paths. */
+async function* findPlaces(
+  context: StackContext,
+  { basis, bundle }: StackRequest,
+  { composeProject, conversion, state, volumeFacts }: Omit<ConvertedFacts, 'placed'>,
+): AsyncGenerator<MessageEvent, { placed: Placed; placement: Placement }> {
+  const existing = composeProject
+    ? { warnings: [], ...decideOldData(volumeFacts, composeProject) }
+    : await findExisting(context, volumeFacts, basis.type === 'commit');
+  yield* existing.warnings.map(warning);
+  yield* existing.notes.map(note);
+
+  const attached = yield* findAttachments(context, {
+    ...volumeFacts,
+    desired: existing.desired,
+    named: conversion.namedNetworks,
+    replacedOn: composeProject?.node,
+  });
+  const desired = existing.desired.map((service) => withAttachment(service, attached.get(service.name)));
+
+  const isOfRepository = bundle.machine_id === undefined && isWithin(bundle.directory, repositoryRoot);
+  const isVersioned = !!bundle.template_files || isOfRepository;
+  const pathFacts = { ...volumeFacts, desired, basis, isVersioned, wasCommit: isFromCommit(state.lineage) };
+  const placed = yield* placePaths(context, conversion.relative, pathFacts, existing.places);
+
+  const placement: Placement = { places: placed.places, taken: existing.taken, attached };
+  if (composeProject) placement.built = new Set(conversion.builds.map(({ image }) => image));
+  return { placed, placement };
+}
+
+/** `known`: the deployed services, whose warnings are not repeated. */
+function warnAboutDowntime(services: readonly Service[], known: readonly Service[]): MessageEvent[] {
+  const warned = new Set(known.map(downtimeWarning));
+  const messages = services.flatMap((service) => downtimeWarning(service) ?? []);
+  return messages.filter((message) => !warned.has(message)).map(warning);
+}
+
+/** Returns the services with the images and host names of the containers that they replace, now or earlier. */
+async function* withTakenContainers(
+  context: StackContext,
+  request: StackRequest,
+  { composeProject, conversion, services: stored }: ConvertedFacts,
+  earlierTakeover: Takeover | undefined,
+): AsyncGenerator<MessageEvent, Service[]> {
+  if (composeProject) return withOldImages(context, request, composeProject, conversion);
+  if (!earlierTakeover) return conversion.services;
+
+  const services = withTakenHostnames(earlierTakeover, conversion.services);
+  return stored.length === 0 ? services : yield* withTakenImages(earlierTakeover, { ...conversion, services }, stored);
+}
+
+/** Returns the services without the container names that they can't have, and warns of each. */
+async function* withAllowedNames(
+  context: StackContext,
+  { basis, prune }: StackRequest,
+  facts: ConvertedFacts,
+): AsyncGenerator<MessageEvent, Service[]> {
+  const { composeProject, conversion, otherServices, volumeFacts } = facts;
+  const staying = prune === true ? inactiveServices(facts) : unlistedServices(facts);
+  const containers = composeProject ? [] : await findOldNames(context, volumeFacts);
+  const holders = { services: [...otherServices, ...staying], containers };
+  const nameFacts = { ...volumeFacts, mayGrant: volumeFacts.mayGrant && basis.type === 'own' };
+
   const named = await compute(context, () =>
-    converted.services.map((service) => (forNames ? withAllowedName(service, forNames, holders) : { service })),
+    conversion.services.map((service) => withAllowedName(service, nameFacts, holders)),
   );
-  for (const { warning: message } of named) if (message !== undefined) yield { type: 'warning', message };
-  converted.services = named.map(({ service }) => service);
-  return { converted, placed, ofData, old };
+  for (const { warning: message } of named) if (message !== undefined) yield warning(message);
+  return named.map(({ service }) => service);
 }

@@ -13,7 +13,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { parse } from '#ops/write/parsers.ts';
 import { documentOf } from '#ops/store/read.ts';
 import { builtImagesOf, withBuiltImage } from '#plan/stacks/built-images.ts';
-import { awaitedOf, downtimeWarning } from '#plan/stacks/deploy.ts';
+import { awaitedOf } from '#plan/stacks/deploy.ts';
 import type { FindingEvent } from './events.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 
@@ -24,33 +24,50 @@ export interface ConvertInput {
   stack?: string | undefined;
 }
 
+type ParseContext = Pick<OpContext, 'parse' | 'person'>;
+
+/** The input of `beginConversion`. `known`: deployed services, whose notes about jobs are not repeated. */
+type ConversionInput = ConvertInput &
+  Pick<ComposeInput, 'clusterVariables' | 'isDeployment' | 'overrides'> & { known?: readonly Service[] };
+
+/** What the nodes have for the services of a deployment. */
+export type Placement = Pick<ComposeInput, 'attached' | 'built' | 'places' | 'taken'>;
+
+/** A conversion without a placement, and what is needed to repeat it with one. */
+interface Unplaced {
+  conversion: Conversion;
+  convertWith: (placement: Placement) => Promise<Conversion>;
+  /** The ids of built images, by name. */
+  built: ReadonlyMap<string, string>;
+}
+
 /**
  * Yields the findings and returns the records. Throws `invalid_argument` for an invalid name or bundle, and
- * `invalid_record` after the findings if a key is refused. `known`: deployed services, whose notes about jobs and
- * downtime are not repeated.
+ * `invalid_record` after the findings if a key is refused.
  */
 export async function* convertRecords(
-  context: Pick<OpContext, 'parse' | 'person'>,
-  {
-    bundle,
-    clusterVariables = {},
-    known = [],
-    overrides,
-    stack,
-  }: ConvertInput & Pick<ComposeInput, 'clusterVariables' | 'overrides'> & { known?: readonly Service[] },
+  context: ParseContext,
+  { bundle, stack }: ConvertInput,
+): AsyncGenerator<FindingEvent, Conversion> {
+  const unplaced = yield* beginConversion(context, { bundle, stack }, []);
+  return yield* finishConversion(unplaced);
+}
+
+/** Converts the files as far as that needs no node. Throws as `convertRecords`, and yields findings only then. */
+export async function* beginConversion(
+  context: ParseContext,
+  { bundle, clusterVariables = {}, isDeployment = false, known = [], overrides, stack }: ConversionInput,
   running: readonly Service[],
-  place?: (
-    converted: Conversion,
-  ) => AsyncGenerator<MessageEvent, Pick<ComposeInput, 'attached' | 'built' | 'places' | 'taken'>>,
-): AsyncGenerator<FindingEvent | MessageEvent, Conversion> {
+): AsyncGenerator<FindingEvent, Unplaced> {
   if (stack !== undefined) checkStackName(stack);
   // Loaded on demand: the schema of compose files is large.
   const { checkBundle, imagesOf, hasRefusedKey } = await import('#compose/bundle.ts');
   checkBundle(bundle);
+
   const built = new Map([...builtImagesOf(running), ...Object.entries(bundle.built ?? {})]);
   const input = {
     built: new Set(built.keys()),
-    isDeployment: place !== undefined,
+    isDeployment,
     knownJobs: new Set(known.filter((one) => awaitedOf(one) === 'run').map(({ name }) => name)),
     clusterVariables,
     overrides,
@@ -58,20 +75,33 @@ export async function* convertRecords(
   };
   const first = await parse(context, 'compose', bundle, input);
   checkCount(context, first.services.length);
+
   const imageVolumes = volumesByImage(bundle, imagesOf(first), running);
-  const whole = await parse(context, 'compose', bundle, { ...input, imageVolumes });
-  const placed = place && !hasRefusedKey(whole) && (yield* place(whole));
-  const result = placed ? await parse(context, 'compose', bundle, { ...input, imageVolumes, ...placed }) : whole;
-  for (const finding of groupFindings(result.findings)) yield { type: 'finding', ...finding };
-  if (hasRefusedKey(result))
-    throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
-  const warned = new Set(known.map(downtimeWarning));
-  for (const message of place ? result.services.map(downtimeWarning) : [])
-    if (message !== undefined && !warned.has(message)) yield { type: 'warning', message };
+  const convertWith = (placement: Placement) =>
+    parse(context, 'compose', bundle, { ...input, imageVolumes, ...placement });
+  const conversion = await convertWith({});
+  if (hasRefusedKey(conversion)) yield* checkFindings(conversion);
+  return { conversion, convertWith, built };
+}
+
+/** Yields the findings and returns the records. Throws as `convertRecords`. */
+export async function* finishConversion(
+  unplaced: Unplaced,
+  placement?: Placement,
+): AsyncGenerator<FindingEvent, Conversion> {
+  const conversion = placement ? await unplaced.convertWith(placement) : unplaced.conversion;
+  yield* checkFindings(conversion);
+
   // Other names stay: a deployer could have pinned them in the running services.
-  const ids = new Map([...built].filter(([name]) => result.builds.some(({ image }) => image === name)));
-  const services = result.services.map((service) => withBuiltImage(service, ids));
-  return { ...result, services };
+  const ids = new Map([...unplaced.built].filter(([name]) => conversion.builds.some(({ image }) => image === name)));
+  return { ...conversion, services: conversion.services.map((service) => withBuiltImage(service, ids)) };
+}
+
+async function* checkFindings(conversion: Conversion): AsyncGenerator<FindingEvent> {
+  const { hasRefusedKey } = await import('#compose/bundle.ts');
+  for (const finding of groupFindings(conversion.findings)) yield { type: 'finding', ...finding };
+  if (hasRefusedKey(conversion))
+    throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
 }
 
 function volumesByImage(
@@ -96,7 +126,7 @@ export async function* convertBundle(
   context: Partial<OpContext>,
   input: ConvertInput,
 ): AsyncGenerator<FindingEvent | MessageEvent, Record<string, unknown>[]> {
-  const { secrets, services } = yield* convertRecords(context, input, []);
+  const { secrets, services } = yield* convertRecords(context, input);
   if (services.some(({ run }) => Object.keys(run?.env ?? {}).length > 0))
     yield {
       type: 'warning',

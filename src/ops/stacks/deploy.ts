@@ -1,7 +1,6 @@
 // Deploys compose files as a stack: plans the deployment, authorizes it, and stores it. The controller then carries it
 // out (carry-out.ts), and the user follows it (wait.ts).
 // Guarantees: checks everything before the first write, and changes no service itself.
-import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -13,24 +12,16 @@ import { confirmedGrants, type GrantChange, type GrantOptions } from '#ops/write
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import type { Written } from '#ops/store/written.ts';
 import { builtImagesOf, grantsUnseenImage } from '#plan/stacks/built-images.ts';
+import { servicesOf } from '#plan/stacks/deployment-plan.ts';
+import { hasForeignFiles, isKept, unbuiltImages } from '#plan/stacks/deployment-request.ts';
 import { backupAfter } from '#plan/stacks/deployments.ts';
-import type { Overrides } from '#plan/stacks/overrides.ts';
-import { describePublished } from '#plan/stacks/published.ts';
 import { readArchives, refuseUnsent, sendDirectories, type StackContext, withArchives } from './directories.ts';
 import type { StackEvent } from './events.ts';
+import type { Facts } from './facts.ts';
 import { type Content, largestPlainContent } from './record.ts';
-import { type Basis, type DeployInput, isKept, stageVariables } from './stored-input.ts';
-
-import {
-  hasForeignFiles,
-  needsRun,
-  overridesAfter,
-  planStack,
-  servicesOf,
-  type StackPlan,
-  unbuiltImages,
-} from './plan.ts';
-import { storeDeployment, refuseOldFormat } from './store.ts';
+import { type PlannedStack, planStack } from './plan.ts';
+import { refuseOldFormat, storeDeployment } from './store.ts';
+import { type Basis, type DeployInput, type StackRequest, stageVariables } from './stored-input.ts';
 
 /**
  * Deploys a compose file as a stack. Returns the stored deployment, which a controller carries out; `waitDeployed`
@@ -51,86 +42,67 @@ export async function* deployStack(
 
 /** Deploys as `deployStack` does, also a bundle that its user has not written. */
 export async function* deployBundle(
-  given: StackContext | (StackContext & ImagesContext),
+  caller: StackContext | (StackContext & ImagesContext),
   input: DeployInput,
   basis: Basis,
 ): AsyncGenerator<StackEvent, Written[]> {
-  const context = { ...given, directories: withArchives(given.directories, input.bundle) };
+  const context = { ...caller, directories: withArchives(caller.directories, input.bundle) };
+  const request = { ...input, basis, isPreview: false };
   await refuseOldFormat(context);
-  const plan = yield* planStack(context, input, basis);
-  const grants = await authorize(context, input, basis, plan);
-  yield { type: 'planned', changes: plan.changes.map(plannedOf) };
 
-  yield* sendToNodes(context, input, basis, plan);
-  const { changes, converted, state, takeover } = plan;
-  const overrides = overridesAfter(state.record, basis);
-  const deployed = yield* storeDeployment(context, {
-    ...plan,
-    origin: input.origin ?? { type: 'files' },
-    jobs: servicesOf(changes.filter(needsRun)),
-    grants,
-    laterRevisions: input.laterRevisions,
-    files: {
-      content: await contentOf(context, input, plan, overrides),
-      variables: plan.variables,
-      isForeign: hasForeignFiles(input, basis),
-      source: input.source,
-      backup: converted.backup,
-      overrides,
-      secrets: plan.secrets,
-      writeShared: plan.writeShared,
-      takeover,
-    },
-  });
+  const planned = yield* planStack(context, request);
+  const { changes, facts, plan } = planned;
+  const grants = await authorize(context, request, planned);
+  yield { type: 'planned', changes: changes.map(plannedOf) };
 
-  for (const message of [...plan.openHosts, ...describeLeftovers(plan)]) yield { type: 'warning', message };
-  for (const { name, run } of servicesOf(changes))
-    if (run?.publish) yield { type: 'note', message: `${name} publishes ${describePublished(run).join(', ')}` };
+  yield* sendToNodes(context, request, planned);
+
+  const { laterRevisions, origin = { type: 'files' } } = request;
+  const files = await readFiles(context, request, planned);
+  const draft = { state: facts.state, origin, changes, plan, grants, laterRevisions, files };
+  const deployed = yield* storeDeployment(context, draft);
+
+  yield* [...plan.effects.openHosts, ...plan.effects.leftovers, ...plan.effects.published];
   return deployed;
 }
 
 /** Returns the grants that the deployment needs. Throws `GrantNeeded` unless an operator has confirmed them. */
-async function authorize(
-  context: StackContext,
-  input: DeployInput,
-  basis: Basis,
-  plan: StackPlan,
-): Promise<GrantChange[]> {
-  const { changes, placed, takeover } = plan;
-  const grants = await confirmedGrants(context, changes.map(grantSubject), grantOptionsOf(input, plan)).catch(
+async function authorize(context: StackContext, request: StackRequest, planned: PlannedStack): Promise<GrantChange[]> {
+  const { basis, bundle, stack } = request;
+  const { changes, facts, takeover } = planned;
+  const grants = await confirmedGrants(context, changes.map(grantSubject), grantOptionsOf(request, planned)).catch(
     async (thrown: unknown) => {
-      if (thrown instanceof GrantNeeded && thrown.mayGrant && plan.isStored)
-        await stageVariables(context, plan.secrets, thrown.requests);
+      if (thrown instanceof GrantNeeded && thrown.mayGrant && facts.trust.hasUntrustedInput)
+        await stageVariables(context, facts.secrets, thrown.requests);
       throw thrown;
     },
   );
 
   // An operator who grants a rollback accepts the images and files of that deployment; with an edit, only the edit.
   refuseUnseenImages(changes, grants, [
-    ...(basis.type === 'edit' ? [] : Object.values(input.bundle.built ?? {})),
+    ...(basis.type === 'edit' ? [] : Object.values(bundle.built ?? {})),
     ...(takeover?.record.containers.flatMap(({ image }) => image ?? []) ?? []),
   ]);
-  await refuseUnsent(input.stack, grants, placed, basis);
-  if (grants.length === 0) refuseOnlyPause(input, basis, plan);
+  await refuseUnsent(stack, grants, facts.placed, basis);
+  if (grants.length === 0) refuseOnlyPause(request, planned);
   return grants;
 }
 
 /** Sends the built images and the directories, which only the user's machine may have. No service uses them yet. */
 async function* sendToNodes(
   context: StackContext | (StackContext & ImagesContext),
-  { bundle: { built = {} }, stack }: DeployInput,
-  basis: Basis,
-  { changes, placed, present }: StackPlan,
+  { basis, bundle: { built = {} }, stack }: StackRequest,
+  { changes, facts: { placed, services } }: PlannedStack,
 ): AsyncGenerator<StackEvent> {
   const findImage = 'findImage' in context && basis.type === 'own' ? context.findImage : undefined;
-  const running = builtImagesOf(present);
+  const running = builtImagesOf(services);
   const toSend = Object.fromEntries(
     Object.entries(built).filter(([name, id]) => !isKept(basis) || running.get(name) !== id),
   );
   if (Object.keys(toSend).length > 0)
     yield* sendBuiltImages(context, { built: toSend, findImage, stack }, servicesOf(changes));
 
-  const mounted = present.flatMap(({ run }) => run?.volumes?.map(({ source }) => source) ?? []);
+  const mounted = services.flatMap(({ run }) => run?.volumes?.map(({ source }) => source) ?? []);
   const unkept = placed.transfers.filter(({ archive }) => archive.bytes === 0 && !mounted.includes(archive.volume));
   for (const { name } of unkept)
     yield {
@@ -140,37 +112,51 @@ async function* sendToNodes(
   yield* sendDirectories(context, placed.transfers, basis.type === 'commit');
 }
 
-async function contentOf(
-  context: StackContext,
-  { bundle, source }: DeployInput,
-  plan: StackPlan,
-  overrides: Overrides,
-): Promise<Content> {
-  const { converted, placed, state, variables } = plan;
-  const isOwn = ([name]: [string, string]): boolean => !converted.usedVariables.includes(name);
-  const archives = {
-    ...bundle.archives,
-    ...(await readArchives(context.directories, placed.transfers, largestPlainContent / 2)),
-  };
-  const from = source ?? state.record.source;
+/** Returns what is stored of the files, their settings and their secrets. */
+async function readFiles(context: StackContext, request: StackRequest, { facts, takeover }: PlannedStack) {
+  const { conversion, overrides, secrets, variables, writeShared } = facts;
+  const content = await readContentToKeep(context, request, facts);
   return {
-    bundle: {
-      ...bundle,
-      variables: Object.fromEntries(Object.entries(bundle.variables).filter(isOwn)),
-      built: Object.fromEntries(builtImagesOf(converted.services)),
-      archives,
-    },
-    variables: Object.fromEntries(converted.usedVariables.map((name) => [name, variables.values[name] ?? ''])),
-    directories: Object.fromEntries(
-      [...placed.places].flatMap(([path, { content }]) => (content === undefined ? [] : [[path, content]])),
-    ),
-    ...(Object.keys(overrides).length > 0 && { overrides }),
-    ...(from && !Object.hasOwn(from, 'git') && { source: from }),
+    content,
+    builtImages: Object.values(content.bundle.built ?? {}),
+    isForeign: hasForeignFiles(request),
+    source: request.source,
+    backup: conversion.backup,
+    overrides,
+    variables,
+    secrets,
+    writeShared,
+    takeover,
   };
 }
 
-function grantOptionsOf(input: DeployInput, { deleted: { dropped, replaced }, isStored }: StackPlan): GrantOptions {
-  return { ...input, isUndo: isStored, deleted: [...replaced, ...dropped].map(({ name }) => name) };
+async function readContentToKeep(context: StackContext, request: StackRequest, facts: Facts): Promise<Content> {
+  const { bundle } = request;
+  const { conversion, overrides, placed, state, variables } = facts;
+  const archives = await readArchives(context.directories, placed.transfers, largestPlainContent / 2);
+  const isOwn = ([name]: [string, string]): boolean => !conversion.usedVariables.includes(name);
+  const content: Content = {
+    bundle: {
+      ...bundle,
+      variables: Object.fromEntries(Object.entries(bundle.variables).filter(isOwn)),
+      built: Object.fromEntries(builtImagesOf(conversion.services)),
+      archives: { ...bundle.archives, ...archives },
+    },
+    variables: Object.fromEntries(conversion.usedVariables.map((name) => [name, variables.values[name] ?? ''])),
+    directories: Object.fromEntries(
+      [...placed.places].flatMap(([path, place]) => (place.content === undefined ? [] : [[path, place.content]])),
+    ),
+  };
+
+  const source = request.source ?? state.record.source;
+  if (Object.keys(overrides).length > 0) content.overrides = overrides;
+  if (source && !Object.hasOwn(source, 'git')) content.source = source;
+  return content;
+}
+
+function grantOptionsOf(request: StackRequest, { facts, plan }: PlannedStack): GrantOptions {
+  const deleted = [...plan.deleted.replaced, ...plan.deleted.dropped].map(({ name }) => name);
+  return { ...request, isUndo: facts.trust.hasUntrustedInput, deleted };
 }
 
 function refuseUnseenImages(
@@ -191,31 +177,18 @@ function refuseUnseenImages(
 }
 
 /** Throws `invalid_argument` if a deployment without a build would do nothing but pause the deployments from git. */
-function refuseOnlyPause(input: DeployInput, basis: Basis, plan: StackPlan): void {
-  const { changes, converted, deleted, present, state } = plan;
+function refuseOnlyPause(request: StackRequest, { changes, facts, plan: { deleted } }: PlannedStack): void {
+  const { conversion, state } = facts;
   const { git } = state.record.source ?? {};
-  if (!git || git.paused || unbuiltImages(input, basis, converted, present).length === 0) return;
+  if (!git || git.paused || unbuiltImages(request, facts).length === 0) return;
   if (changes.some(({ verdict }) => verdict !== 'unchanged')) return;
   if (deleted.replaced.length + deleted.dropped.length > 0) return;
-  if (!sameJson(backupAfter(state.record, state.lineage[0], converted.backup), state.record.backup)) return;
+  if (!sameJson(backupAfter(state.record, state.lineage[0], conversion.backup), state.record.backup)) return;
+
   throw new PhotonError('invalid_argument', 'without --build, these files change nothing; nothing was written', {
-    where: `stack ${input.stack}`,
+    where: `stack ${request.stack}`,
     next: `Push your changes to ${git.ref}, which the stack follows. Or add --build, which pauses deployments from git`,
   });
-}
-
-/** Says what happens to the services that the compose files no longer have. */
-function describeLeftovers({ deleted: { dropped, replaced }, orphans }: StackPlan): string[] {
-  const describe = (services: readonly Service[], next: string): string[] => {
-    const names = services.map(({ name }) => name).join(', ');
-    const subject = `${count(services.length, 'service')} of the stack ${services.length === 1 ? 'is' : 'are'}`;
-    return services.length === 0 ? [] : [`${subject} not in the compose files any more: ${names}; ${next}`];
-  };
-  return [
-    ...describe(orphans, 'to delete them, add --prune'),
-    ...describe(replaced, 'the deployment deletes them first, because other services need their ports or their data'),
-    ...describe(dropped, 'the deployment deletes them when the others are ready'),
-  ];
 }
 
 /**
@@ -236,18 +209,19 @@ export async function* diffBundle(
   input: DeployInput,
   basis: Basis,
 ): ReturnType<typeof diffStack> {
-  const plan = yield* planStack(
-    { ...context, directories: withArchives(context.directories, input.bundle) },
-    input,
-    basis,
-    true,
-  );
-  const { openHosts, takeover } = plan;
-  for (const message of openHosts) yield { type: 'warning', message };
-  const changes = input.showValues ? await withValues(context, input.stack, plan.changes, plan.secrets) : plan.changes;
-  const warnings = describeLeftovers(plan);
+  const request = { ...input, basis, isPreview: true };
+  const directories = withArchives(context.directories, input.bundle);
+  const planned = yield* planStack({ ...context, directories }, request);
+  const { facts, plan, takeover } = planned;
+  yield* plan.effects.openHosts;
+
+  const warnings = plan.effects.leftovers.map(({ message }) => message);
   if (basis.type === 'own' && Object.keys(input.bundle.built ?? {}).length > 0)
     warnings.push('The built images were not sent, so nodes may lack them in this preview');
   if (takeover) warnings.push('The containers were not stopped, and their node may lack their images in this preview');
-  return { ...(await previewChanges(context, changes, grantOptionsOf(input, plan))), warnings };
+
+  const changes = input.showValues
+    ? await withValues(context, input.stack, planned.changes, facts.secrets)
+    : planned.changes;
+  return { ...(await previewChanges(context, changes, grantOptionsOf(request, planned))), warnings };
 }

@@ -27,10 +27,11 @@ import {
   type RelativePath,
   withContent,
 } from '#plan/stacks/paths.ts';
+import { isKept } from '#plan/stacks/deployment-request.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { recordsIn } from '#plan/core/entries.ts';
 import { isTurnedOff } from './existing.ts';
-import { type Basis, isKept } from './stored-input.ts';
+import type { Basis } from './stored-input.ts';
 
 /** The directories and files of the machine with the compose files, by absolute path. */
 export interface LocalDirectories {

@@ -17,11 +17,8 @@ import { planPulls } from './pulls.ts';
 import { readStackState } from './record.ts';
 import { readStack } from './records.ts';
 import { recordsIn } from '#plan/core/entries.ts';
-
-import { servicesIn } from '#plan/stacks/deployment-records.ts';
 import { hasOutcome } from '#model/stacks/deployments.ts';
-import { driftOf } from '#plan/stacks/drift.ts';
-import { needsRun, servicesOf } from './plan.ts';
+import { planWithSameFiles } from '#plan/stacks/deployment-plan.ts';
 import { refuseOldFormat, storeDeployment } from './store.ts';
 
 /**
@@ -64,20 +61,7 @@ export async function* pullStack(
   const grants = await confirmedGrants(context, changes.map(grantSubject), consent);
   yield { type: 'planned', changes: changes.map(plannedOf) };
 
-  const awaited = new Set(present.flatMap(({ after = [] }) => after));
-  const rerun = changes.filter((change) => needsRun(change) && change.verdict !== 'unchanged');
-  const pulled = new Set(servicesOf(changes).map(({ name }) => name));
-  const deployed = servicesIn(current?.services);
-  return yield* storeDeployment(context, {
-    state,
-    origin: { type: 'pull' },
-    changes,
-    unchanged: present.filter(({ name }) => deployed.has(name) && !pulled.has(name)),
-    conversions: [...driftOf(current, present).values()].map(({ converted }) => converted),
-    jobs: servicesOf(rerun).filter(({ name }) => awaited.has(name)),
-    // Without a conversion, the environment is unknown.
-    usesData: [...(current?.uses_data ?? []), ...[...pulled].filter((name) => !deployed.has(name))],
-    grants,
-    laterRevisions: consent.laterRevisions,
-  });
+  const plan = planWithSameFiles(state, present, changes);
+  const { laterRevisions } = consent;
+  return yield* storeDeployment(context, { state, origin: { type: 'pull' }, changes, plan, grants, laterRevisions });
 }

@@ -19,7 +19,7 @@ import { checkChange, validOf } from '#ops/store/change.ts';
 import { checkExists, readOne, readRecords } from '#ops/store/read.ts';
 import { modRevisionOf } from '#plan/core/entries.ts';
 import { type KeptDeployment, withStatuses } from '#model/stacks/deployments.ts';
-import { currentNumber, lineageOf } from '#plan/stacks/deployments.ts';
+import { currentNumber, lineageOf, type StackState } from '#plan/stacks/deployments.ts';
 import { convertHistory } from '#plan/stacks/format-3.ts';
 import type { Write } from '#store/commit.ts';
 
@@ -68,14 +68,6 @@ export async function readHistory(context: OpContext, record: Stack): Promise<Ke
     readRecords(context, 'deployment-status', [record.stack]),
   ]);
   return withStatuses(deployments, statuses);
-}
-
-/** The record of a stack, with its deployments. Both lists are newest first. */
-export interface StackState {
-  record: Stack;
-  history: KeptDeployment[];
-  /** The current deployment, and those on which it builds. */
-  lineage: KeptDeployment[];
 }
 
 /** Reads a stack that need not exist. Throws as `recordOrEmpty`. */

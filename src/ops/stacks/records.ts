@@ -11,6 +11,8 @@ import { recordIn, keyIdsOf } from '#plan/core/entries.ts';
 export interface StackRecords {
   services: Found<'service'>[];
   policies: Found<'policy'>[];
+  /** The rest of the cluster's services. */
+  otherServices: Found<'service'>[];
 }
 
 function stackOf(found: Found<'service' | 'policy'>): string | undefined {
@@ -49,7 +51,8 @@ export async function* readStack(context: OpContext, name: string): AsyncGenerat
       };
   }
   const ofStack = (found: Found<'service' | 'policy'>): boolean => stackOf(found) === name;
-  return { services: services.filter(ofStack), policies: policies.filter(ofStack) };
+  const otherServices = services.filter((found) => !ofStack(found));
+  return { services: services.filter(ofStack), policies: policies.filter(ofStack), otherServices };
 }
 
 /** Reads a stack as `readStack` does, but throws `not_found` if there is none. */

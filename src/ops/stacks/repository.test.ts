@@ -74,7 +74,7 @@ test('a service keeps the volumes of an image that the builder cannot read', asy
   });
   const { context, repository } = await setUp(git);
   const { bundle } = await repository.readProject({ commit });
-  const { result } = await collect(convertRecords(context, { bundle, stack: 'shop' }, []));
+  const { result } = await collect(convertRecords(context, { bundle, stack: 'shop' }));
   assert.deepEqual(
     result.services.map(({ run }) => run?.image_volumes),
     ['shop_db', undefined],

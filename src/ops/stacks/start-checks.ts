@@ -9,21 +9,19 @@ import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 import { dataVersionRefusal } from '#plan/stacks/data-versions.ts';
 import { fixedPortsOf, type PortFacts, portRefusal } from '#plan/stacks/port-conflicts.ts';
 import { runsDatabase } from '#plan/volumes/database-detection.ts';
+import type { ConvertedFacts } from './convert-for-nodes.ts';
 
 interface Changed {
   service: Service;
   stored: Service | undefined;
 }
 
-/**
- * Throws if a changed service could not open its data, or get its published ports. `converted`: the services of the
- * compose files, with their environment variables in plaintext. `deleted`: those that the deployment deletes.
- */
+/** Throws if a changed service could not open its data, or get its published ports. */
 export async function refuseUnstartable(
   context: OpContext,
   changes: readonly Change[],
-  converted: readonly Service[],
   deleted: readonly Service[],
+  facts: ConvertedFacts,
 ): Promise<void> {
   const changed = changes
     .filter(({ manifest, verdict }) => manifest.kind === 'service' && verdict !== 'unchanged')
@@ -31,14 +29,14 @@ export async function refuseUnstartable(
       service: record as Service,
       stored: isValid ? (base as Service) : undefined,
     }));
-  for (const service of converted)
+  for (const service of facts.conversion.services)
     if (changed.some((change) => change.service.name === service.name))
-      await refuseDataVersion(context, service, converted);
+      await refuseDataVersion(context, service, facts);
 
   if (changed.every(({ service }) => fixedPortsOf(service).length === 0)) return;
-  const facts = await readPortFacts(context, changed, deleted);
+  const portFacts = await readPortFacts(context, changed, deleted, facts);
   for (const { service, stored } of changed)
-    refuse(service, await compute(context, () => portRefusal(service, stored, facts)));
+    refuse(service, await compute(context, () => portRefusal(service, stored, portFacts)));
 }
 
 function refuse({ name }: Service, refusal: { message: string; next: string } | undefined): void {
@@ -49,32 +47,37 @@ function refuse({ name }: Service, refusal: { message: string; next: string } | 
   });
 }
 
-async function refuseDataVersion(context: OpContext, service: Service, stack: readonly Service[]): Promise<void> {
+async function refuseDataVersion(
+  context: OpContext,
+  service: Service,
+  { conversion, volumeFacts }: ConvertedFacts,
+): Promise<void> {
   if (!runsDatabase(service.run ?? {})) return;
   const facts = {
-    volumes: await readRecords(context, 'volume', [service.name]),
+    volumes: volumeFacts.volumes.filter((volume) => volume.service === service.name),
     revisions: await readRecords(context, 'revision', [service.name]),
     instances: await readRecords(context, 'instance', [service.name]),
   };
-  refuse(service, dataVersionRefusal(service, stack, facts));
+  refuse(service, dataVersionRefusal(service, conversion.services, facts));
 }
 
 async function readPortFacts(
   context: OpContext,
   changed: readonly Changed[],
   deleted: readonly Service[],
+  { otherServices, services, volumeFacts }: ConvertedFacts,
 ): Promise<PortFacts> {
   const desired = changed.map(({ service }) => service);
   const replaced = new Set([...desired, ...deleted].map(({ name }) => name));
-  const staying = (await readRecords(context, 'service')).filter(({ name }) => !replaced.has(name));
+  const staying = [...services, ...otherServices].filter(({ name }) => !replaced.has(name));
   const tables = (await listKind(context, 'ingress')).flatMap((found) => {
     const table = recordIn(found);
     return table ? [[keyIdsOf(found)[0] ?? '', table] as const] : [];
   });
   return {
     services: [...staying, ...desired],
-    nodes: await readRecords(context, 'node'),
-    volumes: await readRecords(context, 'volume'),
+    nodes: volumeFacts.nodes,
+    volumes: volumeFacts.volumes,
     instances: await readRecords(context, 'instance'),
     tables: new Map(tables),
   };

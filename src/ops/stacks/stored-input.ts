@@ -3,27 +3,20 @@
 // Guarantees: a deployer who writes these gains nothing by the deployment of a user with more rights, unless that user
 // grants it.
 import type { ComposeBundle } from '#compose/bundle.ts';
-import type { Conversion } from '#compose/convert.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DeploymentOrigin, Service, Stack } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
-import { describeProblem } from '#model/core/problem.ts';
 import { deploymentSecretName } from '#model/secrets/secrets.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import type { MessageEvent } from '#ops/core/stream.ts';
-import { describeDifference, differences } from '#ops/store/differences.ts';
 import { listKind } from '#ops/store/read.ts';
 import type { Change } from '#ops/write/change.ts';
-import { scheduleProblems } from '#ops/write/schedule-check.ts';
 import { ownedKinds, Owners } from '#plan/access/owners.ts';
 import { StackScope } from '#plan/access/stack-scope.ts';
 import type { AccessRequest } from '#plan/grants/request.ts';
-import { backupAfter, keepsFiles } from '#plan/stacks/deployments.ts';
-import type { PlannedVariables } from '#plan/stacks/variables.ts';
+import { type DeploymentRequest, isKept } from '#plan/stacks/deployment-request.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import type { DataChoice } from '#plan/stacks/existing-data.ts';
-import type { KeptDeployment } from '#model/stacks/deployments.ts';
 import type { DryRun } from './events.ts';
 import type { PlannedSecret } from './secrets.ts';
 
@@ -72,48 +65,9 @@ export type Basis =
   /** Any deployer. `images`: as `imagesAfter` returns them. */
   | { type: 'rollback'; images: ReadonlyMap<string, string> };
 
-/** Checks whether a bundle is made of the content that the history keeps. */
-export const isKept = ({ type }: Basis): boolean => type === 'edit' || type === 'rollback';
-
-/**
- * Says what the deployment does with variables, settings and edits, and returns its backup settings. Throws
- * `invalid_argument`.
- */
-export function* remarkSettings(
-  { origin: { type } = { type: 'files' }, stack }: { stack: string; origin?: { type: string } },
-  {
-    converted,
-    lineage,
-    read,
-    variables: { changed, values },
-  }: { read: Stack; lineage: readonly KeptDeployment[]; converted: Conversion; variables: PlannedVariables },
-): Generator<MessageEvent, Stack['backup']> {
-  const { usedVariables: used } = converted;
-  const { set = [], removed = [] } = Object.groupBy(changed, (name) =>
-    Object.hasOwn(values, name) ? 'set' : 'removed',
-  );
-  if (removed.length > 0)
-    yield { type: 'note', message: `Removes ${listed(removed)} from the variables of the cluster` };
-  if (type === 'rollback' && set.length > 0)
-    yield { type: 'note', message: `Restores the previous value of ${listed(set)}` };
-  for (const name of type === 'variables' ? set.filter((one) => !used.includes(one)) : [])
-    yield {
-      type: 'warning',
-      message: `No compose file uses ${name}. To pass it to a service, add ${name} to its environment: photoncloud-ctl stack edit ${stack}`,
-    };
-  const last = lineage.find(({ origin }) => !keepsFiles(origin));
-  if (type === 'files' && last?.origin.type === 'edit')
-    yield {
-      type: 'warning',
-      message: `These files replace the edit of ${last.created_by} in deployment ${last.number}. To see what they change in it: photoncloud-ctl stack diff ${stack} ${last.number}`,
-    };
-  const backup = backupAfter(read, lineage[0], converted.backup);
-  const [problem] = converted.backup ? scheduleProblems({ stack, backup: converted.backup }) : [];
-  if (problem)
-    throw new PhotonError('invalid_argument', `x-photoncloud: ${describeProblem(problem)}; nothing was written`);
-  for (const one of lineage.length > 0 || read.backup ? differences(read.backup ?? {}, backup ?? {}, '$.backup') : [])
-    yield { type: 'note', message: `stack/${stack}: ${describeDifference(one)}` };
-  return backup;
+/** The user's input, with what only the operation may set. */
+export interface StackRequest extends DeployInput, Pick<DeploymentRequest, 'isPreview'> {
+  basis: Basis;
 }
 
 /**

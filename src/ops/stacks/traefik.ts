@@ -2,30 +2,26 @@
 // Guarantees: no warning if a Traefik may share a network with the service, in the cluster or outside of it.
 import type { Conversion } from '#compose/convert.ts';
 import type { TraefikRoutes } from '#compose/traefik.ts';
-import type { Service } from '#model/core/generated.ts';
+import type { Node, Service } from '#model/core/generated.ts';
 import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
-import { readRecords } from '#ops/store/read.ts';
 import { mayReach, mayReachFromOutside, traefikNetworksOf } from '#plan/stacks/traefik.ts';
 
 const limits = { limitMs: 10_000, atOnce: 32 };
 
-/**
- * Yields the warnings for the services of a stack. `others`: the cluster's services that the compose files do not
- * replace.
- */
+/** Yields the warnings for the services of a stack. `cluster` has the services that the compose files do not replace. */
 export async function* warnOfUnreadLabels(
   context: AgentsContext,
   stack: string,
   { project, services, traefik }: Conversion,
-  others: readonly Service[],
+  cluster: { services: readonly Service[]; nodes: readonly Node[] },
 ): AsyncGenerator<MessageEvent> {
   if (traefik.size === 0) return;
-  const all = [...services, ...others];
+  const all = [...services, ...cluster.services];
   const inCluster = [...traefikNetworksOf(all), ...((await context.stackView?.traefikNetworks()) ?? [])];
   const unread = services.filter((one) => traefik.has(one.name) && !mayReach(inCluster, one, all));
   if (unread.length === 0) return;
-  const { isPartial, networks } = await askNodes(context, stack);
+  const { isPartial, networks } = await askNodes(context, stack, cluster.nodes);
   for (const service of unread.filter((one) => !mayReachFromOutside(networks, isPartial, one, all))) {
     const found = traefik.get(service.name);
     for (const message of found ? describe(project.services.get(service.name) ?? service.name, found) : [])
@@ -34,8 +30,11 @@ export async function* warnOfUnreadLabels(
 }
 
 /** Returns the networks of the Traefiks that other programs run on the nodes. */
-async function askNodes(context: AgentsContext, stack: string): Promise<{ networks: string[]; isPartial: boolean }> {
-  const nodes = await readRecords(context, 'node');
+async function askNodes(
+  context: AgentsContext,
+  stack: string,
+  nodes: readonly Node[],
+): Promise<{ networks: string[]; isPartial: boolean }> {
   const ids = nodes.flatMap(({ last_heartbeat: seen, node_id: id, state }) =>
     seen === undefined || state === 'failed' ? [] : id,
   );

@@ -6,6 +6,14 @@ import { hasOutcome, type KeptDeployment } from '#model/stacks/deployments.ts';
 
 type History = readonly KeptDeployment[];
 
+/** The record of a stack, with its deployments. Both lists are newest first. */
+export interface StackState {
+  record: Stack;
+  history: KeptDeployment[];
+  /** The current deployment, and those on which it builds. */
+  lineage: KeptDeployment[];
+}
+
 const keptDeployments = 20;
 /** Each deployment of a stack with hundreds of services has them all. */
 const maxHistoryBytes = 4 * 1024 * 1024;

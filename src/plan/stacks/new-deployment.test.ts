@@ -1,0 +1,105 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { revisionOf } from '#model/apps/revision.ts';
+import type { Deployment, JobRun, Service } from '#model/core/generated.ts';
+import type { DeploymentPlan } from './deployment-plan.ts';
+import { textsOf } from './deployment-records.ts';
+import { type Draft, type DraftFiles, newDeployment, type RecordFacts } from './new-deployment.ts';
+import { changesOf, serviceOf, stateWith } from './testing/plans.ts';
+
+const time = '2026-12-02T00:00:00Z';
+const web = serviceOf('web');
+const newWeb = serviceOf('web', { run: { image: 'web:2' } });
+const migrate = serviceOf('migrate', { kind: 'job' });
+
+const plan: DeploymentPlan = {
+  unchanged: [],
+  conversions: [],
+  deleted: { replaced: [], dropped: [], policies: [] },
+  jobs: [],
+  usesData: [],
+};
+
+const files: DraftFiles = {
+  isForeign: false,
+  source: undefined,
+  backup: undefined,
+  overrides: {},
+  builtImages: [],
+  secrets: [],
+  takeover: undefined,
+};
+
+const author: RecordFacts['author'] = { uid: 'f'.repeat(16), created_at: time, created_by: 'ben', roles: [] };
+
+/** Returns the deployment of the `desired` services. By default, it has the files of the current one. */
+function deploy(
+  desired: Service[],
+  stored: Service[],
+  draft: Partial<Draft> = {},
+  facts: Partial<RecordFacts> = {},
+): Deployment | undefined {
+  return newDeployment(
+    {
+      state: stateWith(stored),
+      origin: { type: 'files' },
+      changes: changesOf(desired, stored),
+      plan,
+      grants: [],
+      laterRevisions: undefined,
+      files,
+      ...draft,
+    },
+    { author, version: '0', runs: new Map(), revisions: new Map(), secrets: [], ...facts },
+  );
+}
+
+test('a deployment has all its services, what it changes and deletes, and the images that ran before', () => {
+  const pin = `web:1@sha256:${'a'.repeat(64)}`;
+  const pinned = serviceOf('web', { run: { image: 'web:1', pinned_image: pin } });
+  const api = serviceOf('api');
+  const worker = serviceOf('worker');
+  const deleted = { ...plan.deleted, dropped: [worker] };
+
+  assert.deepEqual(deploy([newWeb, api], [pinned, api, worker], { plan: { ...plan, deleted } }), {
+    ...author,
+    stack: 'shop',
+    number: 2,
+    origin: { type: 'files' },
+    version: '0',
+    services: textsOf([newWeb, api]),
+    changed: ['web', 'worker'],
+    dropped: ['worker'],
+    previous: { deployment: 1, settings: '{}' },
+    previous_images: { web: pin },
+  });
+});
+
+test('the same files, commit and backup settings make no deployment', () => {
+  assert.equal(deploy([web], [web]), undefined);
+  assert.ok(deploy([web], [web], {}, { version: 'other' }));
+  assert.ok(deploy([web], [web], { origin: { type: 'commit', commit: 'c'.repeat(40) } }));
+  assert.ok(deploy([web], [web], { files: { ...files, backup: { schedule: '0 3 * * *' } } }));
+});
+
+test('the same files are deployed again after a failure', () => {
+  assert.ok(deploy([web], [web], { state: stateWith([web], { status: { state: 'failed' } }) }));
+});
+
+test('a deployment that is under way is not repeated, even before it has written its services', () => {
+  const state = stateWith([newWeb], { status: { state: 'preparing' } });
+  assert.equal(deploy([newWeb], [web], { state }), undefined);
+  assert.ok(deploy([web], [web], { state }), 'the stored services supersede it');
+});
+
+test('a job starts unless its revision has succeeded, and a new job ignores the runs of a deleted one', () => {
+  const jobsAfter = (state: 'succeeded' | 'failed', stored: Service[]) => {
+    const revision = revisionOf(migrate) ?? assert.fail('a job has a revision');
+    const run: JobRun = { service: 'migrate', run_id: '1', trigger: 'operator', created_at: time, revision, state };
+    const runs = new Map([['migrate', [run]]]);
+    return deploy([newWeb, migrate], stored, { plan: { ...plan, jobs: ['migrate'] } }, { runs })?.jobs;
+  };
+  assert.equal(jobsAfter('succeeded', [web, migrate]), undefined);
+  assert.deepEqual(jobsAfter('failed', [web, migrate]), ['migrate']);
+  assert.deepEqual(jobsAfter('succeeded', [web]), ['migrate']);
+});

@@ -1,0 +1,229 @@
+// Turns an authorized plan into its Deployment record, and decides what the stack's record becomes. Pure.
+// Guarantees: a change of nothing takes no place in the history.
+import { revisionOf } from '#model/apps/revision.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import type {
+  Deployment,
+  DeploymentOrigin,
+  JobRun,
+  Secret,
+  Service,
+  ServiceRevision,
+  Stack,
+} from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
+import { isOfDeployment, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { hasOutcome } from '#model/stacks/deployments.ts';
+import { registryTagOf, requestedRecordOf, withPin } from '#plan/databases/kept-image.ts';
+import type { GrantTerms } from '#plan/grants/request.ts';
+import { pinnedDigestOf } from '#plan/images/reference.ts';
+import { currentRun } from './deploy.ts';
+import { type DeploymentPlan, policiesOf, type RecordChange, serviceChangesOf, servicesOf } from './deployment-plan.ts';
+import { termsDigest, textsOf } from './deployment-records.ts';
+import { backupAfter, type StackState } from './deployments.ts';
+import { followerOf, sourceAfter } from './following.ts';
+import type { Overrides } from './overrides.ts';
+import type { PlannedTakeover } from './takeover.ts';
+
+/** A deployment that is planned and authorized. */
+export interface Draft {
+  /** On which it was planned. */
+  state: StackState;
+  origin: DeploymentOrigin;
+  changes: readonly RecordChange[];
+  plan: DeploymentPlan;
+  /** The grants that it writes, or deletes. */
+  grants: readonly { service: string; after: GrantTerms | undefined }[];
+  laterRevisions: boolean | undefined;
+  /** Absent if the files stay as they are. */
+  files?: DraftFiles;
+}
+
+/** What only a deployment of files has. */
+export interface DraftFiles {
+  /** They are those of a commit or a template, which an edit or a rollback can deploy again. */
+  isForeign: boolean;
+  source: Stack['source'];
+  /** The settings at their top. */
+  backup: Stack['backup'];
+  overrides: Overrides;
+  /** The ids of the built images that their services run. */
+  builtImages: string[];
+  secrets: readonly SecretVersionId[];
+  takeover: PlannedTakeover | undefined;
+}
+
+/** What a record needs besides its draft. */
+export interface RecordFacts {
+  author: Pick<Deployment, 'uid' | 'created_at' | 'created_by' | 'roles'>;
+  /** Of the secret with its files; undefined if they were not kept. */
+  version: string | undefined;
+  /** By the name of each planned job. */
+  runs: ReadonlyMap<string, readonly JobRun[]>;
+  /** By the name of each of `outgoingServices`. */
+  revisions: ReadonlyMap<string, readonly ServiceRevision[]>;
+  /** Those of the stack. Only a deployment of files needs them. */
+  secrets: readonly Secret[];
+}
+
+const namesOf = (records: readonly { name: string }[]): string[] => records.map(({ name }) => name);
+
+const isEmpty = (fields: object): boolean => Object.keys(fields).length === 0;
+
+/** Returns the record of a deployment; undefined if the stack has all that it asks for, or is about to get it. */
+export function newDeployment(draft: Draft, facts: RecordFacts): Deployment | undefined {
+  const deployment = recordOf(draft, facts);
+  return changesNothing(draft, deployment) ? undefined : deployment;
+}
+
+function recordOf(draft: Draft, facts: RecordFacts): Deployment {
+  const { changes, files, grants, origin, plan, state } = draft;
+  const { history, lineage, record } = state;
+  const { dropped, policies, replaced } = plan.deleted;
+  const [current] = lineage;
+  const changed = servicesOf(changes.filter(({ verdict }) => verdict !== 'unchanged'));
+  const digests = grants.flatMap(({ after, service }) => (after ? [[service, termsDigest(after)] as const] : []));
+  const secrets = planSecrets(draft, facts);
+
+  const optional = {
+    policies: textsOf(policiesOf(changes)),
+    converted: textsOf(plan.conversions),
+    changed: namesOf([...changed, ...replaced, ...dropped]),
+    jobs: jobsToStart(draft, facts),
+    replaced: namesOf(replaced),
+    dropped: namesOf(dropped),
+    dropped_policies: policies.map(({ policy_id: id }) => id),
+    unused_secrets: secrets.unused,
+    uses_data: plan.usesData,
+    grants: Object.fromEntries(digests),
+    built_images: files ? files.builtImages : (current?.built_images ?? []),
+    previous_images: previousImages(draft, facts),
+  };
+  const deployment: Deployment = {
+    stack: record.stack,
+    number: 1 + Math.max(history[0]?.number ?? 0, record.deployment ?? 0, record.cancelled ?? 0),
+    ...facts.author,
+    origin,
+    services: textsOf([...servicesOf(changes), ...plan.unchanged]),
+    ...Object.fromEntries(Object.entries(optional).filter(([, value]) => !isEmpty(value))),
+  };
+
+  if (facts.version !== undefined) deployment.version = facts.version;
+  if (draft.laterRevisions) deployment.later_revisions = true;
+  if (files ? files.backup : current?.sets_backup) deployment.sets_backup = true;
+  deployment.previous = previousState(record, secrets.replaced);
+  return deployment;
+}
+
+function jobsToStart({ changes, plan }: Draft, { runs }: RecordFacts): string[] {
+  const planned = serviceChangesOf(changes).filter(({ record }) => plan.jobs.includes(record.name));
+  // A new job may find the runs of a deleted one with its name.
+  const due = planned.filter(
+    ({ record, verdict }) => verdict === 'create' || !currentRun(record, runs.get(record.name) ?? []),
+  );
+  return namesOf(servicesOf(due));
+}
+
+/** Returns the current versions of the secrets that the files change, and the names of those that they no longer make. */
+function planSecrets({ files, state }: Draft, facts: RecordFacts) {
+  const replaced: [name: string, version: string][] = [];
+  const unused: string[] = [];
+  if (!files) return { replaced, unused };
+
+  const own = files.secrets.filter(({ scope }) => scope === state.record.stack);
+  const planned = new Map(own.map(({ name, version }) => [name, version]));
+  for (const { name, versions } of facts.secrets.filter((secret) => isOfDeployment(secret.name))) {
+    const [newest] = versions;
+    if (!planned.has(name)) unused.push(name);
+    else if (newest && newest.version !== planned.get(name)) replaced.push([name, newest.version]);
+  }
+  return { replaced, unused };
+}
+
+/** Returns what an automatic rollback restores besides the services. */
+function previousState(record: Stack, secrets: readonly [name: string, version: string][]) {
+  const { backup, deployment, overrides, variables } = record;
+  const source = record.source?.git ? undefined : record.source;
+  const previous: NonNullable<Deployment['previous']> = {
+    settings: JSON.stringify({ backup, overrides, variables, source }),
+  };
+
+  if (deployment !== undefined) previous.deployment = deployment;
+  if (secrets.length > 0) previous.secrets = Object.fromEntries(secrets);
+  return previous;
+}
+
+/** Returns the stored services with the tag of a registry that a deployment deletes, or gives another revision. */
+export function outgoingServices({ changes, plan: { deleted } }: Draft): Service[] {
+  const updated = serviceChangesOf(changes).flatMap(({ base, isValid, record, verdict }) =>
+    base && isValid && verdict !== 'unchanged' && revisionOf(base) !== revisionOf(record) ? base : [],
+  );
+  const outgoing = [...updated, ...deleted.replaced, ...deleted.dropped];
+  return outgoing.filter((service) => registryTagOf(service) !== undefined);
+}
+
+/** Returns, by service, the image as `TAG@DIGEST` that runs until the deployment replaces or deletes it. */
+function previousImages(draft: Draft, { revisions }: RecordFacts): Record<string, string> {
+  const images: Record<string, string> = {};
+  for (const service of outgoingServices(draft)) {
+    const revision = requestedRecordOf(service, revisions.get(service.name) ?? []);
+    const digest = revision?.image_digest ?? pinnedDigestOf(service.run ?? {});
+    const pin = withPin(service, digest).run?.pinned_image;
+    if (pin !== undefined) images[service.name] = pin;
+  }
+  return images;
+}
+
+function changesNothing({ changes, files, grants, state }: Draft, next: Deployment): boolean {
+  const { lineage, record } = state;
+  const [current] = lineage;
+  const hasWork = [next.changed, next.jobs, next.dropped_policies].some((names) => names !== undefined);
+  const isApplied = !hasWork && grants.length === 0 && changes.every(({ verdict }) => verdict === 'unchanged');
+  if (!files) return isApplied;
+  if (!current || files.takeover || current.status?.failure || current.number <= (record.cancelled ?? 0)) return false;
+
+  const hasSameInput =
+    (next.version ?? current.version) === current.version &&
+    (next.origin.commit ?? current.origin.commit) === current.origin.commit &&
+    sameJson(backupAfter(record, current, files.backup), record.backup);
+  if (!hasSameInput) return false;
+  if (hasOutcome(current.status)) return isApplied && current.status?.state === 'succeeded';
+
+  // The current deployment is under way, and may not have written its records yet.
+  if (!sameJson(next.services, current.services)) return false;
+  const fields = ['policies', 'grants', 'replaced', 'dropped'] as const;
+  return isApplied || fields.every((field) => sameJson(next[field], current[field]));
+}
+
+/**
+ * Returns the record of a stack with its new deployment, if it has one. Undefined fields are to be removed. Throws
+ * `conflict` for a commit of a repository that the stack no longer follows.
+ */
+export function stackAfter(
+  record: Stack,
+  { files, state }: Draft,
+  stored: { deployment: Deployment | undefined; variables: Stack['variables']; operator: string },
+) {
+  const { deployment, operator, variables } = stored;
+  const git = record.source?.git;
+  if (operator === followerOf(record.stack) && (!git || git.paused))
+    throw new PhotonError('conflict', 'a user has paused or disconnected the stack');
+
+  const source = files?.source ?? (deployment ? sourceAfter(record, deployment) : record.source) ?? {};
+  const overrides = files?.overrides ?? record.overrides ?? {};
+  const next = {
+    ...record,
+    variables,
+    source: isEmpty(source) ? undefined : source,
+    overrides: isEmpty(overrides) ? undefined : overrides,
+  };
+  if (!deployment) return next;
+  if (!files) return { ...next, deployment: deployment.number };
+
+  return {
+    ...next,
+    deployment: deployment.number,
+    backup: backupAfter(record, state.lineage[0], files.backup),
+    by_deployer: files.isForeign || record.by_deployer,
+  };
+}

@@ -1,5 +1,5 @@
-// The input of a deployment, and what it takes from the store instead of from its user: kept content, the variables of the cluster, and the
-// stack's settings.
+// The input of a deployment, and what it takes from the store instead of from its user: kept content, the variables of
+// the cluster, and the stack's settings.
 // Guarantees: a deployer who writes these gains nothing by the deployment of a user with more rights, unless that user
 // grants it.
 import type { ComposeBundle } from '#compose/bundle.ts';

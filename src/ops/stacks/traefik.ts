@@ -9,7 +9,7 @@ import { mayReach, mayReachFromOutside, traefikNetworksOf } from '#plan/stacks/t
 
 const limits = { limitMs: 10_000, atOnce: 32 };
 
-/** Yields the warnings for the services of a stack. `cluster` has the services that the compose files do not replace. */
+/** Yields the warnings for the services of a stack. `cluster` has the services that its files do not replace. */
 export async function* warnOfUnreadLabels(
   context: AgentsContext,
   stack: string,

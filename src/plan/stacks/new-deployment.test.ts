@@ -8,9 +8,9 @@ import { type Draft, type DraftFiles, newDeployment, type RecordFacts } from './
 import { changesOf, serviceOf, stateWith } from './testing/plans.ts';
 
 const time = '2026-12-02T00:00:00Z';
-const web = serviceOf('web');
-const newWeb = serviceOf('web', { run: { image: 'web:2' } });
-const migrate = serviceOf('migrate', { kind: 'job' });
+const web = serviceOf('shop-web');
+const newWeb = serviceOf('shop-web', { run: { image: 'web:2' } });
+const migrate = serviceOf('shop-migrate', { kind: 'job' });
 
 const plan: DeploymentPlan = {
   unchanged: [],
@@ -56,9 +56,9 @@ function deploy(
 
 test('a deployment has all its services, what it changes and deletes, and the images that ran before', () => {
   const pin = `web:1@sha256:${'a'.repeat(64)}`;
-  const pinned = serviceOf('web', { run: { image: 'web:1', pinned_image: pin } });
-  const api = serviceOf('api');
-  const worker = serviceOf('worker');
+  const pinned = serviceOf('shop-web', { run: { image: 'web:1', pinned_image: pin } });
+  const api = serviceOf('shop-api');
+  const worker = serviceOf('shop-worker');
   const deleted = { ...plan.deleted, dropped: [worker] };
 
   assert.deepEqual(deploy([newWeb, api], [pinned, api, worker], { plan: { ...plan, deleted } }), {
@@ -68,10 +68,10 @@ test('a deployment has all its services, what it changes and deletes, and the im
     origin: { type: 'files' },
     version: '0',
     services: textsOf([newWeb, api]),
-    changed: ['web', 'worker'],
-    dropped: ['worker'],
+    changed: ['shop-web', 'shop-worker'],
+    dropped: ['shop-worker'],
     previous: { deployment: 1, settings: '{}' },
-    previous_images: { web: pin },
+    previous_images: { 'shop-web': pin },
   });
 });
 
@@ -95,11 +95,18 @@ test('a deployment that is under way is not repeated, even before it has written
 test('a job starts unless its revision has succeeded, and a new job ignores the runs of a deleted one', () => {
   const jobsAfter = (state: 'succeeded' | 'failed', stored: Service[]) => {
     const revision = revisionOf(migrate) ?? assert.fail('a job has a revision');
-    const run: JobRun = { service: 'migrate', run_id: '1', trigger: 'operator', created_at: time, revision, state };
-    const runs = new Map([['migrate', [run]]]);
-    return deploy([newWeb, migrate], stored, { plan: { ...plan, jobs: ['migrate'] } }, { runs })?.jobs;
+    const run: JobRun = {
+      service: 'shop-migrate',
+      run_id: '1',
+      trigger: 'operator',
+      created_at: time,
+      revision,
+      state,
+    };
+    const runs = new Map([['shop-migrate', [run]]]);
+    return deploy([newWeb, migrate], stored, { plan: { ...plan, jobs: ['shop-migrate'] } }, { runs })?.jobs;
   };
   assert.equal(jobsAfter('succeeded', [web, migrate]), undefined);
-  assert.deepEqual(jobsAfter('failed', [web, migrate]), ['migrate']);
-  assert.deepEqual(jobsAfter('succeeded', [web]), ['migrate']);
+  assert.deepEqual(jobsAfter('failed', [web, migrate]), ['shop-migrate']);
+  assert.deepEqual(jobsAfter('succeeded', [web]), ['shop-migrate']);
 });

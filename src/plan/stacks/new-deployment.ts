@@ -124,7 +124,7 @@ function jobsToStart({ changes, plan }: Draft, { runs }: RecordFacts): string[] 
   return namesOf(servicesOf(due));
 }
 
-/** Returns the current versions of the secrets that the files change, and the names of those that they no longer make. */
+/** Returns the secrets that the files change, with their current versions, and those that they no longer make. */
 function planSecrets({ files, state }: Draft, facts: RecordFacts) {
   const replaced: [name: string, version: string][] = [];
   const unused: string[] = [];

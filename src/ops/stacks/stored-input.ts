@@ -20,6 +20,28 @@ import type { DataChoice } from '#plan/stacks/existing-data.ts';
 import type { DryRun } from './events.ts';
 import type { PlannedSecret } from './secrets.ts';
 
+/** Who has written a bundle. Unlike the origin of a deployment, no user can choose it. */
+export type Basis =
+  /** The user who deploys it. */
+  | { type: 'own' }
+  /** A committer, even if an operator approves it. */
+  | { type: 'commit' }
+  /** The owner of a catalog, even if an admin installs the app. */
+  | { type: 'template' }
+  /**
+   * Any deployer, except for the files in `seen`, which a grant may cover, and the databases of `jobs`. `changed`: the
+   * paths whose new content must take effect. `overrides` replace those of the stack.
+   */
+  | {
+      type: 'edit';
+      seen: ComposeBundle['files'];
+      changed: readonly string[];
+      jobs?: readonly string[];
+      overrides?: Stack['overrides'];
+    }
+  /** Any deployer. `images`: as `imagesAfter` returns them. */
+  | { type: 'rollback'; images: ReadonlyMap<string, string> };
+
 /** The input of `deployStack` and `diffStack`. */
 export interface DeployInput extends Consent, DataChoice, Pick<DryRun, 'showValues'> {
   stack: string;
@@ -42,28 +64,6 @@ export interface DeployInput extends Consent, DataChoice, Pick<DryRun, 'showValu
   /** Replaces the source of the stack; an empty one removes it. */
   source?: Stack['source'];
 }
-
-/** Who has written a bundle. Unlike the origin of a deployment, no user can choose it. */
-export type Basis =
-  /** The user who deploys it. */
-  | { type: 'own' }
-  /** A committer, even if an operator approves it. */
-  | { type: 'commit' }
-  /** The owner of a catalog, even if an admin installs the app. */
-  | { type: 'template' }
-  /**
-   * Any deployer, except for the files in `seen`, which a grant may cover, and the databases of `jobs`. `changed`: the
-   * paths whose new content must take effect. `overrides` replace those of the stack.
-   */
-  | {
-      type: 'edit';
-      seen: ComposeBundle['files'];
-      changed: readonly string[];
-      jobs?: readonly string[];
-      overrides?: Stack['overrides'];
-    }
-  /** Any deployer. `images`: as `imagesAfter` returns them. */
-  | { type: 'rollback'; images: ReadonlyMap<string, string> };
 
 /** The user's input, with what only the operation may set. */
 export interface StackRequest extends DeployInput, Pick<DeploymentRequest, 'isPreview'> {

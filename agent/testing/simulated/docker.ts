@@ -171,7 +171,8 @@ export class SimulatedDocker {
   listenerAt(addr: string, port: number): string | undefined {
     for (const { spec, unit } of this.#containers.values()) {
       if (unit.state !== 'running') continue;
-      if (unit.address === addr && spec.env['PORT'] === String(port)) return unit.labels.instance;
+      const listens = spec.env['PORT'] === String(port) || spec.exposed?.includes(port);
+      if (unit.address === addr && listens) return unit.labels.instance;
       if (publishedBy(spec).some((one) => one.addr === addr && one.port === port)) return unit.labels.instance;
     }
     return undefined;

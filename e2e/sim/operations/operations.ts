@@ -237,7 +237,7 @@ const faults: readonly Operation[] = [
         run.life.end();
         return `${one.name} is killed`;
       }
-      void run.controller?.close().then(() => run.life.end());
+      void run.close?.().then(() => run.life.end());
       // A supervisor kills a program that does not stop in time.
       world.clock.after(20_000, () => run.life.end());
       return `${one.name} is stopped`;
@@ -391,7 +391,7 @@ const faults: readonly Operation[] = [
     name: 'app behaviour',
     weight: 3,
     run: ({ world }, draw) => {
-      const { id, host } = draw.of(world.nodes) as SimulatedNode;
+      const node = draw.of(world.nodes) as SimulatedNode;
       const healthyAfterMs = draw.between(0, 20_000);
       const stubborn = draw.chance(0.3);
       const crashes = draw.chance(0.2);
@@ -400,9 +400,9 @@ const faults: readonly Operation[] = [
         ignoresSignals: stubborn,
         ...(crashes && { exitAfterMs: 2000, exitCode: 1 }),
       };
-      host.behaviour = (instance) => (instance.startsWith('foreign-') ? {} : behaviour);
-      world.clock.after(draw.between(10, 120) * 1000, () => void (host.behaviour = () => ({})));
-      return `${id}: healthy after ${Math.round(healthyAfterMs)} ms${stubborn ? ', ignores signals' : ''}${crashes ? ', crashes' : ''}`;
+      node.behaviour = (instance) => (instance.startsWith('foreign-') ? {} : behaviour);
+      world.clock.after(draw.between(10, 120) * 1000, () => void (node.behaviour = () => ({})));
+      return `${node.id}: healthy after ${Math.round(healthyAfterMs)} ms${stubborn ? ', ignores signals' : ''}${crashes ? ', crashes' : ''}`;
     },
   },
   {
@@ -506,7 +506,7 @@ export async function endFaults(scene: Scene): Promise<void> {
     node.host.docker.up = true;
     node.host.unhealthy.clear();
     node.host.connections.clear();
-    node.host.behaviour = () => ({});
+    node.behaviour = () => ({});
     node.host.hook = () => ({ status: 200, afterMs: 0 });
     await machines.powerOn(node.machine);
   }

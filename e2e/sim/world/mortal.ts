@@ -2,7 +2,7 @@
 // Guarantees: after the end of a run none of its timers fires, no call returns and no event arrives. Transactions that
 // were already sent still reach the store, as in reality.
 import type { Life } from '#agent/testing/simulated/gate.ts';
-import type { Clock, Store, Timer } from '#platform/ports.ts';
+import type { Clock, Operation, Store, Timer, TransactionResult } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 
 const never = <T>(): Promise<T> => new Promise<T>(() => undefined);
@@ -67,7 +67,14 @@ export function mortalClock(clock: Clock, life: Life, skew: Skew): Clock {
   return { now: () => clock.now() + skew.ms, monotonic: () => clock.monotonic(), after, deadline, sleep };
 }
 
-export function mortalStore(store: Store, life: Life): Store {
+/** Whether a program is killed before its transaction is sent, or after that has taken effect. */
+export type Kill = 'before' | 'after';
+
+export function mortalStore(
+  store: Store,
+  life: Life,
+  killAt?: (operations: readonly Operation[]) => Kill | undefined,
+): Store {
   const watches = new Set<{ cancel(): void }>();
   life.onEnd(() => {
     for (const watch of watches) watch.cancel();
@@ -85,7 +92,13 @@ export function mortalStore(store: Store, life: Life): Store {
   return {
     get: (key) => answer(() => store.get(key)),
     list: (prefix, options) => answer(() => store.list(prefix, options)),
-    transact: (guards, operations) => answer(() => store.transact(guards, operations)),
+    transact: (guards, operations) =>
+      answer(() => {
+        const kill = killAt?.(operations);
+        const result = kill === 'before' ? never<TransactionResult>() : store.transact(guards, operations);
+        if (kill) life.end();
+        return result;
+      }),
     watch: (prefix, fromRevision, handlers) => {
       if (!life.alive) return { cancel: () => undefined };
       const watch = store.watch(prefix, fromRevision, handlers);

@@ -31,6 +31,7 @@ const initialJobs: readonly Service[] = [
   },
 ];
 
+const createdAt = '2026-01-01T00:00:00Z';
 export const missingImage = 'example/missing:1';
 export const edgePort = 8443;
 export const legacyPort = 7000;
@@ -136,11 +137,12 @@ export class Operator {
     this.#history = history;
   }
 
-  async install(): Promise<void> {
+  /** Writes the cluster and its nodes. */
+  async installCluster(): Promise<void> {
     const meta = {
       cluster_id: clusterId,
       environment: 'test' as const,
-      created_at: '2026-01-01T00:00:00Z',
+      created_at: createdAt,
       format: formatVersion,
     };
     await this.#write(keyOf(clusterId, 'cluster'), JSON.stringify(meta));
@@ -148,11 +150,16 @@ export class Operator {
       const node: Node = { node_id: id, ip, app_addr: appAddr, roles, labels: { site: id } };
       await this.#write(keyOf(clusterId, 'node', id), JSON.stringify(node));
     }
+  }
+
+  /** Writes the cluster with its services and jobs. */
+  async install(): Promise<void> {
+    await this.installCluster();
     await this.#write(
       keyOf(clusterId, 'grant', 'legacy'),
       JSON.stringify({ service: 'legacy', access: [`loopback:${legacyPort}`] }),
     );
-    const target = { name: 'far', storage: { type: 'directory', location: '/far' }, created_at: meta.created_at };
+    const target = { name: 'far', storage: { type: 'directory', location: '/far' }, created_at: createdAt };
     await this.write(keyOf(clusterId, 'backup-target', target.name), target);
     for (const service of initial) await this.put(service);
     for (const job of initialJobs) await this.putJob(job);

@@ -8,21 +8,25 @@ import { Agent } from '#agent/loops/agent.ts';
 import { Gate, Life } from '#agent/testing/simulated/gate.ts';
 import { SimulatedFiles } from '#agent/testing/simulated/files.ts';
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';
+import type { AppBehaviour } from '#agent/testing/simulated/machine.ts';
 import { SimulatedAuthority } from '#agent/testing/simulated/signer.ts';
 import type { NodeNetwork } from '#controller/nodes/address-checks.ts';
 import { type Controller, createController } from '#controller/controller.ts';
+import { Deployments } from '#controller/stacks/deployments.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
-import type { Clock, Files, Random, Registries } from '#platform/ports.ts';
+import type { Clock, Files, Operation, Random, Registries, UnitSpec } from '#platform/ports.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { referenceOf } from '#plan/images/reference.ts';
 import { hashText } from '#plan/placement/node-usage.ts';
 import { type MemoryClient, MemoryStore } from '#store/testing/memory-store.ts';
+import { contextsOf } from './contexts.ts';
 import { type DataNode, SimulatedData } from './data.ts';
+import { StackImages } from './images.ts';
 import { SimulatedLan } from './lan.ts';
-import { mortalClock, mortalStore, type Skew } from './mortal.ts';
+import { type Kill, mortalClock, mortalStore, type Skew } from './mortal.ts';
 import { Trace } from './trace.ts';
 
 export const clusterId = 'sim';
@@ -51,6 +55,8 @@ export class SimulatedNode implements DataNode {
   machineId: string;
   /** Start times of the agent's runs, in monotonic ms. */
   readonly agentStarts: number[] = [];
+  /** How its apps behave, unless their image decides. */
+  behaviour = (_instance: string): AppBehaviour => ({});
 
   constructor(world: World, { id, machine, roles }: Place, at: number) {
     this.id = id;
@@ -61,8 +67,16 @@ export class SimulatedNode implements DataNode {
     this.roles = roles;
     this.host = new SimulatedHost({ clock: world.clock, random: seededRandom(world.seed * 1009 + at) });
     this.host.caddy.process = 'caddy';
+    this.host.behaviour = (instance, spec) => ({
+...this.behaviour(instance), ...(spec && world.images.start(this.withVariables(spec))) });
     for (const image of ['example/app:1', 'example/app:2']) this.host.docker.images.add(image);
     this.client = world.store.client(id);
+  }
+
+  /** Returns the spec of a container with the environment variables that come from its secrets. */
+  withVariables(spec: UnitSpec): UnitSpec {
+    const text = this.host.files.read(spec.secrets?.variables ?? '') ?? '{}';
+    return { ...spec, env: { ...spec.env, ...(JSON.parse(text) as UnitSpec['env']) } };
   }
 
   writers(): ReturnType<DataNode['writers']> {
@@ -86,7 +100,8 @@ export interface SimulatedController {
   client: MemoryClient;
   skew: Skew;
   files: SimulatedFiles;
-  run: { controller: Controller | undefined; life: Life } | undefined;
+  /** `close` stops it as a signal does. */
+  run: { controller: Controller | undefined; life: Life; close?: () => Promise<void> } | undefined;
   /** Turned off: it is not restarted. */
   off: boolean;
   /** Number of starts. */
@@ -129,10 +144,17 @@ export class World {
   readonly store = new MemoryStore(this.clock);
   /** The operator's connection, without faults. */
   readonly operatorClient = this.store.client('operator');
+  /** The connection of the commands that change the stack. */
+  readonly userClient = this.store.client('user');
+  /** Decides whether a controller or a command is killed at a transaction. */
+  killAt = (_program: string, _operations: readonly Operation[]): Kill | undefined => undefined;
   /** Random source of the current step. Each step has its own, so that a skipped step does not affect the others. */
   random: Random;
   readonly trace = new Trace(this.clock);
   readonly lan = new SimulatedLan();
+  readonly images = new StackImages((tag) => {
+    for (const { host } of this.nodes) host.docker.missingImages.add(tag);
+  });
   readonly nodes: readonly SimulatedNode[];
   readonly controllers: readonly SimulatedController[];
   readonly data: SimulatedData;
@@ -144,7 +166,7 @@ export class World {
 
   constructor(seed: number, places = layout) {
     this.seed = seed;
-    this.random = this.#randomOf('start', 0);
+    this.random = this.randomOf('start', 0);
     this.nodes = places.map((place, index) => new SimulatedNode(this, place, index + 1));
     this.data = new SimulatedData(this.nodes);
     this.controllers = ['controller-1', 'controller-2'].map((name) => ({
@@ -165,7 +187,7 @@ export class World {
   }
 
   beginStep(step: number): void {
-    this.random = this.#randomOf('step', step);
+    this.random = this.randomOf('step', step);
   }
 
   setFull(full: boolean): void {
@@ -185,7 +207,7 @@ export class World {
         ...ports,
         store: mortalStore(node.client, life),
         clock,
-        random: this.#randomOf(node.id, node.agentStarts.length),
+        random: this.randomOf(node.id, node.agentStarts.length),
         log: silentLog,
         facts: {
           machineId: node.machineId,
@@ -238,7 +260,7 @@ export class World {
     if (one.run || one.off) return;
     const life = new Life();
     const clock = mortalClock(this.clock, life, one.skew);
-    const random = this.#randomOf(one.name, one.starts++);
+    const random = this.randomOf(one.name, one.starts++);
     const files: Files = one.files.port(new Gate(clock, random), life);
     const run: NonNullable<SimulatedController['run']> = { controller: undefined, life };
     one.run = run;
@@ -248,20 +270,19 @@ export class World {
       this.trace.add(`${one.name} ends`);
       this.clock.after(this.#restartMs(one.name, one.starts), () => this.startController(one));
     });
+    const store = mortalStore(one.client, life, (operations) => this.killAt(one.name, operations));
+    const ports = { store, clock, log: silentLog, clusterId };
     createController(
-      {
-        store: mortalStore(one.client, life),
-        clock,
-        random,
-        log: silentLog,
-        files,
-        registries: registriesOf(clock, random),
-        network: this.#network(),
-      },
+      { ...ports, random, files, registries: registriesOf(clock, random), network: this.#network() },
       { clusterId, name: one.name, identityFile: '/state/identity.json' },
     ).then(
       (controller) => {
+        const ofStacks = { ...ports, random: this.randomOf(`deployments of ${one.name}`, one.starts) };
+        const { mirror } = controller;
+        const contextOf = contextsOf(this, ofStacks);
+        const deployments = new Deployments({ ...ofStacks, lead: () => controller.lead(), mirror, contextOf });
         run.controller = controller;
+        run.close = () => deployments.close().then(() => controller.close());
       },
       (thrown: unknown) => {
         this.trace.add(`${one.name} can't start: ${String(thrown)}`);
@@ -301,12 +322,12 @@ export class World {
   }
 
   /** Each run of a program and each step has its own random source. */
-  #randomOf(what: string, count: number): Random {
+  randomOf(what: string, count: number): Random {
     return seededRandom(hashText(`${this.seed}/${what}/${count}`));
   }
 
   /** Time until the supervisor restarts a program. */
   #restartMs(name: string, starts: number): number {
-    return 1000 + 9000 * this.#randomOf(`restart of ${name}`, starts).next();
+    return 1000 + 9000 * this.randomOf(`restart of ${name}`, starts).next();
   }
 }

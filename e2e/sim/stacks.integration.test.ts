@@ -1,0 +1,186 @@
+// Stories of deployments, whose writer and leader are killed at every write. No kill may change how a story ends.
+// By default, one run of a story has all kills. With `SOAK=1`, each kill also gets a run of its own.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type App, deploy, remove, rollBack, setVariable } from '#e2e/sim/world/deployer.ts';
+import { fatalValue, type Quality } from '#e2e/sim/world/images.ts';
+import { isSoak } from '#model/testing/rounds.ts';
+import { type Ending, type Killer, ScriptedStack } from './scripted-stack.ts';
+
+/** Each call of `app` publishes the next version of the image, beginning with 1. */
+type Play = (shop: ScriptedStack, app: (quality?: Quality, fields?: Omit<App, 'image'>) => App) => Promise<void>;
+
+const host = 'shop.example';
+
+function story(name: string, play: Play, ending: Ending): void {
+  const run = async (killer: Killer, kills: string): Promise<ScriptedStack['writes']> => {
+    const shop = new ScriptedStack(killer);
+    try {
+      await play(shop, (quality, fields) => ({ image: shop.world.images.publish(quality), ...fields }));
+      assert.deepEqual(await shop.settle(), ending);
+      return shop.writes;
+    } catch (cause) {
+      throw new Error(`failed with ${kills}`, { cause });
+    } finally {
+      shop.world.close();
+    }
+  };
+
+  test(name, async () => {
+    const writes = await run(() => undefined, 'no kill');
+    // The successor repeats the write that was not sent, and so dies after it.
+    await run((_victim, index) => (index % 2 === 0 ? 'before' : 'after'), 'kills before and after each write');
+    if (!isSoak) return;
+
+    for (const victim of ['writer', 'leader'] as const)
+      for (let write = 0; write < writes[victim]; write++)
+        for (const kill of ['before', 'after'] as const)
+          await run(
+            (program, index) => (program === victim && index === write ? kill : undefined),
+            `a kill of the ${victim} ${kill} write ${write}`,
+          );
+  });
+}
+
+story(
+  'a first deployment and an update of two services succeed',
+  async (shop, app) => {
+    await shop.install();
+    await shop.run(deploy({ web: app('works', { host }), db: app('works', { data: 'volume' }) }));
+    await shop.settle();
+    await shop.run(deploy({ web: app('works', { host }), db: app('works', { data: 'volume' }) }));
+  },
+  { outcomes: ['succeeded', 'succeeded'], running: { 'shop-web': 3, 'shop-db': 4 } },
+);
+
+story(
+  'a tag that no node can pull changes no service',
+  async (shop, app) => {
+    await shop.install({ web: app(), api: app() });
+    await shop.run(deploy({ web: app(), api: app('unpullable') }));
+  },
+  { outcomes: ['failed'], running: { 'shop-web': 1, 'shop-api': 2 } },
+);
+
+story(
+  'a crashing image without data rolls the whole stack back, twice in a row',
+  async (shop, app) => {
+    await shop.install({ web: app(), api: app() });
+    await shop.run(deploy({ web: app(), api: app('crashes'), added: app() }));
+    await shop.settle();
+    await shop.run(deploy({ web: app('crashes') }));
+  },
+  { outcomes: ['rolled back', 'rolled back'], running: { 'shop-web': 1, 'shop-api': 2 } },
+);
+
+story(
+  'a crashing image on a volume stays, twice in a row',
+  async (shop, app) => {
+    await shop.install({ db: app('works', { data: 'volume' }) });
+    await shop.run(deploy({ db: app('crashes', { data: 'volume' }) }));
+    await shop.settle();
+    await shop.run(deploy({ db: app('crashes', { data: 'volume' }) }));
+    // The rollout of the service reaches its own deadline.
+    await shop.wait(700_000);
+  },
+  { outcomes: ['failed', 'failed'], running: {}, hasProblem: true },
+);
+
+story(
+  'a crashing image does not roll back the working one beside it that has used a volume, but a user does',
+  async (shop, app) => {
+    await shop.install({ web: app(), db: app('works', { data: 'volume' }) });
+    await shop.run(deploy({ web: app('crashes'), db: app('works', { data: 'volume' }) }));
+    assert.deepEqual((await shop.settle()).running, { 'shop-web': 1, 'shop-db': 4 });
+    await shop.run(rollBack);
+  },
+  { outcomes: ['failed', 'succeeded'], running: { 'shop-web': 1, 'shop-db': 2 } },
+);
+
+story(
+  'a crashing image with a database rolls back while the previous one still serves',
+  async (shop, app) => {
+    await shop.install({ web: app('works', { data: 'database' }) });
+    await shop.run(deploy({ web: app('crashes', { data: 'database' }) }));
+  },
+  { outcomes: ['rolled back'], running: { 'shop-web': 1 } },
+);
+
+story(
+  'a crashing image stays after its migration',
+  async (shop, app) => {
+    await shop.install({ web: app('works', { data: 'migrated' }) });
+    await shop.run(deploy({ web: app('works', { data: 'migrated' }) }));
+    await shop.settle();
+    await shop.run(deploy({ web: app('crashes', { data: 'migrated' }) }));
+  },
+  { outcomes: ['succeeded', 'failed'], running: { 'shop-web': 2 }, hasProblem: true },
+);
+
+story(
+  'a renamed service replaces the previous one',
+  async (shop, app) => {
+    await shop.install({ web: app('works', { host }), api: app() });
+    await shop.run(deploy({ site: app('works', { host }) }));
+  },
+  { outcomes: ['succeeded'], running: { 'shop-site': 3 } },
+);
+
+story(
+  'a variable that crashes an app on a volume is rolled back',
+  async (shop, app) => {
+    await shop.install({ web: app(), db: app('works', { data: 'volume' }) });
+    await shop.run(setVariable('hello'));
+    await shop.settle();
+    await shop.run(setVariable(fatalValue));
+  },
+  { outcomes: ['succeeded', 'rolled back'], running: { 'shop-web': 1, 'shop-db': 2 } },
+);
+
+story(
+  'a fix supersedes a deployment that crashes',
+  async (shop, app) => {
+    await shop.install({ web: app(), api: app() });
+    await shop.run(deploy({ web: app('crashes'), added: app() }));
+    await shop.untilVerifying();
+    await shop.run(deploy({ web: app() }));
+  },
+  { outcomes: ['superseded', 'succeeded'], running: { 'shop-web': 5 } },
+);
+
+story(
+  'a second crashing image on a volume stays if it supersedes the first',
+  async (shop, app) => {
+    await shop.install({ db: app('works', { data: 'volume' }) });
+    await shop.run(deploy({ db: app('crashes', { data: 'volume' }) }));
+    await shop.untilVerifying();
+    await shop.run(deploy({ db: app('crashes', { data: 'volume' }) }));
+  },
+  { outcomes: ['superseded', 'failed'], running: {}, hasProblem: true },
+);
+
+for (const [quality, outcome] of [
+  ['unpullable', 'failed'],
+  ['crashes', 'rolled back'],
+] as const)
+  story(
+    `a rename is completed although a deployment that has superseded it has ${outcome}`,
+    async (shop, app) => {
+      await shop.install({ web: app() });
+      await shop.run(deploy({ site: app('slow') }));
+      await shop.untilVerifying();
+      await shop.run(deploy({ site: app(quality) }));
+    },
+    { outcomes: ['superseded', outcome], running: { 'shop-site': 2 } },
+  );
+
+story(
+  'a deletion cancels a deployment, and leaves no service',
+  async (shop, app) => {
+    await shop.install({ web: app(), db: app('works', { data: 'volume' }) });
+    await shop.run(deploy({ web: app('crashes'), db: app('works', { data: 'volume' }) }));
+    await shop.untilVerifying();
+    await shop.run(remove);
+  },
+  { outcomes: ['cancelled'], running: {} },
+);

@@ -1,0 +1,37 @@
+// What the operations of stacks get in the simulation, in a controller and in a user's command.
+// Guarantees: the checks of roles and the vault are the real ones. There is no audit log, whose keys and signatures
+// would differ between two runs of a seed.
+import { keylessContexts } from '#controller/stacks/keyless-context.ts';
+import type { StackContext } from '#ops/stacks/directories.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
+import { noDirectories } from '#ops/testing/directories.ts';
+import { memorySecrets } from '#ops/testing/secrets.ts';
+import type { Person } from '#plan/access/person.ts';
+import type { ClusterPorts } from '#platform/ports.ts';
+import type { AuditChain } from '#store/audit/chain.ts';
+import { commitOne } from '#store/commit.ts';
+import type { World } from './world.ts';
+
+/** Returns the contexts of users for one run of a program. They need no `close` once that run has ended. */
+export function contextsOf(world: World, ports: ClusterPorts): (person: Person, signal: AbortSignal) => StackContext {
+  const audit: AuditChain = { commit: (group) => commitOne(ports.store, group), close: () => Promise.resolve() };
+  const { contextOf } = keylessContexts({ ...ports, audit });
+  const agents = new MemoryAgents(Object.fromEntries(world.nodes.map(({ id }) => [id, {}])));
+
+  return (person, signal) => {
+    const openVault = memorySecrets({ ...ports, audit, signal, operator: person.name }, (tag) => world.images.resolve(tag));
+    const openSecrets: StackContext['openSecrets'] = async () => {
+      const vault = await openVault();
+      return {
+        ...vault,
+        put: async (content, isNew) => {
+          // The agents get their values from the simulated authority.
+          const [version = ''] = await vault.versionsOf([content]);
+          world.authority.secrets.push({ name: content.name, version, value: content.value });
+          return vault.put(content, isNew);
+        },
+      };
+    };
+    return { ...contextOf(person, signal), openSecrets, openAgents: agents.openAgents, directories: noDirectories };
+  };
+}

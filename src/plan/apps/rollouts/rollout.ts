@@ -108,16 +108,15 @@ function hasChangedData(input: RolloutInput): boolean {
     return true;
   const followed = followedOf(input);
   if (followed) return followed.has_data === true;
-  return input.isFollowed === true || hasReplacedImageOnData(input);
+  return input.isFollowed === true || hasReplacedImageOnData(input, input.revision);
 }
 
 /** An old instance that still runs beside the new ones has not been replaced, unless the slots have volumes. */
-function hasReplacedImageOnData(input: RolloutInput): boolean {
-  const { revision, revisions, running, service, status, usesData } = input;
+function hasReplacedImageOnData({ revisions, running, status, usesData }: RolloutInput, revision: string): boolean {
   const previous = revisions?.get(status?.record.rollout?.from_revision ?? '')?.record;
   const next = revisions?.get(revision)?.record;
   if (!usesData || !previous || !next || !hasOtherImage(previous, next)) return false;
-  return !running.includes(previous.revision) || (running.includes(revision) && !!service.record.run?.volumes?.length);
+  return !running.includes(previous.revision) || (running.includes(revision) && !!next.spec.run.volumes?.length);
 }
 
 // ---------------------------------------------------------------- request of the operator
@@ -130,7 +129,8 @@ function afterRequest(input: RolloutInput): RolloutState {
   const { from_revision: previous, state } = recorded;
   // Only a complete rollout with replicas has proved that its revision works.
   const isProven = state === 'complete' && previous === undefined;
-  const fallback = input.revisions?.get(recorded.revision)?.record.followed?.has_data ? undefined : previous;
+  const hasFollowedOnData = input.revisions?.get(recorded.revision)?.record.followed?.has_data;
+  const fallback = hasFollowedOnData || hasReplacedImageOnData(input, recorded.revision) ? undefined : previous;
   if (recorded.revision !== revision)
     return beginRollout(input, isProven || hasBegunReplicas(input, recorded) ? recorded.revision : fallback);
   if (state === 'complete') return isProven || input.replicas === 0 ? recorded : beginRollout(input, previous);

@@ -78,13 +78,19 @@ export function beginDeployment(deployment: KeptDeployment, desired: StackRecord
   const running = facts.instances.filter((instance) => desiredOf(instance) === 'running' && !instance.job);
   const withImageVolumes = running.flatMap(({ has_image_volumes: has, service }) => (has ? service : []));
   const isOwn = (name: string): boolean => desired.services.has(name);
-  const usesData = [...new Set([...(deployment.uses_data ?? []), ...withImageVolumes.filter(isOwn)])];
 
   // What an earlier deployment has changed counts until it was seen to work.
   const earlier = facts.history.filter(({ number, status }) => number < deployment.number && status?.applied);
-  const unproven = earlier[0]?.status?.state === 'succeeded' ? [] : (earlier[0]?.status?.services ?? []);
+  const last = earlier[0]?.status;
+  const unproven = last?.state === 'succeeded' ? [] : (last?.services ?? []);
   const changedNames = changed.map(({ name }) => name);
   const services = [...new Set([...changedNames, ...(deployment.jobs ?? []), ...unproven])].filter(isOwn);
+
+  // Otherwise the failed rollout of a service that the files have dropped would roll back to its older image.
+  const inherited = (last?.uses_data ?? []).filter(
+    (name) => facts.services.has(name) && (!isOwn(name) || unproven.includes(name)),
+  );
+  const usesData = [...new Set([...(deployment.uses_data ?? []), ...withImageVolumes.filter(isOwn), ...inherited])];
 
   const isFirst = ![...facts.services.values()].some(({ stack }) => stack === deployment.stack);
   const hasWorked =

@@ -47,7 +47,7 @@ interface Work extends StepInput {
 /** A leader that comes after the deadline must still see the services before it rolls them back. */
 const minWaitMs = 60_000;
 /** The store limits the guards of a transaction. */
-const maxInstanceGuards = 64;
+const maxGuards = 64;
 
 /** Takes a step, and returns the next state of its deployment. Throws if the step must be repeated. */
 export async function takeStep({ deployment, type }: DeploymentStep, input: StepInput): Promise<StatusChange> {
@@ -86,10 +86,12 @@ function afterError(type: DeploymentStep['type'], problem: string): StatusChange
 }
 
 /** A grant of the failed deployment reserves the service's volumes, and the controller adds no grant. */
-function awaitsGrant({ stack }: KeptDeployment, { requests }: GrantNeeded): StatusChange {
+function awaitsGrant({ stack, status }: KeptDeployment, { requests }: GrantNeeded): StatusChange {
   const services = listed(requests.map(({ service }) => service));
   return {
     state: 'failed',
+    // The rollback has deleted the services that the deployment had created.
+    ...(Object.values(status?.baseline?.services ?? {}).includes('') && { partial: true }),
     message: `it is not rolled back, because the previous version of ${services} needs a grant now`,
     advice: `as an operator, roll back: photoncloud-ctl stack rollback ${stack} --allow-host-access`,
   };
@@ -245,14 +247,14 @@ async function readRollback({ context, desired, status }: Work) {
     readServices(context),
     readEntries(context, 'instance'),
     readRecords(context, 'revision'),
-    readRecords(context, 'job-run'),
+    readEntries(context, 'job-run'),
   ]);
   const baseline = servicesIn(status.baseline?.services);
-  const facts = { desired: desired.services, baseline, stored, revisions, runs };
+  const facts = { desired: desired.services, baseline, stored, revisions, runs: runs.map(({ record }) => record) };
   const decision = decideRollback(status, { ...facts, instances: instances.map(({ record }) => record) });
   if ('blockedBy' in decision) return decision;
 
-  const kept = instances.filter(({ record }) => decision.keeps.includes(record)).slice(0, maxInstanceGuards);
+  const kept = [...runs, ...instances].filter(({ record }) => decision.keeps.includes(record)).slice(0, maxGuards);
   return { baseline, stored, guards: kept.map(({ key, modRevision }) => ({ key, modRevision })) };
 }
 
@@ -270,9 +272,9 @@ async function rollBack(work: Work): Promise<StatusChange> {
     return { state: 'failed', message: 'nothing was changed' };
   }
 
-  // The rollout has continued since the decision.
+  // The rollout has continued since the decision, and a previous leader may have restored some records.
   const decision = await readRollback(work);
-  if ('blockedBy' in decision) return staysFailed(deployment, decision);
+  if ('blockedBy' in decision) return { ...staysFailed(deployment, decision), partial: await isPartial(work) };
   const { baseline, guards, stored } = decision;
   const context = await forWrites(work, guards);
 
@@ -302,6 +304,12 @@ async function rollBack(work: Work): Promise<StatusChange> {
   await restoreSettings(work);
   const names = services.filter((service) => !updateSettingsOf(service).paused).map(({ name }) => name);
   return { state: 'verifying_rollback', message: 'rolling back', applied: false, partial: false, services: names };
+}
+
+/** Checks whether a service lacks the record of the deployment. */
+async function isPartial({ context, desired }: Work): Promise<boolean> {
+  const stored = await readServices(context);
+  return [...desired.services.values()].some((service) => !requestsSame(stored.get(service.name), service));
 }
 
 /** Returns the grants of the baseline, except those that an operator has revoked since. */

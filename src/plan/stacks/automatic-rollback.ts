@@ -12,6 +12,7 @@ import { requestedRecordOf } from '#plan/databases/kept-image.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { holdsDatabase } from '#plan/volumes/database-detection.ts';
 import { awaitedOf } from './deploy.ts';
+import { requestsSame } from './drift.ts';
 
 const databaseUrl = /\b(postgres(ql)?|mysql|mariadb|mongodb|sqlserver|mssql|clickhouse|libsql)(\+\w+)?:\/\/|\bjdbc:/i;
 const databaseVariable =
@@ -43,8 +44,8 @@ export interface RollbackFacts {
   runs: readonly JobRun[];
 }
 
-/** `keeps`: the old instances whose stop would make the rollback unsafe. */
-export type RollbackDecision = { keeps: ServiceInstance[] } | { blockedBy: string; isForData?: true };
+/** `keeps`: the old instances whose stop would make the rollback unsafe, and the waiting runs whose start would. */
+export type RollbackDecision = { keeps: (JobRun | ServiceInstance)[] } | { blockedBy: string; isForData?: true };
 
 /** Decides whether the records of a failed deployment may be replaced by those of its baseline. */
 export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): RollbackDecision {
@@ -56,12 +57,17 @@ export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): 
   if (pinned) return { blockedBy: `${pinned.name} has turned off automatic rollbacks` };
 
   const usesData = ({ name }: Service): boolean => status.uses_data?.includes(name) === true;
-  const migration = changed.find((job) => (awaitedOf(job) === 'run' || usesData(job)) && hasMigrated(job, facts));
-  if (migration)
-    return { blockedBy: `the job ${migration.name} has run, and may have changed the data`, isForData: true };
+  const keeps: (JobRun | ServiceInstance)[] = [];
+  for (const job of changed.filter((one) => (awaitedOf(one) === 'run' || usesData(one)) && mayMigrate(one, facts))) {
+    const runs = facts.runs.filter((run) => run.service === job.name);
+    if (runs.some((run) => run.revision === revisionOf(job)))
+      return { blockedBy: `the job ${job.name} has run, and may have changed the data`, isForData: true };
+    keeps.push(...runs.filter((run) => run.revision === undefined));
+  }
 
-  const keeps: ServiceInstance[] = [];
-  for (const service of changed.filter((one) => one.kind !== 'job' && usesData(one))) {
+  // A previous leader may have restored some records already.
+  const isRestored = ({ name }: Service): boolean => requestsSame(facts.stored.get(name), facts.baseline.get(name));
+  for (const service of changed.filter((one) => one.kind !== 'job' && usesData(one) && !isRestored(one))) {
     const old = new Set(Object.hasOwn(instances, service.name) ? instances[service.name] : []);
     const serving = facts.instances.filter((one) => old.has(one.instance_id) && desiredOf(one) === 'running');
     if (!replacesImage(service, facts)) continue;
@@ -72,11 +78,9 @@ export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): 
   return { keeps };
 }
 
-/** Checks whether a job has begun a run with a program that it did not have before. */
-function hasMigrated(job: Service, facts: RollbackFacts): boolean {
+/** Checks whether a job has got a program that it did not have before. */
+function mayMigrate(job: Service, facts: RollbackFacts): boolean {
   if (job.kind !== 'job' || isInternalJob(job)) return false;
-  const revision = revisionOf(job);
-  if (!facts.runs.some((run) => run.service === job.name && run.revision === revision)) return false;
 
   const before = facts.baseline.get(job.name);
   const programOf = ({ run }: Service) => [run?.command, run?.args, run?.volumes];

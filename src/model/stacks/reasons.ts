@@ -1,5 +1,6 @@
 // Reasons that are about stacks.
 import type { DeploymentOrigin } from '#model/core/generated.ts';
+import { listed } from '#model/core/phrases.ts';
 import { type Details, fact, row } from '#model/core/reason-row.ts';
 import { describeOrigin } from './origin.ts';
 
@@ -26,6 +27,16 @@ export const stackReasons = {
     ({ number, problem }) => `the stack has only a part of deployment ${number}, which ${problem}`,
     (_about, { stack }) => `fix the cause, and deploy again; or roll back: photoncloud-ctl stack rollback ${stack}`,
     'critical',
+  ),
+  deletion_partial: row(
+    { stack: 'text', services: 'texts' },
+    ({ services }) => `the deletion of the stack was interrupted, and has left ${listed(services)}`,
+    (_about, { stack }) => `run it again: photoncloud-ctl stack delete ${stack} --yes`,
+  ),
+  prune_pending: row(
+    { number: 'number', services: 'texts' },
+    ({ number, services }) => `deployment ${number} has not succeeded, so it has not deleted ${listed(services)}`,
+    () => 'deploy again with --prune',
   ),
   held_for_takeover: row(
     { stack: 'text', node: 'text' },

@@ -3,7 +3,7 @@ import { isRouteReport } from '#plan/core/route-reports.ts';
 import { desiredOf, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { nodeStateOf } from '#model/nodes/defaults.ts';
 import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
-import type { Archive, Backup, Condition, Service, ServiceInstance } from '#model/core/generated.ts';
+import type { Archive, Backup, Condition, Service, ServiceInstance, Stack } from '#model/core/generated.ts';
 import { explain, type ReasonCode } from '#model/explain/reasons.ts';
 import type { About } from '#model/core/reason-row.ts';
 import { editCommand, outputPlace } from '#model/core/commands.ts';
@@ -33,7 +33,7 @@ import { hasOutdatedScripts } from '#plan/databases/replicas.ts';
 import { imageReference } from '#model/apps/startable.ts';
 import { shortNameOf } from '#model/databases/requests.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
-import { describeStatus } from '#model/stacks/deployments.ts';
+import { describeStatus, hasOutcome, type KeptDeployment, withStatuses } from '#model/stacks/deployments.ts';
 import { followingObstacles } from '#plan/stacks/following.ts';
 import { takeoverFailure } from '#plan/stacks/takeover-steps.ts';
 import { rebootFailure } from '#plan/reboots/advance.ts';
@@ -301,17 +301,41 @@ export function takeoverProblems({ all, nowMs }: ProblemFacts): ClusterProblem[]
   });
 }
 
-/** Finds the stacks that have only a part of their last deployment. Any other failure shows in its services. */
+/** Finds the stacks that are not wholly on one deployment. Any other failure shows in its services. */
 export function deploymentProblems({ all }: ProblemFacts): ClusterProblem[] {
-  const byStack = Map.groupBy(validRecordsOf(all, 'deployment-status'), ({ stack }) => stack);
-  return validRecordsOf(all, 'stack').flatMap(({ cancelled = 0, stack }) => {
-    const applied = byStack.get(stack)?.filter((status) => status.applied && status.number > cancelled) ?? [];
-    const [last] = applied.sort((a, b) => b.number - a.number);
-    if (last?.state !== 'failed' || !last.partial) return [];
-
-    const partial = explain('deployment_partial', { stack, number: last.number, problem: describeStatus(last) });
-    return { ...clusterProblemOf(`stack/${stack}`, { ...partial, since: last.since }), stack };
+  const deployments = Map.groupBy(validRecordsOf(all, 'deployment'), ({ stack }) => stack);
+  const statuses = Map.groupBy(validRecordsOf(all, 'deployment-status'), ({ stack }) => stack);
+  const services = Map.groupBy(validRecordsOf(all, 'service'), ({ stack }) => stack);
+  return validRecordsOf(all, 'stack').flatMap((record) => {
+    const { stack } = record;
+    const history = withStatuses(deployments.get(stack) ?? [], statuses.get(stack) ?? []);
+    const reason = whyNotWhole(record, history, services.get(stack) ?? []);
+    return reason ? { ...clusterProblemOf(`stack/${stack}`, reason), stack } : [];
   });
+}
+
+/** `history`: newest first. `services`: those that the stack has now. */
+function whyNotWhole(
+  { cancelled = 0, deployment: number = 0, stack }: Stack,
+  history: readonly KeptDeployment[],
+  services: readonly Service[],
+): ExplainedReason | undefined {
+  const names = services.map(({ name }) => name);
+  if (cancelled > 0 && number <= cancelled) {
+    const left = names.filter((name) => history.some((deployment) => Object.hasOwn(deployment.services, name)));
+    return left.length > 0 ? explain('deletion_partial', { stack, services: left }) : undefined;
+  }
+
+  const applied = history.find(({ status }) => status?.applied && status.number > cancelled)?.status;
+  if (applied?.state === 'failed' && applied.partial) {
+    const details = { stack, number: applied.number, problem: describeStatus(applied) };
+    return { ...explain('deployment_partial', details), since: applied.since };
+  }
+
+  const { dropped = [], status } = history.find((deployment) => deployment.number === number) ?? {};
+  const left = names.filter((name) => dropped.includes(name));
+  if (!status || !hasOutcome(status) || status.state === 'succeeded' || left.length === 0) return undefined;
+  return { ...explain('prune_pending', { number, services: left }), since: status.since };
 }
 
 /** Finds what keeps stacks from running the latest commit of their repository. */

@@ -1,12 +1,13 @@
 // A cluster with one node, on which a test runs commands for a stack while programs are killed at chosen writes.
 // Guarantees: checks the laws of the records and of the data whenever time passes.
-import { type App, type Command, deploy, runCommand, userName } from '#e2e/sim/world/deployer.ts';
+import { type App, type Command, deploy, runCommand, stack, userName } from '#e2e/sim/world/deployer.ts';
 import { History } from '#e2e/sim/world/history.ts';
 import type { Kill } from '#e2e/sim/world/mortal.ts';
 import { Operator } from '#e2e/sim/world/operator.ts';
 import { clusterId, World } from '#e2e/sim/world/world.ts';
-import { parseKey } from '#model/core/keys.ts';
+import { keyOf, parseKey } from '#model/core/keys.ts';
 import { hasOutcome, stateName } from '#model/stacks/deployments.ts';
+import { isCancelled } from '#plan/stacks/deployment-steps.ts';
 import type { Operation } from '#platform/ports.ts';
 import { Laws } from './laws.ts';
 import { containersOf, DataLaws, deploymentsOf, problemsOf, unsettled } from './stack-laws.ts';
@@ -63,14 +64,20 @@ export class ScriptedStack {
 
   /** Runs a command, and repeats it if it is killed before it has stored a deployment. */
   async run(command: Command): Promise<void> {
-    for (;;) {
+    for (let attempt = 1; ; attempt++) {
       const before = deploymentsOf(this).length;
       const outcome = await runCommand(this.world, command, 'deployer');
       await this.world.clock.advance(0);
       if (outcome === 'done' || deploymentsOf(this).length > before) return;
+      // A deletion that was killed after its last write has left nothing to delete.
+      if (attempt > 1 && outcome.startsWith('not_found: there is no stack')) return;
       if (outcome !== 'killed') this.#failOn([`a command was refused: ${outcome}`]);
-      // The law holds even if the user does not return.
-      if (deploymentsOf(this).every(({ status }) => hasOutcome(status))) await this.#until(() => unsettled(this));
+      // The law holds even if the user does not return. A command that interrupts a deployment must not wait for it.
+      const record = this.history.record('stack', keyOf(clusterId, 'stack', stack));
+      const isUnderWay = deploymentsOf(this).some(
+        (deployment) => !hasOutcome(deployment.status) && !isCancelled(record, deployment),
+      );
+      if (!isUnderWay) await this.#until(() => unsettled(this));
     }
   }
 
@@ -95,7 +102,9 @@ export class ScriptedStack {
     );
     return {
       outcomes: deployments.map(({ status }) => stateName(status)),
-      running: Object.fromEntries(ready.map(({ image, labels }) => [labels.service, this.world.images.versionOf(image) ?? 0])),
+      running: Object.fromEntries(
+        ready.map(({ image, labels }) => [labels.service, this.world.images.versionOf(image) ?? 0]),
+      ),
       ...(problemsOf(this).length > 0 && { hasProblem: true }),
     };
   }

@@ -11,6 +11,8 @@ import { type Ending, type Killer, ScriptedStack } from './scripted-stack.ts';
 type Play = (shop: ScriptedStack, app: (quality?: Quality, fields?: Omit<App, 'image'>) => App) => Promise<void>;
 
 const host = 'shop.example';
+/** By then the rollout of a service has failed by itself. */
+const rolloutDeadlineMs = 660_000;
 
 function story(name: string, play: Play, ending: Ending): void {
   const run = async (killer: Killer, kills: string): Promise<ScriptedStack['writes']> => {
@@ -80,10 +82,32 @@ story(
     await shop.run(deploy({ db: app('crashes', { data: 'volume' }) }));
     await shop.settle();
     await shop.run(deploy({ db: app('crashes', { data: 'volume' }) }));
-    // The rollout of the service reaches its own deadline.
-    await shop.wait(700_000);
+    await shop.wait(rolloutDeadlineMs);
   },
   { outcomes: ['failed', 'failed'], running: {}, hasProblem: true },
+);
+
+story(
+  'a crashing image on a volume stays if the next deployment drops its service, and fails too',
+  async (shop, app) => {
+    await shop.install({ web: app('works', { data: 'migrated' }), db: app('works', { data: 'volume' }) });
+    await shop.run(deploy({ db: app('crashes', { data: 'volume' }) }));
+    await shop.settle();
+    await shop.run(deploy({ web: app('crashes', { data: 'migrated' }) }));
+    await shop.wait(rolloutDeadlineMs);
+  },
+  { outcomes: ['failed', 'failed'], running: { 'shop-web': 1 }, hasProblem: true },
+);
+
+story(
+  'a canary after a crashing image on a database does not start the first image again',
+  async (shop, app) => {
+    await shop.install({ web: app('works', { data: 'database' }) });
+    await shop.run(deploy({ web: app('crashes', { data: 'database', update: { order: 'stop-first' } }) }));
+    await shop.settle();
+    await shop.run(deploy({ web: app('works', { data: 'database', update: { canary: 1 } }) }));
+  },
+  { outcomes: ['failed', 'succeeded'], running: { 'shop-web': 3 } },
 );
 
 story(
@@ -164,21 +188,24 @@ for (const [quality, outcome] of [
   ['crashes', 'rolled back'],
 ] as const)
   story(
-    `a rename is completed although a deployment that has superseded it has ${outcome}`,
+    `a rename is a problem if the deployment that has superseded it has ${outcome}, until it is deployed again`,
     async (shop, app) => {
       await shop.install({ web: app() });
-      await shop.run(deploy({ site: app('slow') }));
+      const rename = deploy({ site: app('slow') });
+      await shop.run(rename);
       await shop.untilVerifying();
       await shop.run(deploy({ site: app(quality) }));
+      assert.ok((await shop.settle()).hasProblem);
+      await shop.run(rename);
     },
-    { outcomes: ['superseded', outcome], running: { 'shop-site': 2 } },
+    { outcomes: ['superseded', outcome, 'succeeded'], running: { 'shop-site': 2 } },
   );
 
 story(
   'a deletion cancels a deployment, and leaves no service',
   async (shop, app) => {
     await shop.install({ web: app(), db: app('works', { data: 'volume' }) });
-    await shop.run(deploy({ web: app('crashes'), db: app('works', { data: 'volume' }) }));
+    await shop.run(deploy({ web: app('slow'), db: app('works', { data: 'volume' }) }));
     await shop.untilVerifying();
     await shop.run(remove);
   },

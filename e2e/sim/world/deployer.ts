@@ -1,6 +1,7 @@
 // The user of the simulated stack, who runs the real operations. Each command is a program that can be killed.
 import { Life } from '#agent/testing/simulated/gate.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import type { Service } from '#model/core/generated.ts';
 import { follow } from '#ops/core/stream.ts';
 import { deleteStack } from '#ops/stacks/delete.ts';
 import { deployStack } from '#ops/stacks/deploy.ts';
@@ -28,6 +29,7 @@ export interface App {
   data?: 'volume' | 'database' | 'migrated';
   /** Of its route. */
   host?: string;
+  update?: Service['update'];
 }
 
 export type Command = (context: StackContext) => AsyncGenerator<unknown, unknown>;
@@ -40,7 +42,7 @@ export function deploy(apps: Readonly<Record<string, App>>): Command {
   return (context) => deployStack(context, { stack, bundle, prune: true });
 }
 
-function composeServicesOf(name: string, { data, host, image }: App): [string, object][] {
+function composeServicesOf(name: string, { data, host, image, update }: App): [string, object][] {
   const database = { [databaseVariable]: 'postgres://db.example/shop' };
   const app = {
     image,
@@ -48,7 +50,7 @@ function composeServicesOf(name: string, { data, host, image }: App): [string, o
     expose: ['8080'],
     environment: { [variable]: `\${${variable}:-}`, ...(data && data !== 'volume' && database) },
     ...(data === 'volume' && { volumes: ['data:/data'] }),
-    ...(host !== undefined && { 'x-photoncloud': { routes: [{ host }] } }),
+    'x-photoncloud': { update, routes: host === undefined ? undefined : [{ host }] },
   };
   if (data !== 'migrated') return [[name, app]];
 

@@ -13,6 +13,7 @@ import { missingOfJobs } from './operations/jobs.ts';
 import { missingOfMoves } from './operations/moves.ts';
 import { missingOfRebalance } from './operations/rebalance.ts';
 import { missingOfBackups } from './operations/restores.ts';
+import { missingOfStack, openDeployments, stackServicesOf } from './stack-laws.ts';
 import { ownUnits } from '#e2e/sim/world/machines.ts';
 import { clusterId, type SimulatedNode } from '#e2e/sim/world/world.ts';
 
@@ -20,21 +21,28 @@ const key = (...args: [Parameters<typeof keyOf>[1], ...string[]]): string => key
 
 /** Differences between the cluster and the desired state; empty if the cluster has converged. */
 export function missing(scene: Scene): string[] {
-  const { history, operator, world } = scene;
+  const { history, world } = scene;
   const found: string[] = [];
-  for (const service of operator.services.values())
+  for (const service of appsOf(scene))
     found.push(...(service.run ? ofService(history, service) : ofLegacy(history, service)));
   found.push(
     ...missingOfJobs(scene),
     ...missingOfMoves(scene),
     ...missingOfBackups(scene),
     ...missingOfRebalance(scene),
+    ...missingOfStack(scene),
+    ...openDeployments(scene),
     ...leftovers(scene),
   );
   for (const node of world.nodes)
     found.push(...ofNode(history, node), ...ofUnits(history, node), ...ofMesh(history, node));
   found.push(...ofRoutes(scene), ...ofNames(scene));
   return found;
+}
+
+/** Returns the services of the operator and of the stack, without jobs. */
+function appsOf(scene: Scene): Service[] {
+  return [...scene.operator.services.values(), ...stackServicesOf(scene).filter(({ kind }) => kind !== 'job')];
 }
 
 /** Each service must have exactly one virtual address. */
@@ -89,7 +97,9 @@ function ofLegacy(history: History, service: Service): string[] {
 }
 
 /** Records of deleted services, and assignments without an instance. */
-function leftovers({ history, operator }: Scene): string[] {
+function leftovers(scene: Scene): string[] {
+  const { history, operator } = scene;
+  const ofStack = stackServicesOf(scene).map(({ name }) => name);
   const found: string[] = [];
   for (const [name, { parsed }] of history.stored) {
     if (parsed && !parsed.ok) found.push(`${name} is invalid`);
@@ -101,7 +111,7 @@ function leftovers({ history, operator }: Scene): string[] {
       service !== undefined &&
       service !== reservedService &&
       !operator.services.has(service) &&
-      !operator.jobs.has(service);
+      !operator.jobs.has(service) && !ofStack.includes(service);
     // Volumes, their moves and their backups stay after their service is deleted.
     if (isDeleted && !['volume', 'move', 'backup', 'backup-request'].includes(kind)) found.push(`${name} is left over`);
     if (kind !== 'assignment' || service === reservedService) continue;
@@ -185,9 +195,10 @@ interface CaddyRoute {
 }
 
 /** The routing table and Caddy must have exactly the routes of the services. */
-function ofRoutes({ history, operator, world }: Scene): string[] {
+function ofRoutes(scene: Scene): string[] {
+  const { history, world } = scene;
   const found: string[] = [];
-  const claimed = [...operator.services.values()].flatMap(({ name, routes }) =>
+  const claimed = appsOf(scene).flatMap(({ name, routes }) =>
     (routes ?? []).map(({ host, path }) => ({ name, place: `${host} ${path ?? '/'}` })),
   );
   const expected = claimed.map(({ name, place }) => `${place} ${name}`).sort();

@@ -469,9 +469,12 @@ function claimPorts(
 function describe(revision: number, { type, key, kv }: WatchEvent, byOperator: boolean): string {
   const writer = byOperator ? 'operator ' : '';
   const name = key.replace(`photoncloud/clusters/${clusterId}/`, '');
+  const { ids, kind } = parseKey(clusterId, key) ?? {};
+  // Ciphertexts are random, and so is the version of the vault's own key.
+  if (kind === 'secret' || kind === 'secret-value') return `${revision} ${type} ${kind} ${ids?.['name']}`;
   if (type === 'delete') return `${revision} ${writer}delete ${name}`;
   const digest = sha256Hex(kv.value).slice(0, 8);
-  const about = parseKey(clusterId, key)?.kind === 'instance' ? summaryOf(kv.value) : '';
+  const about = kind === 'instance' ? summaryOf(kv.value) : '';
   return `${revision} ${writer}put ${name} ${digest}${about}`;
 }
 

@@ -2,7 +2,7 @@
 // converge and stay idle.
 // Guarantees: the same seed and steps give the same trace. A skipped step takes the same time and does not affect the
 // random choices of others.
-import type { Scene } from './operations/scene.ts';
+import { Draw, type Scene } from './operations/scene.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { endFaults, operate, pauseOf } from './operations/operations.ts';
@@ -14,6 +14,9 @@ import { Machines } from '#e2e/sim/world/machines.ts';
 import { edgePort, legacyPort, Operator } from '#e2e/sim/world/operator.ts';
 import { missing } from './converged.ts';
 import { World } from '#e2e/sim/world/world.ts';
+import { StackUser } from './operations/stacks.ts';
+import { DataLaws, missingOfStack, unsettled } from './stack-laws.ts';
+import { maxStepMs } from '#model/stacks/deployments.ts';
 import { answerMissing } from './operations/restores.ts';
 
 export interface SimulationOptions {
@@ -39,6 +42,8 @@ export interface SimulationResult {
 
 export const defaultSteps = 40;
 const convergeWithinMs = 10 * 60_000;
+/** The share of the steps that also change the stack. */
+const stackShare = 0.3;
 const stayMs = 60_000;
 const idleMs = 8 * 60_000;
 /** Default number of trace lines that a failure shows. */
@@ -91,6 +96,8 @@ class Simulation {
   readonly #laws: Laws;
   readonly #lifecycle: LifecycleLaws;
   readonly #jobs: JobLaws;
+  readonly #data: DataLaws;
+  readonly #user: StackUser;
   readonly #done: string[] = [];
   #begun = 0;
   #at = 'the start';
@@ -108,6 +115,8 @@ class Simulation {
     this.#laws = new Laws(world, history, new Set([edgePort, legacyPort]));
     this.#lifecycle = new LifecycleLaws(this.#scene);
     this.#jobs = new JobLaws(this.#scene);
+    this.#data = new DataLaws(this.#scene);
+    this.#user = new StackUser(world);
   }
 
   async run(): Promise<SimulationResult> {
@@ -117,18 +126,22 @@ class Simulation {
       this.#laws.onRevision(revision, events);
       this.#lifecycle.onRevision(events);
       this.#jobs.onRevision(events, runs);
+      this.#data.onRevision(events);
     });
     await machines.install();
     await operator.install();
     this.#jobs.start();
     world.data.start(world.clock);
     world.startAll();
-    await this.#advance(30_000);
+    await this.#advance(5000);
+    if (this.#options.only?.some((step) => this.#drawOfStack(step)) ?? true) this.#user.deployWorking();
+    await this.#advance(25_000);
     for (let step = 1; step <= this.#options.steps; step++) await this.#takeStep(step);
     this.#at = 'the calm after the last step';
     await endFaults(this.#scene);
     this.#jobs.calm = true;
     world.trace.add('calm');
+    await this.#settleStack();
     const convergedMs = await this.#converge();
     await this.#beIdle();
     return {
@@ -153,11 +166,31 @@ class Simulation {
     world.beginStep(step);
     const pauseMs = pauseOf(world.random);
     if (!only || only.includes(step)) {
-      const line = `step ${step}: ${await operate(this.#scene)}`;
+      const done = await operate(this.#scene);
+      const draw = this.#drawOfStack(step);
+      const line = `step ${step}: ${done}${draw ? `; ${this.#user.operate(draw)}` : ''}`;
       this.#done.push(line);
       world.trace.add(line);
     }
     await this.#advance(pauseMs);
+  }
+
+  /** Returns the choices of a step that changes the stack. They do not affect which other operation it chooses. */
+  #drawOfStack(step: number): Draw | undefined {
+    const draw = new Draw(this.#scene.world.randomOf('stack', step));
+    return draw.chance(stackShare) ? draw : undefined;
+  }
+
+  /** Waits until the stack is wholly on one deployment or has a problem. Then its user repairs it. */
+  async #settleStack(): Promise<void> {
+    const { clock } = this.#scene.world;
+    const untilMs = clock.monotonic() + 2 * maxStepMs;
+    do {
+      if (clock.monotonic() >= untilMs) this.#failOn(unsettled(this.#scene));
+      await answerMissing(this.#scene);
+      await this.#advance(5000);
+    } while (unsettled(this.#scene).length > 0);
+    if (missingOfStack(this.#scene).length > 0) this.#user.deployWorking();
   }
 
   async #advance(ms: number): Promise<void> {
@@ -180,6 +213,8 @@ class Simulation {
       ...machines.violations,
       ...this.#lifecycle.violations,
       ...this.#jobs.violations,
+      ...this.#data.violations,
+      ...this.#user.violations,
       ...further,
     ]);
   }

@@ -43,10 +43,16 @@ export function problemsOf({ history, world }: Observed): ClusterProblem[] {
   return problems.filter((problem) => problem.stack === stack && problem.severity !== 'notice');
 }
 
+/** Describes the deployments that have no outcome. */
+export function openDeployments(scene: Observed): string[] {
+  const open = deploymentsOf(scene).filter(({ status }) => !hasOutcome(status));
+  return open.map(({ number, status }) => `deployment ${number}: ${describeStatus(status)}`);
+}
+
 /** Returns why the stack has not ended on one deployment or with a problem; empty if it has. */
 export function unsettled(scene: Observed): string[] {
-  const open = deploymentsOf(scene).filter(({ status }) => !hasOutcome(status));
-  if (open.length > 0) return open.map(({ number, status }) => `deployment ${number}: ${describeStatus(status)}`);
+  const open = openDeployments(scene);
+  if (open.length > 0) return open;
 
   const differences = missingOfStack(scene);
   if (differences.length === 0 || problemsOf(scene).length > 0) return [];

@@ -122,7 +122,9 @@ const edits: readonly Operation[] = [
       const kind =
         draw.of(['service', 'instance', 'node', 'service-status', 'assignment', 'service-address'] as const) ??
         'service';
-      const key = draw.of([...history.records(kind as Kind)].map((one) => one.key).sort());
+      // The repair of a stack's service would undo the deployments since.
+      const records = [...history.records(kind as Kind)].filter(({ key }) => !history.record('service', key)?.stack);
+      const key = draw.of(records.map((one) => one.key).sort());
       return key !== undefined && (await operator.break(key, kind)) ? key : undefined;
     },
   },
@@ -492,6 +494,7 @@ export function pauseOf(random: Random): number {
 export async function endFaults(scene: Scene): Promise<void> {
   const { world, operator, machines, history } = scene;
   world.isCalm = true;
+  world.killAt = () => undefined;
   world.data.unreachable.clear();
   world.data.full.clear();
   world.setFull(false);

@@ -5,16 +5,16 @@ import { keylessContexts } from '#controller/stacks/keyless-context.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
-import { memorySecrets } from '#ops/testing/secrets.ts';
+import { memorySecrets, vaultOf } from '#ops/testing/secrets.ts';
 import type { Person } from '#plan/access/person.ts';
-import type { ClusterPorts } from '#platform/ports.ts';
+import type { ClusterPorts, Store } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { commitOne } from '#store/commit.ts';
 import type { World } from './world.ts';
 
 /** Returns the contexts of users for one run of a program. They need no `close` once that run has ended. */
 export function contextsOf(world: World, ports: ClusterPorts): (person: Person, signal: AbortSignal) => StackContext {
-  const audit: AuditChain = { commit: (group) => commitOne(ports.store, group), close: () => Promise.resolve() };
+  const audit = withoutLog(ports.store);
   const { contextOf } = keylessContexts({ ...ports, audit });
   const agents = new MemoryAgents(Object.fromEntries(world.nodes.map(({ id }) => [id, {}])));
 
@@ -34,4 +34,15 @@ export function contextsOf(world: World, ports: ClusterPorts): (person: Person, 
     };
     return { ...contextOf(person, signal), openSecrets, openAgents: agents.openAgents, directories: noDirectories };
   };
+}
+
+/** Gives the vault a fixed key for the versions of secrets, on which the revisions of services depend. */
+export async function installVault({ clock, operatorClient: store, random }: World, clusterId: string): Promise<void> {
+  const { signal } = new AbortController();
+  const vault = vaultOf({ store, clusterId, clock, random, signal, operator: 'operator', audit: withoutLog(store) });
+  await vault.own('version-key', () => Buffer.alloc(32));
+}
+
+function withoutLog(store: Store): AuditChain {
+  return { commit: (group) => commitOne(store, group), close: () => Promise.resolve() };
 }

@@ -34,12 +34,14 @@ export interface App {
 
 export type Command = (context: StackContext) => AsyncGenerator<unknown, unknown>;
 
-export function deploy(apps: Readonly<Record<string, App>>): Command {
+/** `value`: sets the variable with this deployment. */
+export function deploy(apps: Readonly<Record<string, App>>, value?: string): Command {
   const services = Object.fromEntries(Object.entries(apps).flatMap(([name, app]) => composeServicesOf(name, app)));
   const text = JSON.stringify({ services, volumes: { data: {} } });
   const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
   const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files };
-  return (context) => deployStack(context, { stack, bundle, prune: true });
+  const setVariables = value === undefined ? {} : { [variable]: value };
+  return (context) => deployStack(context, { stack, bundle, prune: true, setVariables });
 }
 
 function composeServicesOf(name: string, { data, host, image, update }: App): [string, object][] {

@@ -6,6 +6,7 @@ import type { Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
+import { installVault } from './contexts.ts';
 import type { History } from './history.ts';
 import { clusterId, type World } from './world.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
@@ -146,6 +147,7 @@ export class Operator {
       format: formatVersion,
     };
     await this.#write(keyOf(clusterId, 'cluster'), JSON.stringify(meta));
+    await installVault(this.#world, clusterId);
     for (const { id, ip, appAddr, roles } of this.#world.nodes) {
       const node: Node = { node_id: id, ip, app_addr: appAddr, roles, labels: { site: id } };
       await this.#write(keyOf(clusterId, 'node', id), JSON.stringify(node));

@@ -59,8 +59,14 @@ function pullsOf(service: Service, { instances, nodes, services }: PullFacts): D
 
 /** Orders the pulls of each deployment that prepares, and ends that state when they have ended. */
 export function prepareDeployments(context: PlanContext): void {
-  const preparing = entriesOf(context.snapshot.tables.deploymentStatuses).filter(
-    ({ record }) => record.state === 'preparing',
+  const { deploymentStatuses, stacks } = context.snapshot.tables;
+  // The controller is about to supersede or cancel any other, which must not write its records first.
+  const isCurrent = ({ number, stack }: DeploymentStatus): boolean => {
+    const { cancelled = 0, deployment } = stacks.get(stack)?.record ?? {};
+    return number === deployment && number > cancelled;
+  };
+  const preparing = entriesOf(deploymentStatuses).filter(
+    ({ record }) => record.state === 'preparing' && isCurrent(record),
   );
   for (const entry of preparing.sort((a, b) => (a.key < b.key ? -1 : 1))) prepare(context, entry);
 }

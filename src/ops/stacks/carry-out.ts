@@ -13,6 +13,7 @@ import { type KeptDeployment, maxStepMs, type StatusChange } from '#model/stacks
 import { compute } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { follow } from '#ops/core/stream.ts';
+import { runsOf, stopRun } from '#ops/jobs/runs.ts';
 import { readValid } from '#ops/store/change.ts';
 import { readEntries, readRecords } from '#ops/store/read.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
@@ -21,7 +22,14 @@ import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { decideRollback, previousStates } from '#plan/stacks/automatic-rollback.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { policiesIn, servicesIn } from '#plan/stacks/deployment-records.ts';
-import { beginDeployment, type DeploymentStep, isCancelled, type StackRecords } from '#plan/stacks/deployment-steps.ts';
+import {
+  beginDeployment,
+  type DeploymentStep,
+  isCancelled,
+  jobsToRun,
+  outdatedRuns,
+  type StackRecords,
+} from '#plan/stacks/deployment-steps.ts';
 import { requestsSame, withChange } from '#plan/stacks/drift.ts';
 import type { Guard } from '#platform/ports.ts';
 import { changeStackRecord } from './record.ts';
@@ -172,16 +180,29 @@ async function rollOut(work: Work): Promise<StatusChange> {
     const [current, before] = [stored.get(service.name), baseline.get(service.name)];
     return current && before ? withChange(current, before, service) : service;
   });
-  const { dropped = [], grants = {}, jobs = [], later_revisions: laterRevisions = false, stack } = deployment;
+  const { dropped = [], grants = {}, later_revisions: laterRevisions = false, stack } = deployment;
+  const jobs = jobsToRun(deployment, desired, changed);
   await deleteRecordsOf(context, stack, { services: deployment.replaced });
+  await stopOutdatedRuns(context, jobs);
   await writeRecords(context, {
     services,
     policies: [...desired.policies.values()],
-    jobs: jobs.flatMap((name) => desired.services.get(name) ?? []),
+    jobs,
     consent: { grants, laterRevisions },
     leaving: dropped,
   });
   return { state: 'verifying', applied: true };
+}
+
+async function stopOutdatedRuns(context: SecretsContext, jobs: readonly Service[]): Promise<void> {
+  for (const job of jobs) {
+    const [runs, instances] = await Promise.all([
+      runsOf(context, job.name),
+      readRecords(context, 'instance', [job.name]),
+    ]);
+    for (const { run_id: id } of outdatedRuns(job, runs, instances))
+      await stopRun(context, { run: `${job.name}/${id}` });
+  }
 }
 
 /** Waits until the changed services are ready, and then deletes those that the files have dropped. */
@@ -293,11 +314,12 @@ async function rollBack(work: Work): Promise<StatusChange> {
     services: createdIn(status.baseline?.services).filter((name) => !isKept(name)),
     policies: createdIn(status.baseline?.policies).filter((id) => !isKept(desired.policies.get(id)?.source_service)),
   });
+  const started = new Set(jobsToRun(deployment, desired, services).map(({ name }) => name));
   await writeRecords(context, {
     services,
     policies: [...policiesIn(status.baseline?.policies).values()],
     // Other services do not start after a run that has failed.
-    jobs: services.filter((job) => awaitedOf(job) === 'run' && deployment.jobs?.includes(job.name)),
+    jobs: services.filter(({ name }) => started.has(name)).filter((job) => awaitedOf(job) === 'run'),
     consent: { grants: await unrevokedGrants(context, status, stored) },
   });
 

@@ -2,9 +2,11 @@
 // Guarantees: decides from the records alone, so another leader continues. A deployment that has begun to write ends
 // its writes before a later one begins. An outcome never changes.
 import { desiredOf } from '#model/apps/defaults.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import type {
   DeploymentBaseline,
   Grant,
+  JobRun,
   MTLSPolicy,
   Node,
   Service,
@@ -14,6 +16,8 @@ import type {
 import { sameJson } from '#model/core/json.ts';
 import { hasOutcome, type KeptDeployment, type StatusChange } from '#model/stacks/deployments.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
+import { isOver } from '#plan/jobs/progress.ts';
+import { awaitedOf } from './deploy.ts';
 import { pullsBefore } from './deployment-pulls.ts';
 import { termsDigest } from './deployment-records.ts';
 import { sameService } from './drift.ts';
@@ -106,6 +110,34 @@ export function beginDeployment(deployment: KeptDeployment, desired: StackRecord
   const pulls = isFirst ? [] : pullsBefore(changed, { ...facts, instances: running });
   const common = { services, uses_data: usesData, baseline };
   return pulls.length > 0 ? { state: 'preparing', pulls, ...common } : { state: 'rolling_out', ...common };
+}
+
+/**
+ * Returns the jobs that a deployment starts. Its plan lacks a job for which other services wait if an earlier deployment
+ * has changed that job since. `changed`: the services whose records it writes.
+ */
+export function jobsToRun(
+  { jobs = [] }: KeptDeployment,
+  desired: StackRecords,
+  changed: readonly Service[],
+): Service[] {
+  const services = [...desired.services.values()];
+  const awaited = new Set(services.flatMap(({ after = [] }) => after));
+  const isDue = (job: Service): boolean =>
+    awaitedOf(job) === 'run' && awaited.has(job.name) && changed.some(({ name }) => name === job.name);
+  return services.filter((job) => jobs.includes(job.name) || isDue(job));
+}
+
+/**
+ * Returns the runs of a job's other revisions that still wait for a node or an image. They would start after the run of
+ * this revision, with an older program. One that executes may end.
+ */
+export function outdatedRuns(job: Service, runs: readonly JobRun[], instances: readonly ServiceInstance[]): JobRun[] {
+  const executing = new Set(
+    instances.flatMap((instance) => (instance.state === 'ready' && instance.job?.run_id) || []),
+  );
+  const isOutdated = ({ revision }: JobRun): boolean => revision !== undefined && revision !== revisionOf(job);
+  return runs.filter((run) => isOutdated(run) && !isOver(run) && !executing.has(run.run_id));
 }
 
 function baselineOf(

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { type DeploymentFacts, type FilesPlan, planDeployment, planWithSameFiles } from './deployment-plan.ts';
+import { textsOf } from './deployment-records.ts';
 import type { DeploymentRequest, Message } from './deployment-request.ts';
 import { changesOf, serviceOf, stateWith } from './testing/plans.ts';
 
@@ -106,6 +107,18 @@ test('a change of a variable continues the deletions of the deployment that it s
   assert.deepEqual(droppedAfter('verifying', 'variables'), [worker]);
   assert.deepEqual(droppedAfter('succeeded', 'variables'), []);
   assert.deepEqual(droppedAfter('verifying', 'files'), []);
+});
+
+test('a service that an open deployment may still write is pruned too', () => {
+  const services = textsOf([web, worker]);
+  const baseline = { services, policies: {}, grants: {}, instances: {} };
+  const droppedAfter = (fields: Parameters<typeof stateWith>[1]): Service[] =>
+    planFiles([web], [web], { prune: true }, { state: stateWith([web], fields) }).deleted.dropped;
+
+  assert.deepEqual(droppedAfter({ services, status: null }), [worker]);
+  assert.deepEqual(droppedAfter({ services, status: { state: 'rolling_out' } }), [worker]);
+  assert.deepEqual(droppedAfter({ status: { state: 'rolling_back', baseline } }), [worker]);
+  assert.deepEqual(droppedAfter({ services, status: { state: 'rolled_back' } }), []);
 });
 
 test('a record of another stack, or of none, is refused', () => {

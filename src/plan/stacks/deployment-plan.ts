@@ -3,14 +3,14 @@
 // services; any other deployment of files replaces that, and names it.
 import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
+import type { Deployment, JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { listed } from '#model/core/phrases.ts';
 import { isOfDatabase, serverOf } from '#plan/databases/records.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { servicesWithData } from './automatic-rollback.ts';
 import { awaitedOf, currentRun, droppedLater, leftoversOf } from './deploy.ts';
-import { servicesIn } from './deployment-records.ts';
+import { nameOfRecord, policiesIn, servicesIn } from './deployment-records.ts';
 import {
   type DeploymentRequest,
   type FileFacts,
@@ -189,12 +189,14 @@ function foreignReason({ base, manifest, record }: RecordChange<Service | MTLSPo
 
 /** Decides which records the deployment deletes, and when. `orphans`: the services that the files lack, but stay. */
 function planDeletions({ origin, prune }: DeploymentRequest, facts: DeploymentFacts) {
-  const { changes, conversion, services, state } = facts;
+  const { changes, conversion, state } = facts;
   const [current] = state.lineage;
+  const present = withComingRecords(facts);
+  const { services } = present;
   const desired = { services: servicesOf(changes), policies: policiesOf(changes) };
   // No compose file has the database servers of the stack.
   const inactive = [...conversion.inactive, ...services.filter(isOfDatabase).map(({ name }) => name)];
-  const { services: missing } = leftoversOf(facts, { ...desired, inactive }, { prune: true });
+  const { services: missing } = leftoversOf(present, { ...desired, inactive }, { prune: true });
 
   // A change of a variable may replace a deployment that has not deleted its services yet.
   const isContinued = origin !== undefined && keepsFiles(origin) && current?.status?.state !== 'succeeded';
@@ -202,10 +204,26 @@ function planDeletions({ origin, prune }: DeploymentRequest, facts: DeploymentFa
   const orphans = prune === true ? [] : missing.filter(({ name }) => !pending.includes(name));
 
   const kept = { ...desired, inactive: [...inactive, ...orphans.map(({ name }) => name)] };
-  const leftovers = leftoversOf(facts, kept, { prune: true });
+  const leftovers = leftoversOf(present, kept, { prune: true });
   const dropped = droppedLater(services, kept);
   const replaced = leftovers.services.filter((service) => !dropped.includes(service));
   return { deleted: { replaced, dropped, policies: leftovers.policies }, orphans };
+}
+
+/** Returns the records of the stack, with those that a deployment may create before the planned one begins. */
+function withComingRecords({ policies, services, state }: DeploymentFacts) {
+  const coming = state.history.flatMap((deployment): Pick<Deployment, 'policies' | 'services'> | [] => {
+    const { baseline, state: step = 'preparing' } = deployment.status ?? {};
+    if (step === 'preparing' || step === 'rolling_out') return deployment;
+    return step === 'rolling_back' && baseline ? baseline : [];
+  });
+  const byName = <R extends MTLSPolicy | Service>(records: readonly R[]): R[] => [
+    ...new Map(records.map((record) => [nameOfRecord(record), record])).values(),
+  ];
+  return {
+    services: byName([...coming.flatMap((texts) => [...servicesIn(texts.services).values()]), ...services]),
+    policies: byName([...coming.flatMap((texts) => [...policiesIn(texts.policies).values()]), ...policies]),
+  };
 }
 
 function warnAboutStarts(changes: readonly RecordChange<Service>[]): Message[] {

@@ -85,9 +85,10 @@ export class ScriptedStack {
     await this.#until(() => [], ms);
   }
 
-  /** Waits until the last deployment has written its records. */
-  async untilVerifying(): Promise<void> {
-    await this.#until(() => (deploymentsOf(this)[0]?.status?.state === 'verifying' ? [] : ['it does not verify']));
+  /** Waits until the last deployment verifies. It is seen in `rolling_out` only if its leader is killed there. */
+  async untilState(state: 'rolling_out' | 'verifying'): Promise<void> {
+    const isReached = (): boolean => [state, 'verifying'].includes(deploymentsOf(this)[0]?.status?.state ?? '');
+    await this.#until(() => (isReached() ? [] : [`the deployment is not ${state}`]));
   }
 
   /** Waits until the stack is wholly on one deployment, or has a problem. */

@@ -134,7 +134,8 @@ class Simulation {
     world.data.start(world.clock);
     world.startAll();
     await this.#advance(5000);
-    if (this.#options.only?.some((step) => this.#drawOfStack(step)) ?? true) this.#user.deployWorking();
+    if (this.#options.only?.some((step) => this.#drawOfStack(step)) ?? true)
+      this.#user.deployWorking(['front', 'api', 'db']);
     await this.#advance(25_000);
     for (let step = 1; step <= this.#options.steps; step++) await this.#takeStep(step);
     this.#at = 'the calm after the last step';
@@ -190,7 +191,8 @@ class Simulation {
       await answerMissing(this.#scene);
       await this.#advance(5000);
     } while (unsettled(this.#scene).length > 0);
-    if (missingOfStack(this.#scene).length > 0) this.#user.deployWorking();
+    // Without `db`, whose data may be lost.
+    if (missingOfStack(this.#scene).length > 0) this.#user.deployWorking(['front', 'api']);
   }
 
   async #advance(ms: number): Promise<void> {

@@ -166,10 +166,22 @@ story(
   async (shop, app) => {
     await shop.install({ web: app(), api: app() });
     await shop.run(deploy({ web: app('crashes'), added: app() }));
-    await shop.untilVerifying();
+    await shop.untilState('verifying');
     await shop.run(deploy({ web: app() }));
   },
   { outcomes: ['superseded', 'succeeded'], running: { 'shop-web': 5 } },
+);
+
+story(
+  'a deployment prunes the service that the one before it has not written yet',
+  async (shop, app) => {
+    const web = app();
+    await shop.install({ web });
+    await shop.run(deploy({ web: app('slow'), added: app() }));
+    await shop.untilState('rolling_out');
+    await shop.run(deploy({ web }));
+  },
+  { outcomes: ['superseded', 'succeeded'], running: { 'shop-web': 1 } },
 );
 
 story(
@@ -177,7 +189,7 @@ story(
   async (shop, app) => {
     await shop.install({ db: app('works', { data: 'volume' }) });
     await shop.run(deploy({ db: app('crashes', { data: 'volume' }) }));
-    await shop.untilVerifying();
+    await shop.untilState('verifying');
     await shop.run(deploy({ db: app('crashes', { data: 'volume' }) }));
   },
   { outcomes: ['superseded', 'failed'], running: {}, hasProblem: true },
@@ -193,7 +205,7 @@ for (const [quality, outcome] of [
       await shop.install({ web: app() });
       const rename = deploy({ site: app('slow') });
       await shop.run(rename);
-      await shop.untilVerifying();
+      await shop.untilState('verifying');
       await shop.run(deploy({ site: app(quality) }));
       assert.ok((await shop.settle()).hasProblem);
       await shop.run(rename);
@@ -206,7 +218,7 @@ story(
   async (shop, app) => {
     await shop.install({ web: app(), db: app('works', { data: 'volume' }) });
     await shop.run(deploy({ web: app('slow'), db: app('works', { data: 'volume' }) }));
-    await shop.untilVerifying();
+    await shop.untilState('verifying');
     await shop.run(remove);
   },
   { outcomes: ['cancelled'], running: {} },

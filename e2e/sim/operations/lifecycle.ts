@@ -159,6 +159,8 @@ export class LifecycleLaws {
   #checkAfter(record: ServiceInstance, service: Service): void {
     const { history } = this.#scene;
     if (history.wasEditedWithin(keyOf(clusterId, 'service', service.name), viewAgeMs)) return;
+    // The operator's services wait only for apps, but one of the stack waits for the run of a job.
+    if (service.stack !== undefined) return;
     for (const name of service.after ?? []) {
       const prefix = prefixOf(clusterId, 'instance', name);
       const ready = [...history.readyAtMs.keys()].some(

@@ -9,6 +9,7 @@ import { cronSchedules } from '#platform/time/cron.ts';
 import { clusterId, type SimulatedNode } from '#e2e/sim/world/world.ts';
 import { copiesOf } from '#plan/volumes/copy-ids.ts';
 import { missingCopies, startingWithout } from '#plan/volumes/copies.ts';
+import { stack } from '#e2e/sim/world/deployer.ts';
 import { ownUnits } from '#e2e/sim/world/machines.ts';
 import { disturb } from './moves.ts';
 import type { Operation, Scene } from './scene.ts';
@@ -51,7 +52,7 @@ export function isolate({ machines, world }: Scene, { machine }: SimulatedNode, 
 /** Deletes the volumes of a node with their containers, as `docker rm --force` and `docker volume prune` do. */
 export function pruneVolumes({ world }: Scene, node: SimulatedNode): void {
   for (const { labels } of ownUnits(node))
-    if (['db', service].includes(labels.service)) node.host.docker.removeByHand(labels.instance);
+    if (['db', service, `${stack}-db`].includes(labels.service)) node.host.docker.removeByHand(labels.instance);
   world.data.wipe(node.id);
 }
 

@@ -1,6 +1,15 @@
 // The commands of the stack's user, some of which lose their writer or the leader.
 // Guarantees: a command runs beside the simulation, so it takes no time of its step.
-import { type App, type Command, deploy, remove, rollBack, runCommand, setVariable, userName } from '#e2e/sim/world/deployer.ts';
+import {
+  type App,
+  type Command,
+  deploy,
+  remove,
+  rollBack,
+  runCommand,
+  setVariable,
+  userName,
+} from '#e2e/sim/world/deployer.ts';
 import { fatalValue, type Quality } from '#e2e/sim/world/images.ts';
 import type { World } from '#e2e/sim/world/world.ts';
 import type { Draw } from './scene.ts';
@@ -27,9 +36,8 @@ export class StackUser {
   }
 
   /** Deploys files whose images all work, with a variable that crashes none. */
-  deployWorking(): void {
+  deployWorking(names: readonly (keyof typeof kinds)[]): void {
     const { images } = this.#world;
-    const names = ['front', 'api', 'db'] as const;
     this.#apps = Object.fromEntries(names.map((name) => [name, { ...kinds[name], image: images.publish() }]));
     this.#start(deploy(this.#apps, 'hello'), 'deployer');
   }

@@ -2,8 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { explain, reasonFields, reasonOf } from '#model/explain/reasons.ts';
+import type { Stack } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { textsOf } from '#plan/stacks/deployment-records.ts';
+import { historyOf } from '#plan/stacks/testing/history.ts';
 import type { ClusterProblem, ProblemFacts } from './problem.ts';
 import { findProblems } from './problems.ts';
 
@@ -245,4 +248,25 @@ test('a member of the store that controllers report as down is one problem', () 
   }
   assert.deepEqual(lines(cluster), ['warning store store_member_down']);
   assert.match(problemsOf(cluster)[0]?.message ?? '', /10\.0\.0\.2/);
+});
+
+test('a stack that is not wholly on one deployment has a problem, once that deployment has ended', () => {
+  const linesAfter = (fields: Parameters<typeof historyOf>[0], stack: Partial<Stack> = {}): string[] => {
+    const cluster = running();
+    const [{ status, ...deployment } = assert.fail()] = historyOf({ version: '0'.repeat(16), ...fields });
+    cluster.put('stack', { stack: 'shop', deployment: 1, ...stack }, 'shop');
+    cluster.put('deployment', deployment, 'shop', '1');
+    cluster.put('deployment-status', status ?? assert.fail(), 'shop', '1');
+    return lines(cluster);
+  };
+  const services = textsOf([serviceOf('shop-web')]);
+  const dropped = ['shop-web'];
+
+  assert.deepEqual(linesAfter({ status: { state: 'failed', applied: true, partial: true } }), [
+    'critical stack/shop deployment_partial',
+  ]);
+  assert.deepEqual(linesAfter({ dropped, status: { state: 'superseded' } }), ['warning stack/shop prune_pending']);
+  assert.deepEqual(linesAfter({ dropped, status: { state: 'verifying' } }), []);
+  assert.deepEqual(linesAfter({ services }, { cancelled: 1 }), ['warning stack/shop deletion_partial']);
+  assert.deepEqual(linesAfter({}, { cancelled: 1 }), [], 'a service that no deployment has written is not left over');
 });

@@ -1,5 +1,5 @@
 // The stack `shop` before a deployment, for tests.
-import type { MTLSPolicy, Service } from '#model/core/generated.ts';
+import type { JobRun, MTLSPolicy, Service, ServiceInstance } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { KeptDeployment } from '#model/stacks/deployments.ts';
 import type { RecordChange } from '#plan/stacks/deployment-plan.ts';
@@ -9,6 +9,23 @@ import { historyOf } from './history.ts';
 
 export function serviceOf(name: string, fields: Partial<Service> = {}): Service {
   return { name, stack: 'shop', protocol: 'tcp', ports: {}, run: { image: `${name}:1` }, ...fields };
+}
+
+/** Returns a ready instance on the node `a`. */
+export function instanceOf(service: string, fields: Partial<ServiceInstance> = {}): ServiceInstance {
+  return { instance_id: `${service}-0`, service, node_id: 'a', ip: '10.0.0.1', port: 1, state: 'ready', ...fields };
+}
+
+/** Returns a run that has not begun. */
+export function runOf(service: string, fields: Partial<JobRun> = {}): JobRun {
+  return {
+    service,
+    run_id: 'first',
+    trigger: 'operator',
+    created_at: '2026-12-01T00:00:00Z',
+    desired: 'running',
+    ...fields,
+  };
 }
 
 /** Returns a stack with one deployment of these services. By default, it has succeeded. */

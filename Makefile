@@ -132,7 +132,8 @@ soak-properties: setup ## Run all rounds of the property tests, with ROUNDS new 
 		node e2e/run.ts $$(git grep -l 'testing/fast-check' -- '*.test.ts') || { echo "to repeat it: SOAK=1 SEED=$$SEED make test-files FILES=PATH"; exit 1; }; done
 
 SEEDS ?= 100
-soak-sim: $(validators) ## Run the simulation with SEEDS new seeds
+soak-sim: $(validators) ## Run the simulation with SEEDS new seeds, and each kill during a deployment on its own
+	SOAK=1 node e2e/run.ts e2e/sim/stacks.integration.test.ts
 	node e2e/sim/main.ts --seeds $(SEEDS)
 
 # Make prints each command, and so its seed.

@@ -62,7 +62,11 @@ export function unsettled(scene: Observed): string[] {
 /** Returns how the records and the containers of the stack differ from its current deployment and its variables. */
 export function missingOfStack(scene: Observed): string[] {
   const { history, world } = scene;
-  const { cancelled = 0, deployment: number = 0, variables } = history.record('stack', keyOf(clusterId, 'stack', stack)) ?? {};
+  const {
+    cancelled = 0,
+    deployment: number = 0,
+    variables,
+  } = history.record('stack', keyOf(clusterId, 'stack', stack)) ?? {};
   const current = deploymentsOf(scene).find((deployment) => deployment.number === number && number > cancelled);
   const title = current ? `deployment ${number}` : 'the deleted stack';
   const desired = servicesIn(current?.services);
@@ -131,7 +135,8 @@ export class DataLaws {
 
     const isRolledBack = version < (this.#written.get(name) ?? 0);
     this.#written.set(name, version);
-    if (isRolledBack && this.#clients.has(name)) this.#check(`${name} rolls back to`, version, 'the database', this.#migrated);
+    if (isRolledBack && this.#clients.has(name))
+      this.#check(`${name} rolls back to`, version, 'the database', this.#migrated);
   }
 
   #onStart({ args, env, labels: { instance, service }, volumes }: UnitSpec, version: number): void {
@@ -144,7 +149,7 @@ export class DataLaws {
     const clients = this.#clients.get(service) ?? new Map<string, number>();
     if (!clients.has(instance)) this.#check(`${instance} starts`, version, 'the database', this.#used.get(service));
     this.#clients.set(service, clients.set(instance, version));
-    if (args.includes(migrateCommand)) {
+    if (args?.includes(migrateCommand)) {
       this.#migrated = version;
       this.#used.set(service, version);
     }

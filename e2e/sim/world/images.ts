@@ -53,7 +53,7 @@ export class StackImages {
     if (!image) return {};
 
     this.onStart(spec, image.version);
-    if (spec.args.includes(migrateCommand)) return { exitAfterMs: 1000, exitCode: 0 };
+    if (spec.args?.includes(migrateCommand)) return { exitAfterMs: 1000, exitCode: 0 };
     if (image.quality === 'crashes' || Object.values(spec.env).includes(fatalValue))
       return { healthyAfterMs: 1000, exitAfterMs: 500, exitCode: 1 };
     return image.quality === 'slow' ? { healthyAfterMs: 20_000 } : {};

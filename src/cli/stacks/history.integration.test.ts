@@ -148,11 +148,12 @@ test('an automatic rollback restores a granted service with its grant, and the v
 });
 
 test('a change of one service keeps the replicas of another, and new files say that they replace them', async (t) => {
-  const { context, deploy, service } = await stackProject(t);
+  const { context, deploy, service, stack } = await stackProject(t);
   const files = web('', 1, '  api: { image: localhost/api:1 }\n');
   await deploy(files);
   await expect(run(context, ['scale', 'shop-web=5']), 0);
   const scaled = await context.store.get(keyOf('demo', 'service', 'shop-web'));
+  await expect(stack(['history']), 0, /\n2 .* succeeded, current .* scaling of web to 5 +web\n/);
 
   await expect(run(context, ['env', 'set', 'shop-api', 'A'], { input: 'b' }), 0);
   assert.deepEqual((await historyOf(context))[0]?.changed, ['shop-api']);
@@ -321,6 +322,31 @@ test('the CLI writes no service, so a controller completes a deployment whose CL
 
   await carryOutDeployments(context, 'shop');
   assert.deepEqual(await images(), ['localhost/web:2', 'localhost/api:2']);
+});
+
+test('scaling does not end a deployment that is under way, and is not what a rollback undoes', async (t) => {
+  const { context, deploy, service, stack } = await stackProject(t);
+  await deploy(web('', 1));
+  context.controller.verdict = ({ type }) => (type === 'verifying' ? 'waits' : undefined);
+  await deploy(web('', 2));
+  await expect(run(context, ['scale', 'shop-web=2']), 0);
+  assert.deepEqual([(await service()).replicas, await numbersOf(context)], [2, [2, 1]]);
+
+  context.controller.verdict = undefined;
+  await carryOutDeployments(context, 'shop');
+  await expect(run(context, ['scale', 'shop-web=3']), 0);
+  assert.deepEqual(await numbersOf(context), [3, 2, 1]);
+  await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
+});
+
+test('a controller that comes late to a scaling does not undo a stop', async (t) => {
+  const { context, deploy, service, stack } = await stackProject(t);
+  await deploy(web());
+  context.controller.verdict = () => 'waits';
+  await expect(run(context, ['scale', 'shop-web=2']), 0);
+  await expect(stack(['stop']), 0);
+  await carryOutDeployments(context, 'shop');
+  assert.partialDeepStrictEqual(await service(), { replicas: 2, stopped: true });
 });
 
 test('a restored cluster continues with what an operator has deployed while it was frozen', async (t) => {

@@ -3774,6 +3774,10 @@ export interface DeploymentPull {
    */
   by_deployer?: boolean;
   /**
+   * The deployment has `awaits_images`.
+   */
+  is_awaited?: boolean;
+  /**
    * One of these nodes must have it.
    *
    * @maxItems 10000
@@ -3936,6 +3940,14 @@ export interface Deployment {
    */
   later_revisions?: boolean;
   /**
+   * Its author has written its records. The controller only verifies them, and later deployments do not wait for them.
+   */
+  is_written?: boolean;
+  /**
+   * A pipeline may still be pushing its images, so a pull that fails is retried for 10 minutes.
+   */
+  awaits_images?: boolean;
+  /**
    * The ids of the images that were built for it.
    *
    * @maxItems 10000
@@ -3979,9 +3991,9 @@ export interface Deployment {
  */
 export interface DeploymentOrigin {
   /**
-   * The files of a machine, `stack edit`, `stack set-env`, a change of `overrides`, `stack pull`, `stack rollback`, a commit, or a template.
+   * The files of a machine, `stack edit`, `stack set-env`, a change of `overrides`, `stack pull`, `scale`, `stack rollback`, a commit, or a template.
    */
-  type: 'files' | 'edit' | 'variables' | 'overrides' | 'pull' | 'rollback' | 'commit' | 'template';
+  type: 'files' | 'edit' | 'variables' | 'overrides' | 'pull' | 'scale' | 'rollback' | 'commit' | 'template';
   /**
    * Host name of the machine with the files.
    */

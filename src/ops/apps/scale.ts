@@ -4,7 +4,8 @@ import { hasCommonVolume } from '#model/volumes/mounts.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { checkQuotas, checkServers } from '#ops/write/admission.ts';
-import type { OpContext } from '#ops/core/context.ts';
+import type { SecretsContext } from '#ops/core/secret-values.ts';
+import { recordScaling } from '#ops/stacks/scale.ts';
 import { scaledDatabaseNote } from '#ops/write/database-guards.ts';
 import { type Changed, changeRecord, checkChange, readValid } from '#ops/store/change.ts';
 
@@ -19,11 +20,12 @@ const apart =
 
 /**
  * Sets the number of replicas of services. `replicas`: by service. Starts a stopped service too. Checks all before it
- * writes one; throws `not_found` and `invalid_*`.
+ * writes one; throws `not_found` and `invalid_*`. A stack gets a deployment for it, unless its current one is under
+ * way or has failed.
  * @role deployer for stacks, changes
  */
 export async function scaleServices(
-  context: OpContext,
+  context: SecretsContext,
   { replicas }: { replicas: Record<string, number> },
 ): Promise<Scaled[]> {
   const requests = Object.entries(replicas);
@@ -46,6 +48,12 @@ export async function scaleServices(
     const changed = await changeRecord(context, 'service', [name], (service) => scaled(service, count));
     const note = notes.get(name);
     results.push({ ...changed, request: { replicas: count }, ...(note !== undefined && { note }) });
+  }
+
+  const changed = planned.filter((_service, index) => results[index]?.changed).map(({ record }) => record);
+  for (const [stack, services] of Map.groupBy(changed, (service) => service.stack)) {
+    const names = services.map(({ name }) => name);
+    if (stack !== undefined) await recordScaling(context, stack, names);
   }
   return results;
 }

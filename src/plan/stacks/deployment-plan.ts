@@ -132,6 +132,22 @@ export function planWithSameFiles(
   };
 }
 
+/**
+ * Plans the deployment of services that were scaled; undefined unless the current deployment has them, and has
+ * succeeded or only scales. A new one would end the pulls or the rollback of any other.
+ */
+export function planScaling(
+  state: StackState,
+  services: readonly Service[],
+  changes: readonly RecordChange[],
+): DeploymentPlan | undefined {
+  const [current] = state.lineage;
+  if (!current || state.record.deployments) return undefined;
+  if (current.status?.state !== 'succeeded' && current.origin.type !== 'scale') return undefined;
+  if (!servicesOf(changes).every(({ name }) => Object.hasOwn(current.services, name))) return undefined;
+  return planWithSameFiles(state, services, changes);
+}
+
 /** Decides what becomes of the changes that users have made since the current deployment, such as with `scale`. */
 function planDrift({ basis }: DeploymentRequest, { changes, services, state }: DeploymentFacts) {
   const [current] = state.lineage;

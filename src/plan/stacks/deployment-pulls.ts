@@ -57,6 +57,9 @@ function pullsOf(service: Service, { instances, nodes, services }: PullFacts): D
   return digest === undefined && eligible.length > 0 ? [{ ...image, nodes: eligible }] : [];
 }
 
+/** How long the pull of an image that a pipeline may still be pushing is retried. */
+const awaitedImageMs = 600_000;
+
 /** Orders the pulls of each deployment that prepares, and ends that state when they have ended. */
 export function prepareDeployments(context: PlanContext): void {
   const preparing = entriesOf(context.snapshot.tables.deploymentStatuses).filter(
@@ -80,16 +83,17 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
 
   const failed = open.find(({ orders }) => orders.every((order) => order.status?.problem !== undefined));
   const { orders, pull } = failed ?? first;
+  const problem = failed && orders[0]?.status?.problem;
   const node = orders.map(({ node_id: id }) => id).join(', ');
-  const retryAt = (parseTimestamp(status.since) ?? 0) + maxStepMs;
-  if (failed || nowMs >= retryAt) {
-    const problem = failed ? orders[0]?.status?.problem : `the pull of ${pull.image} took ${age(maxStepMs)}`;
+  const retryAt = (parseTimestamp(status.since) ?? 0) + (failed ? awaitedImageMs : maxStepMs);
+  if ((failed && !pull.is_awaited) || nowMs >= retryAt) {
+    const cause = problem ?? `the pull of ${pull.image} took ${age(maxStepMs)}`;
     const advice = 'correct the name or the tag of the image, or add a login with photoncloud-ctl registry login';
-    return advance({ state: 'rolling_back', failure: { message: `${pull.service} on ${node}: ${problem}` }, advice });
+    return advance({ state: 'rolling_back', failure: { message: `${pull.service} on ${node}: ${cause}` }, advice });
   }
 
   context.blocked.push({ key, ...explain('image_pulling', { node, image: pull.image }), retryAt });
-  const message = `pulling ${pull.image} on ${node}`.slice(0, 1000);
+  const message = `pulling ${pull.image} on ${node}${failed ? `; retrying: ${problem}` : ''}`.slice(0, 1000);
   if (message !== status.message)
     planAction(context, 'deployment_advance', key, message, [replace(entry, { ...status, message })]);
 }

@@ -73,7 +73,7 @@ export interface BeginFacts extends StackRecords {
 export function beginDeployment(deployment: KeptDeployment, desired: StackRecords, facts: BeginFacts): StatusChange {
   const changed = [...desired.services.values()].filter((service) => {
     const stored = facts.services.get(service.name);
-    return !stored || !sameService(stored, service);
+    return !deployment.is_written && (!stored || !sameService(stored, service));
   });
   const running = facts.instances.filter((instance) => desiredOf(instance) === 'running' && !instance.job);
   const withImageVolumes = running.flatMap(({ has_image_volumes: has, service }) => (has ? service : []));
@@ -81,7 +81,7 @@ export function beginDeployment(deployment: KeptDeployment, desired: StackRecord
 
   // What an earlier deployment has changed counts until it was seen to work.
   const earlier = facts.history.filter(({ number, status }) => number < deployment.number && status?.applied);
-  const last = earlier[0]?.status;
+  const last = earlier.find(({ is_written: isWritten }) => !isWritten)?.status;
   const unproven = last?.state === 'succeeded' ? [] : (last?.services ?? []);
   const changedNames = changed.map(({ name }) => name);
   const planned = [...(deployment.changed ?? []), ...(deployment.jobs ?? [])];
@@ -103,7 +103,8 @@ export function beginDeployment(deployment: KeptDeployment, desired: StackRecord
     ...(hasWorked && !isFirst && { has_worked: true }),
   };
 
-  const pulls = isFirst ? [] : pullsBefore(changed, { ...facts, instances: running });
+  const needed = isFirst ? [] : pullsBefore(changed, { ...facts, instances: running });
+  const pulls = deployment.awaits_images ? needed.map((pull) => ({ ...pull, is_awaited: true })) : needed;
   const common = { services, uses_data: usesData, baseline };
   return pulls.length > 0 ? { state: 'preparing', pulls, ...common } : { state: 'rolling_out', ...common };
 }

@@ -47,11 +47,11 @@ export function expiredDeployments(next: Deployment, history: History): KeptDepl
 
 /** Checks whether a deployment has the files of the one before it. */
 export const keepsFiles = ({ type }: DeploymentOrigin): boolean =>
-  type === 'variables' || type === 'overrides' || type === 'pull';
+  ['variables', 'overrides', 'pull', 'scale'].includes(type);
 
-/** Checks whether the controller has written the records of a deployment, and does not take them back. */
-export function isRolledOut({ status }: KeptDeployment): boolean {
-  return status?.applied === true && status.state !== 'rolling_back';
+/** Checks whether the records of a deployment are written, and the controller does not take them back. */
+export function isRolledOut({ is_written: isWritten = false, status }: KeptDeployment): boolean {
+  return isWritten || (status?.applied === true && status.state !== 'rolling_back');
 }
 
 /**
@@ -67,6 +67,7 @@ export function lastChange(history: History): KeptDeployment | undefined {
   return history.find(({ changed, origin, previous, previous_images: images, version }) => {
     const before = history.find(({ number }) => number === previous?.deployment);
     const hasOtherInput = origin.type !== 'overrides' && version !== before?.version;
+    if (origin.type === 'scale') return false;
     return changed !== undefined && (images !== undefined || version === undefined || hasOtherInput);
   });
 }
@@ -85,7 +86,9 @@ export function rollbackTarget(history: History): KeptDeployment | undefined {
 
 /** Checks whether only variables have changed services since a deployment. */
 export function onlyVariablesSince(history: History, number: number): boolean {
-  return history.every((later) => later.number <= number || !later.changed || later.origin.type === 'variables');
+  return history.every(
+    (later) => later.number <= number || !later.changed || ['variables', 'scale'].includes(later.origin.type),
+  );
 }
 
 /** Returns, by service, the image as `TAG@DIGEST` that ran after a deployment until a later one replaced it. */

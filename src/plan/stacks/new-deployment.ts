@@ -110,6 +110,8 @@ function recordOf(draft: Draft, facts: RecordFacts): Deployment {
 
   if (facts.version !== undefined) deployment.version = facts.version;
   if (draft.laterRevisions) deployment.later_revisions = true;
+  if (origin.type === 'scale') deployment.is_written = true;
+  if (origin.type === 'commit') deployment.awaits_images = true;
   if (files ? files.backup : current?.sets_backup) deployment.sets_backup = true;
   deployment.previous = previousState(record, secrets.replaced);
   return deployment;

@@ -53,7 +53,7 @@ function Row(props: RowProps) {
   const { number, origin, state, changed: services = [], version, has_built_images: built } = deployment;
   const [shown, setShown] = useState<string>();
   const views = {
-    Changes: version !== undefined && origin.type !== 'pull',
+    Changes: version !== undefined && origin.type !== 'pull' && origin.type !== 'scale',
     'Build log': origin.type === 'commit' && built,
   };
   const isDeployer = useMay('compareDeployments', stack);

@@ -7,8 +7,10 @@ export interface App {
   name: string;
   /** Flags without which `stack deploy` refuses the compose file. */
   deployFlags?: string[];
-  /** Whether the first request after `stack deploy --wait` must succeed, although the app has no health check. */
+  /** Whether the first request after `stack deploy` must succeed, although the app has no health check. */
   isServedAfterWait?: boolean;
+  /** The environment variable with the password of its database, if the app starts without one that works. */
+  passwordVariable?: string;
   /** The service that has the domain, and its image after the update. */
   update: { service: string; image: string };
   /** The path of a page that shows all notes, and flags of curl. The visitor keeps requesting it. */

@@ -1,4 +1,5 @@
-// The story of every app: deploy, log in and write, mistype a tag, update, back up, destroy, restore, reboot.
+// The story of every app: deploy, log in and write, mistype a tag and a password, update, back up, destroy,
+// restore, reboot.
 // Guarantees: a step fails if the visitor sees wrong or stale content during it. Each step prints its downtime.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test, type TestContext } from 'node:test';
@@ -26,6 +27,8 @@ interface Step {
   hasDowntime?: boolean;
   /** Whether the app's instance is replaced, which closes the WebSocket. Several visitors send requests meanwhile. */
   replacesApp?: boolean;
+  /** By default, each app has this step. */
+  isFor?: (app: App) => boolean;
 }
 
 /** Further visitors during an update. */
@@ -36,6 +39,12 @@ const steps: Step[] = [
   { name: 'a deployment serves the app at its domain, with HTTPS', run: deploy, hasDowntime: true },
   { name: 'the user logs in and writes, and the visitor sees it', run: (story) => write(story, 'first') },
   { name: 'a mistyped tag fails the deployment, and the app keeps serving', run: mistypeTag },
+  {
+    name: 'a wrong database password fails the deployment, which rolls back',
+    run: mistypePassword,
+    hasDowntime: true,
+    isFor: (app) => app.passwordVariable !== undefined,
+  },
   { name: 'an update runs the new image, keeps the content, and fails no request', run: update, replacesApp: true },
   { name: 'a backup fails no request', run: backUp },
   { name: 'the user writes what the backup does not have', run: (story) => write(story, 'unsaved') },
@@ -60,7 +69,7 @@ export function testStory(app: App): void {
     await story?.stop();
   });
 
-  for (const step of steps) {
+  for (const step of steps.filter(({ isFor }) => isFor?.(app) ?? true)) {
     void test(step.name, async (t) => {
       // Otherwise each later step would wait for its timeout.
       if (failedStep !== undefined) return t.skip(`an earlier step failed: ${failedStep}`);
@@ -94,7 +103,7 @@ async function runStep(story: Story, step: Step, t: TestContext): Promise<void> 
 async function deploy(story: Story, t: TestContext): Promise<void> {
   await deployStack(story);
 
-  // Without a health check, `--wait` can return before the app works.
+  // Without a health check, `stack deploy` can return before the app works.
   const browser = new Browser(story.laptop);
   const sinceMs = performance.now();
   const failures = new Set<string>();
@@ -105,9 +114,9 @@ async function deploy(story: Story, t: TestContext): Promise<void> {
     throw new Error(`the result is ${status}`);
   });
   const delayS = ((performance.now() - sinceMs) / 1000).toFixed(1);
-  if (story.app.isServedAfterWait) assert.deepEqual([...failures], [], 'the first request after --wait failed');
+  if (story.app.isServedAfterWait) assert.deepEqual([...failures], [], 'the first request after the deployment failed');
   if (failures.size > 0)
-    t.diagnostic(`after --wait, the first page failed for ${delayS} s: ${[...failures].join(', ')}`);
+    t.diagnostic(`after the deployment, the first page failed for ${delayS} s: ${[...failures].join(', ')}`);
 
   await story.app.setUp?.(browser);
   await story.visitor.untilServed();
@@ -130,17 +139,28 @@ async function mistypeTag(story: Story): Promise<void> {
   const image = imageInCompose(story);
   const before = await containersOf(story);
 
-  await replaceImage(story, image, `${image}-typo`);
+  await replaceInCompose(story, image, `${image}-typo`);
   await assert.rejects(deployStack(story), /could not pull \S+-typo/);
   assert.equal(await containersOf(story), before);
 
   // The next step deploys the file.
-  await replaceImage(story, `${image}-typo`, image);
+  await replaceInCompose(story, `${image}-typo`, image);
+}
+
+async function mistypePassword(story: Story): Promise<void> {
+  const setting = `${story.app.passwordVariable}: `;
+
+  await replaceInCompose(story, setting, `${setting}wrong-`);
+  await assert.rejects(deployStack(story), /500[^]*rolled back to deployment 1/);
+  assert.equal((await new Browser(story.laptop).request(...story.app.page)).status, '200');
+
+  await replaceInCompose(story, `${setting}wrong-`, setting);
+  await story.visitor.untilServed();
 }
 
 async function update(story: Story): Promise<void> {
   const previousVersion = await (await logIn(story)).version();
-  await replaceImage(story, imageInCompose(story), story.app.update.image);
+  await replaceInCompose(story, imageInCompose(story), story.app.update.image);
 
   const pull = story.pausePulls();
   const useDuringPull = async (): Promise<void> => {
@@ -208,7 +228,7 @@ function imageInCompose({ app, compose }: Story): string {
   return compose.services[app.update.service]?.image ?? '';
 }
 
-async function replaceImage({ projectDir, server }: Story, previous: string, next: string): Promise<void> {
+async function replaceInCompose({ projectDir, server }: Story, previous: string, next: string): Promise<void> {
   const file = `${projectDir}/compose.yaml`;
   await server.write(file, (await server.read(file)).replace(previous, next));
 }
@@ -222,7 +242,7 @@ async function containersOf({ app, server }: Story): Promise<string> {
 
 async function deployStack(story: Story, ...flags: string[]): Promise<void> {
   const { name, deployFlags = [] } = story.app;
-  await story.ctl('stack', 'deploy', name, '--wait', ...deployFlags, ...flags);
+  await story.ctl('stack', 'deploy', name, ...deployFlags, ...flags);
 }
 
 /** Logs in with a new browser, so that no cookie replaces the stored password. */

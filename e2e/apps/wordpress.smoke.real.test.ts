@@ -9,6 +9,7 @@ const api = '/?rest_route=/wp/v2';
 testStory({
   name: 'wordpress',
   isServedAfterWait: true,
+  passwordVariable: 'WORDPRESS_DB_PASSWORD',
   update: { service: 'web', image: 'wordpress:6' },
   page: ['/'],
 

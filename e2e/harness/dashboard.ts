@@ -1,4 +1,4 @@
-// The dashboard in Chromium without a cluster: a controller's API on a store in memory.
+// The dashboard in Chromium without a cluster: a controller's API on a store in memory. Deployments succeed at once.
 // Guarantees: a test fails if one of its pages has recorded a fault, and everything closes after the last test of the
 // file.
 import assert from 'node:assert/strict';
@@ -14,6 +14,7 @@ import { startBrowser } from './browser.ts';
  */
 export async function startDashboard(named?: Parameters<typeof startBrowser>[0]) {
   const [api, browser] = await Promise.all([startTestApi(), startBrowser(named)]);
+  await api.carryOutDeployments();
   afterEach(() => assert.deepEqual(browser.faults.splice(0), []));
   after(async () => {
     await browser.close();

@@ -184,7 +184,7 @@ test('a grant for kept files is offered only beside the values of the variables'
   assert.equal(await field('Grant this host access').count(), 0);
   await dialog().getByRole('button', { name: 'Deploy', exact: true }).click();
   await dialog().getByText('MODE="hidden-so-far"').waitFor();
-  assert.equal((await stored<Stack>('stack', 'shop')).deployments?.length, 6);
+  assert.equal((await stored<Stack>('stack', 'shop')).deployment, 6);
   await field('Grant this host access').check();
   await confirm('Deploy');
 });

@@ -95,6 +95,8 @@ export class Deployments {
   #advance(stack: string): void {
     const { clock, log, random } = this.#options;
     const fence = this.#isClosed ? undefined : this.#options.lead()?.fence;
+    // The lead may return before the next round, which must then check all stacks.
+    if (!fence) this.#term = undefined;
     const work = fence && this.#dueWork(stack, fence);
     const before = this.#tasks.get(stack);
     const isSame = work !== undefined && work.subject === before?.subject;

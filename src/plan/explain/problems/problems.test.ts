@@ -262,7 +262,7 @@ test('a stack that is not wholly on one deployment has a problem, once that depl
   const services = textsOf([serviceOf('shop-web')]);
   const dropped = ['shop-web'];
 
-  assert.deepEqual(linesAfter({ status: { state: 'failed', applied: true, partial: true } }), [
+  assert.deepEqual(linesAfter({ status: { state: 'failed', partial: true } }), [
     'critical stack/shop deployment_partial',
   ]);
   assert.deepEqual(linesAfter({ dropped, status: { state: 'superseded' } }), ['warning stack/shop prune_pending']);

@@ -326,10 +326,10 @@ function whyNotWhole(
     return left.length > 0 ? explain('deletion_partial', { stack, services: left }) : undefined;
   }
 
-  const applied = history.find(({ status }) => status?.applied && status.number > cancelled)?.status;
-  if (applied?.state === 'failed' && applied.partial) {
-    const details = { stack, number: applied.number, problem: describeStatus(applied) };
-    return { ...explain('deployment_partial', details), since: applied.since };
+  const last = history.find(({ status }) => (status?.applied || status?.partial) && status.number > cancelled)?.status;
+  if (last?.state === 'failed' && last.partial) {
+    const details = { stack, number: last.number, problem: describeStatus(last) };
+    return { ...explain('deployment_partial', details), since: last.since };
   }
 
   const { dropped = [], status } = history.find((deployment) => deployment.number === number) ?? {};

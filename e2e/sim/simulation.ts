@@ -182,17 +182,22 @@ class Simulation {
     return draw.chance(stackShare) ? draw : undefined;
   }
 
-  /** Waits until the stack is wholly on one deployment or has a problem. Then its user repairs it. */
+  /** Waits until the stack is wholly on one deployment, or has a lasting problem, which its user then fixes. */
   async #settleStack(): Promise<void> {
-    const { clock } = this.#scene.world;
-    const untilMs = clock.monotonic() + 2 * maxStepMs;
-    do {
-      if (clock.monotonic() >= untilMs) this.#failOn(unsettled(this.#scene));
-      await answerMissing(this.#scene);
+    const scene = this.#scene;
+    const { clock } = scene.world;
+    const startMs = clock.monotonic();
+    for (let unsettledMs = startMs; clock.monotonic() - unsettledMs < stayMs; ) {
+      await answerMissing(scene);
       await this.#advance(5000);
-    } while (unsettled(this.#scene).length > 0);
+      const reasons = unsettled(scene);
+      if (reasons.length > 0) unsettledMs = clock.monotonic();
+      else if (missingOfStack(scene).length === 0) return;
+      if (clock.monotonic() - startMs >= 2 * maxStepMs) this.#failOn(reasons);
+    }
+
     // Without `db`, whose data may be lost.
-    if (missingOfStack(this.#scene).length > 0) this.#user.deployWorking(['front', 'api']);
+    this.#user.deployWorking(['front', 'api']);
   }
 
   async #advance(ms: number): Promise<void> {

@@ -78,7 +78,7 @@ export class Deployments {
     const { clusterId, mirror } = this.#options;
     const lead = this.#options.lead();
     const term = lead?.fence && lead.term;
-    for (const stack of [...this.#tasks.keys()]) this.#advance(stack);
+    for (const stack of this.#tasks.keys()) this.#advance(stack);
     if (term === this.#term) return;
 
     this.#term = term;

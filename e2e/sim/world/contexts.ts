@@ -1,6 +1,7 @@
 // What the operations of stacks get in the simulation, in a controller and in a user's command.
 // Guarantees: the checks of roles and the vault are the real ones. There is no audit log, whose keys and signatures
 // would differ between two runs of a seed.
+import type { SimulatedAuthority } from '#agent/testing/simulated/signer.ts';
 import { keylessContexts } from '#controller/stacks/keyless-context.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
@@ -10,16 +11,28 @@ import type { Person } from '#plan/access/person.ts';
 import type { ClusterPorts, Store } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { commitOne } from '#store/commit.ts';
-import type { World } from './world.ts';
+import type { StackImages } from './images.ts';
+
+/** What the contexts need of the simulated world. */
+interface Surroundings {
+  nodes: readonly { id: string }[];
+  images: StackImages;
+  authority: SimulatedAuthority;
+}
 
 /** Returns the contexts of users for one run of a program. They need no `close` once that run has ended. */
-export function contextsOf(world: World, ports: ClusterPorts): (person: Person, signal: AbortSignal) => StackContext {
+export function contextsOf(
+  world: Surroundings,
+  ports: ClusterPorts,
+): (person: Person, signal: AbortSignal) => StackContext {
   const audit = withoutLog(ports.store);
   const { contextOf } = keylessContexts({ ...ports, audit });
   const agents = new MemoryAgents(Object.fromEntries(world.nodes.map(({ id }) => [id, {}])));
 
   return (person, signal) => {
-    const openVault = memorySecrets({ ...ports, audit, signal, operator: person.name }, (tag) => world.images.resolve(tag));
+    const openVault = memorySecrets({ ...ports, audit, signal, operator: person.name }, (tag) =>
+      world.images.resolve(tag),
+    );
     const openSecrets: StackContext['openSecrets'] = async () => {
       const vault = await openVault();
       return {
@@ -37,9 +50,9 @@ export function contextsOf(world: World, ports: ClusterPorts): (person: Person, 
 }
 
 /** Gives the vault a fixed key for the versions of secrets, on which the revisions of services depend. */
-export async function installVault({ clock, operatorClient: store, random }: World, clusterId: string): Promise<void> {
+export async function installVault(ports: Omit<ClusterPorts, 'log'>): Promise<void> {
   const { signal } = new AbortController();
-  const vault = vaultOf({ store, clusterId, clock, random, signal, operator: 'operator', audit: withoutLog(store) });
+  const vault = vaultOf({ ...ports, signal, operator: 'operator', audit: withoutLog(ports.store) });
   await vault.own('version-key', () => Buffer.alloc(32));
 }
 

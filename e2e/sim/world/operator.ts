@@ -147,7 +147,8 @@ export class Operator {
       format: formatVersion,
     };
     await this.#write(keyOf(clusterId, 'cluster'), JSON.stringify(meta));
-    await installVault(this.#world, clusterId);
+    const { clock, operatorClient: store, random } = this.#world;
+    await installVault({ clock, clusterId, random, store });
     for (const { id, ip, appAddr, roles } of this.#world.nodes) {
       const node: Node = { node_id: id, ip, app_addr: appAddr, roles, labels: { site: id } };
       await this.#write(keyOf(clusterId, 'node', id), JSON.stringify(node));

@@ -24,7 +24,7 @@ export interface SimulationOptions {
   steps?: number;
   /** Steps to execute. The others only take their time. Default: all. */
   only?: readonly number[];
-  /** An additional law. Returns the current violations. */
+  /** An additional law. Returns the current violations. A run with one has its own subject, and so no stack. */
   law?: (scene: Scene) => string[];
   /** Number of trace lines that a failure shows. */
   tail?: number;
@@ -133,16 +133,14 @@ class Simulation {
     this.#jobs.start();
     world.data.start(world.clock);
     world.startAll();
-    await this.#advance(5000);
-    if (this.#options.only?.some((step) => this.#drawOfStack(step)) ?? true)
-      this.#user.deployWorking(['front', 'api', 'db']);
-    await this.#advance(25_000);
+    if (this.#hasStack()) world.clock.after(5000, () => this.#user.deployWorking(['front', 'api', 'db']));
+    await this.#advance(30_000);
     for (let step = 1; step <= this.#options.steps; step++) await this.#takeStep(step);
     this.#at = 'the calm after the last step';
     await endFaults(this.#scene);
     this.#jobs.calm = true;
     world.trace.add('calm');
-    await this.#settleStack();
+    if (this.#hasStack()) await this.#settleStack();
     const convergedMs = await this.#converge();
     await this.#beIdle();
     return {
@@ -168,12 +166,17 @@ class Simulation {
     const pauseMs = pauseOf(world.random);
     if (!only || only.includes(step)) {
       const done = await operate(this.#scene);
-      const draw = this.#drawOfStack(step);
+      const draw = this.#hasStack() && this.#drawOfStack(step);
       const line = `step ${step}: ${done}${draw ? `; ${this.#user.operate(draw)}` : ''}`;
       this.#done.push(line);
       world.trace.add(line);
     }
     await this.#advance(pauseMs);
+  }
+
+  #hasStack(): boolean {
+    const { law, only } = this.#options;
+    return !law && (only?.some((step) => this.#drawOfStack(step)) ?? true);
   }
 
   /** Returns the choices of a step that changes the stack. They do not affect which other operation it chooses. */

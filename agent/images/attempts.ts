@@ -3,23 +3,23 @@
 import { asPhotonError } from '#model/core/errors.ts';
 import { imageBackoff, pauseMs } from '#plan/core/backoff.ts';
 import type { Clock } from '#platform/ports.ts';
-import type { OrderRun } from '#agent/volumes/orders/handler.ts';
+import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
 
 /** Until the work counts as failed: a mirror may fail once. */
 const attempts = 2;
 
 /**
- * Runs `work` with growing pauses, and returns its first result. `show` reports a line of progress. Rejects only when
+ * Runs `work` with growing pauses, and returns its first result. `show` reports its progress. Rejects only when
  * the order ends.
  */
 export async function untilSuccess<T>(
   clock: Clock,
   run: OrderRun,
-  work: (show: (output: string) => void) => Promise<T>,
+  work: (show: (progress: Progress) => void) => Promise<T>,
 ): Promise<T> {
   for (let failures = 0; ; failures++) {
     await clock.sleep(pauseMs(imageBackoff, failures, 1), run.signal);
-    const show = failures >= attempts ? () => undefined : (output: string) => run.report({ output });
+    const show = failures >= attempts ? () => undefined : (progress: Progress) => run.report(progress);
     try {
       return await work(show);
     } catch (thrown) {

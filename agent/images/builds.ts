@@ -40,7 +40,8 @@ export class Builds implements OrderHandler {
 
   run(run: OrderRun): Promise<{ image: string }> {
     const { buildNetwork, clock, queue } = this.#parts;
-    return untilSuccess(clock, run, async (show) => {
+    return untilSuccess(clock, run, async (report) => {
+      const show = (output: string): void => report({ output });
       const turn = { stack: run.order.app?.stack, signal: run.signal, show, buildNetwork };
       return { image: await queue.run(turn, (network, signal) => this.#build({ ...run, signal }, network, show)) };
     });

@@ -5,7 +5,7 @@ import { imagesOfOrder } from '#model/volumes/orders.ts';
 import { authorRefusal } from '#plan/grants/node-policy.ts';
 import type { Clock } from '#platform/ports.ts';
 import { refused } from '#agent/core/policy.ts';
-import type { OrderHandler, OrderRun, OrderTools } from '#agent/volumes/orders/handler.ts';
+import type { OrderHandler, OrderRun, OrderTools, Progress } from '#agent/volumes/orders/handler.ts';
 import { untilSuccess } from './attempts.ts';
 
 /** Returns the handler of the task `pull`. */
@@ -14,11 +14,11 @@ export function pullHandler(
   policy: NodePolicy,
   { pullImage }: Pick<OrderTools, 'pullImage'>,
 ): OrderHandler {
-  const pull = async (run: OrderRun): Promise<undefined> => {
+  const pull = async (run: OrderRun, show: (progress: Progress) => void): Promise<undefined> => {
     // The engine unpacks an image as root.
     const refusal = authorRefusal({ policy }, run.order.app ?? {});
     if (refusal) throw refused(refusal);
-    for (const image of imagesOfOrder(run.order)) await pullImage(run, image);
+    for (const image of imagesOfOrder(run.order)) await pullImage(run, image, show);
   };
-  return { run: (run) => untilSuccess(clock, run, () => pull(run)) };
+  return { run: (run) => untilSuccess(clock, run, (show) => pull(run, show)) };
 }

@@ -1,7 +1,16 @@
 // The handlers of all actions, one per kind.
 // Guarantees: each handler may run again after a crash at any point. Handlers decide nothing; the planner does.
 import type { Handlers } from '#loop/executor.ts';
-import type { AskLogin, ClusterLogin, MayUseImage, CaddyAdmin, Engine, ImageStore, Signer } from '#platform/ports.ts';
+import type {
+  AskLogin,
+  ClusterLogin,
+  MayUseImage,
+  CaddyAdmin,
+  Engine,
+  ImageStore,
+  Signer,
+  PullProgress,
+} from '#platform/ports.ts';
 import { drainSecondsOf } from '#model/apps/defaults.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { LoginUser } from '#api/protocol.ts';
@@ -90,10 +99,11 @@ async function ensureImage(
   { image, ...user }: { image: string } & LoginUser,
   signal: AbortSignal,
   mayUse: MayUseImage,
+  onProgress?: (progress: PullProgress) => void,
 ): Promise<string> {
   let used: ClusterLogin = {};
   const askLogin: AskLogin = async (registry) => (used = (await interfaces.askLogin?.({ ...user, registry })) ?? {});
-  const ensure = () => store.ensure(image, signal, askLogin, mayUse);
+  const ensure = () => store.ensure(image, signal, askLogin, mayUse, onProgress);
   const { digest, pulled } = await ensure().catch(async (thrown: unknown) => {
     const isElsewhere = isImageId(image) && asPhotonError(thrown).code === 'image_missing';
     if (isElsewhere && (await interfaces.transfers?.fetch(image, signal))) return ensure();
@@ -116,6 +126,7 @@ export async function pullForOrder(
   order: VolumeOrder,
   named: OrderImage,
   signal: AbortSignal,
+  onProgress?: (progress: PullProgress) => void,
 ): Promise<void> {
   const { engines, policy } = context.interfaces;
   const { image, image_digest: digest, service } = named;
@@ -127,7 +138,7 @@ export async function pullForOrder(
   const asked = { image: digest ?? image, service, order_id: order.order_id };
   // An order without an app only fetches images for later instances.
   const mayUse: MayUseImage = (id) => !order.app || context.cleaner.isOpenTo(order.app.stack, id);
-  await ensureImage(context, provided(storeOf(engines, 'images'), 'images'), asked, signal, mayUse);
+  await ensureImage(context, provided(storeOf(engines, 'images'), 'images'), asked, signal, mayUse, onProgress);
 }
 
 function unitHandlers(context: ApplyContext) {

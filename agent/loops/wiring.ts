@@ -184,7 +184,7 @@ function createOrders({ common, mark }: Wiring, context: ApplyContext, records: 
     ...common,
     marks: context.marks,
     mirror: () => records.mirror,
-    pullImage: ({ order, signal }, image) => pullForOrder(context, order, image, signal),
+    pullImage: ({ order, signal }, image, onProgress) => pullForOrder(context, order, image, signal, onProgress),
     onChange: () => mark('orders'),
   });
 }

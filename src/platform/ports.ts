@@ -206,6 +206,12 @@ export type ContainerEngine = Engine & Required<Pick<Engine, 'images' | 'network
 /** Whether the caller may use the local image with this id; undefined if the agent has not pulled it. */
 export type MayUseImage = (id: string) => boolean | undefined;
 
+/** What a pull has downloaded. The total grows, because an engine reports the size of a layer only when it begins it. */
+export interface PullProgress {
+  bytes: number;
+  total_bytes: number;
+}
+
 /** The images of an engine, which other programs may use too. */
 export interface ImageStore {
   /**
@@ -218,6 +224,7 @@ export interface ImageStore {
     signal: AbortSignal,
     askLogin?: AskLogin,
     mayUse?: MayUseImage,
+    onProgress?: (progress: PullProgress) => void,
   ): Promise<{ digest: string; pulled?: string }>;
   /** All images. A failure means unknown, never empty. */
   list(): Promise<StoredImage[]>;

@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
-import type { AskLogin, Clock, ClusterLogin, ImageStore, MayUseImage } from '#platform/ports.ts';
+import type { AskLogin, Clock, ClusterLogin, ImageStore, MayUseImage, PullProgress } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { loginAdvice, type RegistryLogin, wantsLogin } from '#registry/login-for-image.ts';
 import type { StoredImage } from '#plan/core/node/images-view.ts';
@@ -21,6 +21,7 @@ import {
   registryHostOf,
   repositoryOf,
 } from '#plan/images/reference.ts';
+import { readProgress } from './pull-progress.ts';
 import { labelNames, labelsOf } from './container-spec.ts';
 import {
   engineError,
@@ -48,10 +49,14 @@ interface Found {
   pulled?: string;
 }
 
+type OnProgress = (progress: PullProgress) => void;
+
 interface Pull {
   done: Promise<Found>;
   abort: AbortController;
   waiting: number;
+  /** Those of its callers that follow its progress. */
+  listeners: Set<OnProgress>;
   /** Its repository, if it uses the login of a stack. */
   privateRepository: string | undefined;
 }
@@ -89,7 +94,13 @@ export class DockerImages implements ImageStore, PushStore {
     this.#registries = new RegistryClient({ configDirectory: options.configDirectory });
   }
 
-  async ensure(image: string, signal: AbortSignal, askLogin?: AskLogin, mayUse?: MayUseImage): Promise<Found> {
+  async ensure(
+    image: string,
+    signal: AbortSignal,
+    askLogin?: AskLogin,
+    mayUse?: MayUseImage,
+    onProgress?: OnProgress,
+  ): Promise<Found> {
     if (this.#removal?.names.includes(fullReference(image))) await this.#removal.done.catch(() => undefined);
     const local = await this.#local(image);
     // The engine has an image before its pull has ended, and so before the agent knows whose it is.
@@ -118,9 +129,11 @@ export class DockerImages implements ImageStore, PushStore {
     const key = JSON.stringify([image, ofCluster]);
     const running = this.#pulls.get(key) ?? this.#begin(key, image, ofCluster);
     running.waiting++;
+    if (onProgress) running.listeners.add(onProgress);
     try {
       return await untilAborted(running.done, signal);
     } finally {
+      if (onProgress) running.listeners.delete(onProgress);
       // The pull stops when its last caller has stopped waiting.
       if (--running.waiting === 0) running.abort.abort();
     }
@@ -143,13 +156,18 @@ export class DockerImages implements ImageStore, PushStore {
 
   #begin(key: string, image: string, ofCluster: ClusterLogin): Pull {
     const abort = new AbortController();
-    const done = this.#pull(image, ofCluster, abort).finally(() => this.#pulls.delete(key));
+    const listeners = new Set<OnProgress>();
+    const report: OnProgress = (progress) => {
+      for (const listener of listeners) listener(progress);
+    };
+    const done = this.#pull(image, ofCluster, abort, report).finally(() => this.#pulls.delete(key));
     // If all callers have left, no caller handles this error.
     done.catch(() => undefined);
     const pull = {
       done,
       abort,
       waiting: 0,
+      listeners,
       privateRepository: ofCluster.login && ofCluster.stack ? repositoryOf(image) : undefined,
     };
     this.#pulls.set(key, pull);
@@ -334,7 +352,7 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
-  async #pull(image: string, ofCluster: ClusterLogin, abort: AbortController): Promise<Found> {
+  async #pull(image: string, ofCluster: ClusterLogin, abort: AbortController, report: OnProgress): Promise<Found> {
     const { configDirectory } = this.#options;
     const registry = registryHostOf(image);
     if (ofCluster.login && (await this.#registries.exposes(registry, ofCluster.login)))
@@ -348,7 +366,7 @@ export class DockerImages implements ImageStore, PushStore {
       );
     const found = await findLogin(registry, ofCluster, configDirectory, abort.signal);
     try {
-      return await this.#guarded(image, () => this.#pullWith(found.login, image, abort));
+      return await this.#guarded(image, () => this.#pullWith(found.login, image, abort, report));
     } catch (error) {
       if (!(error instanceof PhotonError) || error.facts.registry === undefined) throw error;
       throw new PhotonError('image_missing', error.message, {
@@ -371,7 +389,12 @@ export class DockerImages implements ImageStore, PushStore {
     return guard.during(registryHostOf(image), helpers, pull);
   }
 
-  async #pullWith(login: RegistryLogin | undefined, image: string, abort: AbortController): Promise<Found> {
+  async #pullWith(
+    login: RegistryLogin | undefined,
+    image: string,
+    abort: AbortController,
+    report: OnProgress,
+  ): Promise<Found> {
     const { clock, stream } = this.#options;
     let silent = false;
     const watch = (): { cancel(): void } =>
@@ -386,9 +409,10 @@ export class DockerImages implements ImageStore, PushStore {
       const options = { fromImage: name, tag: digest ?? tag, abortSignal: abort.signal };
       const progress = (await stream.createImage(login, options)) as NodeJS.ReadableStream & { destroy(): void };
       abort.signal.addEventListener('abort', () => progress.destroy(), { once: true });
-      failure = await readProgress(progress, () => {
+      failure = await readProgress(progress, (downloaded) => {
         timer.cancel();
         timer = watch();
+        if (downloaded.total_bytes > 0) report(downloaded);
       });
     } catch (error) {
       if (silent)
@@ -428,34 +452,6 @@ function pullError(thrown: unknown, image: string): PhotonError {
   return statusOf(thrown) === undefined || error.code === 'engine_unreachable'
     ? error
     : missing(image, messageOf(thrown));
-}
-
-/** Reads the stream and returns its first error: a failed pull also has status 200. */
-async function readProgress(
-  stream: AsyncIterable<Buffer | string>,
-  onProgress: () => void,
-): Promise<string | undefined> {
-  let rest = '';
-  let failure: string | undefined;
-  const take = (line: string): void => {
-    if (failure !== undefined || line.trim() === '') return;
-    try {
-      // `error` is deprecated since API 1.48, but Podman may send only that.
-      const { error, errorDetail } = JSON.parse(line) as { error?: string; errorDetail?: { message?: string } };
-      failure = errorDetail?.message || error || undefined;
-    } catch {
-      // The line is incomplete. The inspection after the pull decides.
-    }
-  };
-  for await (const chunk of stream) {
-    onProgress();
-    rest += String(chunk);
-    const lines = rest.split('\n');
-    rest = lines.pop() ?? '';
-    for (const line of lines) take(line);
-  }
-  take(rest);
-  return failure;
 }
 
 function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {

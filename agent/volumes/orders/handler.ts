@@ -2,7 +2,7 @@
 import type { OrderApp } from '#plan/backups/dumps.ts';
 import type { Grant, VolumeOrder } from '#model/core/generated.ts';
 import type { OrderImage, OrderStatus } from '#model/volumes/orders.ts';
-import type { Unit } from '#platform/ports.ts';
+import type { PullProgress, Unit } from '#platform/ports.ts';
 import type { Marks } from './marks.ts';
 import type { buildNetworkOf } from '#plan/network/firewall/build-network.ts';
 
@@ -54,7 +54,7 @@ export interface OrderTools {
   /** Keeps that bridge for a build without an order, until the returned function is called. */
   holdBuildNetwork: () => () => void;
   /** Pulls an image that the order names, with the cluster's login, and checks it against the node's policy. */
-  pullImage: (run: OrderRun, image: OrderImage) => Promise<void>;
+  pullImage: (run: OrderRun, image: OrderImage, onProgress?: (progress: PullProgress) => void) => Promise<void>;
 }
 
 /** Checks whether an order that has not ended has marked a copy as `incoming` or `leaving`. */

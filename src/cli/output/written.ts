@@ -5,6 +5,7 @@ import type { PlannedChange, Verdict } from '#ops/write/change.ts';
 import type { Preview } from '#ops/write/preview.ts';
 import { differenceLines } from '#ops/store/differences.ts';
 import type { Written } from '#ops/store/written.ts';
+import { describeComposeDifference } from '#plan/stacks/compose-differences.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type Terminal, paint, type Tone, visible } from '#platform/terminal.ts';
 import { printRequests } from './host-access.ts';
@@ -65,8 +66,14 @@ export function printDeleteWarnings(terminal: Terminal, records: readonly Writte
   for (const one of records) if (one.error) terminal.err(`${visible(describeWritten(one))}\n`);
 }
 
-function printNotes(terminal: Terminal, records: readonly Pick<Written, 'kind' | 'id' | 'notes'>[]): void {
-  for (const one of records) for (const note of one.notes ?? []) terminal.err(`${recordName(one)}: ${visible(note)}\n`);
+function printNotes(
+  terminal: Terminal,
+  records: readonly Pick<PlannedChange, 'kind' | 'id' | 'notes' | 'compose'>[],
+): void {
+  for (const record of records) {
+    const subject = record.compose?.service ?? recordName(record);
+    for (const note of record.notes ?? []) terminal.err(`${visible(`${subject}: ${note}`)}\n`);
+  }
 }
 
 const signOf = { create: '+', update: '~', unchanged: '=' } as const;
@@ -76,21 +83,36 @@ const shownActions = 200;
 /** Prints the changes that are about to be written: their notes, and the changed fields of existing records. */
 export function printChanges(terminal: Terminal, changes: readonly PlannedChange[]): void {
   printNotes(terminal, changes);
+  if (isOfStack(changes)) return printStackChanges(terminal, changes, false);
   for (const change of changes)
     printChange(terminal, change.action === 'create' ? { ...change, differences: [] } : change);
 }
 
+const isOfStack = (changes: readonly PlannedChange[]): boolean => changes.some(({ compose }) => compose);
+
+/** Prints the services of a compose file and their new databases, without the records that follow from them. */
+function printStackChanges(terminal: Terminal, changes: readonly PlannedChange[], showsNewKeys: boolean): void {
+  for (const { action, compose, summary = [], title } of changes) {
+    if (title !== undefined && action !== 'unchanged') printSubject(terminal, action, title, []);
+    if (!compose) continue;
+    const differences = action === 'create' && !showsNewKeys ? [] : compose.differences;
+    printSubject(terminal, action, compose.service, [...summary, ...differences.map(describeComposeDifference)]);
+  }
+}
+
+function printSubject(terminal: Terminal, action: Verdict, subject: string, lines: readonly string[]): void {
+  const heading = paint(`${signOf[action]} ${visible(subject)}`, toneOf[action], terminal.colour);
+  // An unchanged record can differ in a field that has its default, and is not written.
+  if (action === 'unchanged') return terminal.out(`${heading} unchanged\n`);
+  terminal.out(`${heading}\n`);
+  for (const line of lines) terminal.out(`    ${visible(line)}\n`);
+}
+
 function printChange(terminal: Terminal, change: PlannedChange): void {
   const { action, differences, summary = [], title } = change;
-  terminal.out(
-    `${paint(`${signOf[action]} ${recordName(change)}`, toneOf[action], terminal.colour)}${action === 'unchanged' ? ' unchanged' : ''}\n`,
-  );
-  // An unchanged record can differ in a field that has its default, and is not written.
-  if (action === 'unchanged') return;
-  for (const line of [title ?? [], summary].flat()) terminal.out(`    ${visible(line)}\n`);
   // Its fields are scripts and hashes, which JSON has.
-  if (change.is_internal && action === 'create') return;
-  for (const line of differenceLines(differences)) terminal.out(`    ${visible(line)}\n`);
+  const fields = change.is_internal && action === 'create' ? [] : differenceLines(differences);
+  printSubject(terminal, action, recordName(change), [title ?? [], summary, fields].flat());
 }
 
 /** Prints a preview. People see the `shown` changes field by field, then the controller's next actions. */
@@ -98,7 +120,8 @@ export function printPreview(context: Context, preview: Preview): void {
   const { changes } = preview;
   printNotes(context.terminal, changes);
   printResult(context, preview, () => {
-    for (const change of changes) printChange(context.terminal, change);
+    if (isOfStack(changes)) printStackChanges(context.terminal, changes, true);
+    else for (const change of changes) printChange(context.terminal, change);
     printRequests(context.terminal.out, preview.host_access);
     if (changes.some(({ action }) => action !== 'unchanged')) printActions(context, preview);
   });

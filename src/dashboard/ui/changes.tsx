@@ -1,6 +1,6 @@
 // Shows what an action would change, and the host access that it asks for.
 import type { ResultOf } from '#dashboard/api/types.ts';
-import { rowsOf } from './differences.ts';
+import { type Row, rowsOf } from './differences.ts';
 import { Notice } from './layout.tsx';
 import { count, Output, Paragraph, printable, Sentence, Status, type Tone } from './text.tsx';
 
@@ -15,6 +15,8 @@ export interface Change {
   /** In sentences, above the differences. */
   summary?: readonly string[];
   differences?: readonly Difference[];
+  /** Differences that are worded already. */
+  rows?: readonly Row[];
   notes?: readonly string[] | undefined;
 }
 
@@ -33,9 +35,13 @@ export function changeOf(subject: string, before: object | undefined, after: Rec
 const tones: Record<Change['action'], Tone> = { create: 'good', update: 'busy', delete: 'bad', unchanged: 'idle' };
 
 export function Differences({ differences }: { differences: readonly Difference[] }) {
+  return <Rows rows={rowsOf(differences)} />;
+}
+
+function Rows({ rows }: { rows: readonly Row[] }) {
   return (
     <dl className="differences">
-      {rowsOf(differences).map(({ label, before, after, words }, at) => (
+      {rows.map(({ label, before, after, words }, at) => (
         <div key={at}>
           <dt>{printable(label)}</dt>
           <dd>
@@ -54,7 +60,7 @@ export function Changes({ changes }: { changes: readonly Change[] }) {
   if (shown.length === 0) return <p className="card padded muted">Nothing changes.</p>;
   return (
     <ul className="card list">
-      {shown.map(({ subject, action, summary = [], differences = [], notes = [] }) => (
+      {shown.map(({ subject, action, summary = [], differences = [], rows = rowsOf(differences), notes = [] }) => (
         <li key={subject}>
           <div className="row">
             <strong className="grow">{subject}</strong>
@@ -63,7 +69,7 @@ export function Changes({ changes }: { changes: readonly Change[] }) {
           {summary.map((text) => (
             <Paragraph key={text} text={text} />
           ))}
-          {differences.length > 0 && <Differences differences={differences} />}
+          {rows.length > 0 && <Rows rows={rows} />}
           {notes.map((note) => (
             <p key={note} className="muted">
               <Sentence text={note} isAdvice />
@@ -85,6 +91,11 @@ export function splitChanges(changes: Preview['changes']): { own: Change[]; inte
     // A grant is shown as its request for host access.
     if ((change.is_internal || kind === 'grant') && notes.length === 0) {
       internal.push({ subject, action, differences });
+      continue;
+    }
+    if (change.compose) {
+      const rows = change.compose.differences.map(({ key, ...values }) => ({ label: key, ...values }));
+      own.push({ subject: change.compose.service, action, summary, notes, rows });
       continue;
     }
     own.push({ subject, action, summary, notes, differences: differences.filter(({ path }) => !paths.includes(path)) });

@@ -3751,6 +3751,19 @@ export interface DeploymentStatus {
    * @maxItems 10000
    */
   pulls?: DeploymentPull[];
+  /**
+   * The progress of the pull that `message` names.
+   */
+  pulled?: {
+    /**
+     * What the node has downloaded.
+     */
+    bytes: number;
+    /**
+     * The size of the layers that it has begun.
+     */
+    total_bytes: number;
+  };
   baseline?: DeploymentBaseline;
 }
 /**

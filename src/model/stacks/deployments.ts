@@ -1,4 +1,5 @@
 // The states of a deployment, and its words for users.
+import { bytesText } from '#model/core/bytes.ts';
 import { age } from '#model/core/duration.ts';
 import type { Deployment, DeploymentStatus } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -46,7 +47,12 @@ export function statusAfter(
   nowMs: number,
 ): DeploymentStatus {
   const since = timestamp(nowMs);
-  const { message: _message, pulls: _pulls, ...kept } = status ?? { stack, number, uid, started_at: since };
+  const {
+    message: _message,
+    pulled: _pulled,
+    pulls: _pulls,
+    ...kept
+  } = status ?? { stack, number, uid, started_at: since };
   const next: DeploymentStatus = { ...kept, ...change, since };
   const cut = (text: string): string => text.slice(0, maxTextLength).toWellFormed();
 
@@ -75,8 +81,9 @@ export function stateName(status: DeploymentStatus | undefined): string {
 export function describeStatus(status: DeploymentStatus | undefined): string {
   if (!status) return 'waiting for a controller';
 
-  const { failure, message, state } = status;
+  const { failure, message, pulled, state } = status;
   const took = state === 'succeeded' ? ` in ${age(durationOf(status) ?? 0)}` : '';
   const summary = failure ? `failed: ${failure.message}` : state.replace('_', ' ') + took;
-  return message === undefined ? summary : `${summary}; ${message}`;
+  const progress = pulled ? `: ${bytesText(pulled.bytes)} of ${bytesText(pulled.total_bytes)}` : '';
+  return message === undefined ? summary : `${summary}; ${message}${progress}`;
 }

@@ -30,6 +30,7 @@ import {
   type StackPlan,
   unbuiltImages,
 } from './plan.ts';
+import { plannedInStack } from './planned.ts';
 import { storeDeployment, refuseOldFormat } from './store.ts';
 
 /**
@@ -59,7 +60,7 @@ export async function* deployBundle(
   await refuseOldFormat(context);
   const plan = yield* planStack(context, input, basis);
   const grants = await authorize(context, input, basis, plan);
-  yield { type: 'planned', changes: plan.changes.map(plannedOf) };
+  yield { type: 'planned', changes: plannedInStack(plan.changes, plan.converted.project.services) };
 
   yield* sendToNodes(context, input, basis, plan);
   const { changes, converted, state, takeover } = plan;
@@ -249,5 +250,8 @@ export async function* diffBundle(
   if (basis.type === 'own' && Object.keys(input.bundle.built ?? {}).length > 0)
     warnings.push('The built images were not sent, so nodes may lack them in this preview');
   if (takeover) warnings.push('The containers were not stopped, and their node may lack their images in this preview');
-  return { ...(await previewChanges(context, changes, grantOptionsOf(input, plan))), warnings };
+
+  const preview = await previewChanges(context, changes, grantOptionsOf(input, plan));
+  const grants = preview.changes.filter(({ kind }) => kind === 'grant');
+  return { ...preview, changes: [...plannedInStack(changes, plan.converted.project.services), ...grants], warnings };
 }

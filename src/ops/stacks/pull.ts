@@ -13,6 +13,7 @@ import { isRolledOut } from '#plan/stacks/deployments.ts';
 import { registryTagOf } from '#plan/databases/kept-image.ts';
 import { selectServices, type StackPart } from './control.ts';
 import type { StackEvent } from './events.ts';
+import { plannedInStack } from './planned.ts';
 import { planPulls } from './pulls.ts';
 import { readStackState } from './record.ts';
 import { readStack } from './records.ts';
@@ -62,7 +63,7 @@ export async function* pullStack(
     otherwise: `To update only other services, name them: photoncloud-ctl stack pull ${stack} SERVICE`,
   });
   const grants = await confirmedGrants(context, changes.map(grantSubject), consent);
-  yield { type: 'planned', changes: changes.map(plannedOf) };
+  yield { type: 'planned', changes: plannedInStack(changes) };
 
   const awaited = new Set(present.flatMap(({ after = [] }) => after));
   const rerun = changes.filter((change) => needsRun(change) && change.verdict !== 'unchanged');

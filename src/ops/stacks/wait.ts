@@ -71,6 +71,7 @@ async function* followDeployment(context: OpContext, [stack = '', number = '']: 
 function progressOfDeployment(status: DeploymentStatus | undefined): Progress {
   const text = describeStatus(status);
   if (status?.state === 'succeeded' || status?.state === 'paused') return { state: 'done', text };
+  if (status?.pulled) return { state: 'waiting', text, share: status.pulled.bytes / status.pulled.total_bytes };
   if (!hasOutcome(status)) return { state: 'waiting', text };
   return { state: 'failed', text, ...(status?.advice !== undefined && { advice: status.advice }) };
 }

@@ -7,6 +7,7 @@ import type { Written } from '#ops/store/written.ts';
 import type { WriteFacts } from './field-ownership.ts';
 import type { Manifest } from './manifest.ts';
 import type { Author } from '#plan/grants/authors.ts';
+import type { ComposeDifference } from '#plan/stacks/compose-differences.ts';
 import { databaseTitleOf, describeDatabases, followsFromDatabases } from '#plan/databases/summary.ts';
 
 /** What a write does to its record. */
@@ -42,6 +43,8 @@ export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'no
   summary?: string[];
   /** The paths of the differences that only follow from `summary`. */
   internal_paths?: string[];
+  /** For a service that is deployed with its stack: its name and its differences in the terms of the compose file. */
+  compose?: { service: string; differences: ComposeDifference[] };
 }
 
 /** Returns a change as the planning of grants reads it. */

@@ -11,6 +11,7 @@ import type {
   ServiceInstance,
   VolumeOrder,
 } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { maxStepMs, statusAfter, type StatusChange } from '#model/stacks/deployments.ts';
@@ -90,8 +91,20 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
 
   context.blocked.push({ key, ...explain('image_pulling', { node, image: pull.image }), retryAt });
   const message = `pulling ${pull.image} on ${node}`.slice(0, 1000);
-  if (message !== status.message)
-    planAction(context, 'deployment_advance', key, message, [replace(entry, { ...status, message })]);
+  const { pulled: _previous, ...kept } = status;
+  const next = { ...kept, message, ...pulledBy(orders) };
+  if (!sameJson(next, status)) planAction(context, 'deployment_advance', key, message, [replace(entry, next)]);
+}
+
+/** Returns the progress of the order that has downloaded most; nothing before its first bytes. */
+function pulledBy(orders: readonly VolumeOrder[]): Pick<DeploymentStatus, 'pulled'> {
+  const reported = orders.flatMap(({ status }) =>
+    status?.total_bytes
+      ? { bytes: Math.min(status.bytes ?? 0, status.total_bytes), total_bytes: status.total_bytes }
+      : [],
+  );
+  const [pulled] = reported.sort((a, b) => b.bytes - a.bytes);
+  return pulled ? { pulled } : {};
 }
 
 /** Returns the orders of a pull on those of its nodes that are alive, and writes the missing ones. */

@@ -131,7 +131,7 @@ test('a changed variable is undone by a rollback', async () => {
   assert.ok(await dialog().getByRole('button', { name: 'Change' }).isDisabled());
   await field('Value').fill('broken');
   await dialog()
-    .locator('div:has(> dt:text-is("environment variable MODE")) del:text-is("demo") + ins:text-is("broken")')
+    .locator('div:has(> dt:text-is("environment.MODE")) del:text-is("demo") + ins:text-is("broken")')
     .waitFor();
   assert.doesNotMatch(await dialog().innerText(), /[0-9a-f]{16}/);
   await checkAccessible(page);
@@ -144,7 +144,7 @@ test('a changed variable is undone by a rollback', async () => {
   await checkAccessible(page);
   await page.getByRole('link', { name: 'Deployments' }).click();
   await page.getByRole('listitem', { name: 'Deployment 2' }).getByRole('button', { name: 'Roll back' }).click();
-  await dialog().getByText('service/shop-web').waitFor();
+  await dialog().getByText('web', { exact: true }).waitFor();
   await checkAccessible(page);
   await confirm('Roll back to this');
   await page.getByText('Rollback to deployment 2').waitFor();
@@ -276,7 +276,7 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   await checkAccessible(page);
   const commit = git.push(url, { 'compose.yaml': compose(1, '    cap_add: [NET_ADMIN]') });
   await button('I have added it: show the services').click();
-  await dialog().getByText('service/blog-web').waitFor();
+  await dialog().getByText('web', { exact: true }).waitFor();
   await dialog().getByRole('button', { name: 'Deploy', exact: true }).click();
   await page.getByRole('link', { name: 'Follow the deployment' }).click();
   const { source, variables } = await stored<Stack>('stack', 'blog');

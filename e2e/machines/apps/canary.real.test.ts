@@ -105,7 +105,7 @@ test('a deployer promotes a canary under load without a failed request, and the 
   t.diagnostic(promoted);
   assert.match(promoted, /2\/2 ready, 2 updated\n$/);
   for (let round = 0; round < 10; round++) assert.equal((await call(ingress(), host, path)).body, 'v2');
-  assert.match(await deploy('v2'), /service\/shop-web unchanged/);
+  assert.match(await deploy('v2'), /= web unchanged/);
   assert.match(await ctl('rollout', 'undo', service, wait), /2\/2 ready, 2 updated\n$/);
   const samples = await load.stop();
   t.diagnostic(`${samples.length} requests`);

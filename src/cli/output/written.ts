@@ -115,15 +115,18 @@ function printChange(terminal: Terminal, change: PlannedChange): void {
   printSubject(terminal, action, recordName(change), [title ?? [], summary, fields].flat());
 }
 
-/** Prints a preview. People see the `shown` changes field by field, then the controller's next actions. */
+/** Prints a preview: the changes field by field, then the controller's next actions; for a stack, only what would block it. */
 export function printPreview(context: Context, preview: Preview): void {
+  const { terminal } = context;
   const { changes } = preview;
-  printNotes(context.terminal, changes);
+  printNotes(terminal, changes);
   printResult(context, preview, () => {
-    if (isOfStack(changes)) printStackChanges(context.terminal, changes, true);
-    else for (const change of changes) printChange(context.terminal, change);
-    printRequests(context.terminal.out, preview.host_access);
-    if (changes.some(({ action }) => action !== 'unchanged')) printActions(context, preview);
+    if (isOfStack(changes)) printStackChanges(terminal, changes, true);
+    else for (const change of changes) printChange(terminal, change);
+    printRequests(terminal.out, preview.host_access);
+    if (changes.every(({ action }) => action === 'unchanged')) return;
+    if (isOfStack(changes)) printObstacles(context, preview);
+    else printActions(context, preview);
   });
 }
 
@@ -145,10 +148,23 @@ function printActions(context: Context, preview: Preview): void {
   if (preview.rollout) terminal.out('  … and the rollout continues as instances become ready\n');
   for (const name of preview.canaries ?? [])
     terminal.out(`  … and ${visible(name)} waits with its canaries for rollout promote\n`);
-  if (preview.blocked.length > 0) terminal.out('\nBlocked:\n');
-  for (const one of preview.blocked)
-    terminal.out(`  ${visible(shortKey(context, one.key))}: ${one.reason}: ${visible(one.message)}\n`);
+  printBlocked(context, preview);
   if (preview.due_anyway > 0) terminal.out(`\nDue even without this change: ${count(preview.due_anyway, 'action')}\n`);
+}
+
+/** Prints what the deployment of a stack would wait for, except for the order in which its services start. */
+function printObstacles(context: Context, preview: Preview): void {
+  for (const name of preview.canaries ?? [])
+    context.terminal.out(`${visible(name)} would wait with its canaries for rollout promote\n`);
+  const usual = ['waiting_for_dependency', 'image_pulling'];
+  printBlocked(context, { blocked: preview.blocked.filter(({ reason }) => !usual.includes(reason)) });
+}
+
+function printBlocked(context: Context, { blocked }: Pick<Preview, 'blocked'>): void {
+  const { terminal } = context;
+  if (blocked.length > 0) terminal.out('\nBlocked:\n');
+  for (const { key, message, reason } of blocked)
+    terminal.out(`  ${visible(shortKey(context, key))}: ${reason}: ${visible(message)}\n`);
 }
 
 function shortKey({ clusterId }: Context, key: string): string {

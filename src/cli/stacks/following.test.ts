@@ -182,7 +182,7 @@ test('stack deploy --from --dry-run shows the services of the latest commit, and
   });
   const before = await context.store.list('');
   assert.equal(await ctl(context, ...from, '--dry-run'), 0);
-  assert.match(context.printed.out, /\+ service\/shop-web/);
+  assert.match(context.printed.out, /\+ web\n/);
   assert.match(context.printed.err, /waits for an operator's approval: shop-agent/);
   assert.deepEqual(await context.store.list(''), before);
 });

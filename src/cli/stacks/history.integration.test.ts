@@ -108,7 +108,7 @@ test('a new password of a database gets a warning with the plan', async (t) => {
   await expect(
     stack(['set-env', 'PASSWORD'], { input: 'new' }),
     0,
-    /shop-db: .*the old password stays valid.* exec shop-db sh -c 'psql /,
+    /db: .*the old password stays valid.* exec shop-db sh -c 'psql /,
   );
 });
 
@@ -167,7 +167,7 @@ test('a failed job has its advice in the status, and a redirect is no address of
 test('a variable of the cluster is deployed at once, survives the next deployment, which says so, and goes with unset-env', async (t) => {
   const { context, deploy, stack } = await stackProject(t);
   await deploy({ ...web(withPassword), '.env': 'PASSWORD=local' });
-  await expect(stack(['set-env', 'PASSWORD'], { input: "swordfish's $1\n" }), 0, /variable PASSWORD changed/);
+  await expect(stack(['set-env', 'PASSWORD'], { input: "swordfish's $1\n" }), 0, /environment\.PASSWORD: changed/);
   assert.match(await deploy(web(withPassword, 2)), /Uses variables that are set in the cluster, .*: PASSWORD\n/);
   await expect(stack(['env']), 0, /^PASSWORD=swordfish's \$1$/m);
   assert.doesNotMatch(JSON.stringify(await context.store.list('')), /swordfish/);
@@ -246,7 +246,7 @@ test('a rollback says that it undoes scale and stop', async (t) => {
   await expect(
     stack(['rollback']),
     0,
-    /(?=[^]*shop-web is stopped, and this deployment starts it again)[^]*\$\.replicas: 3 removed/,
+    /(?=[^]*shop-web is stopped, and this deployment starts it again)[^]*deploy\.replicas: 3 → 1/,
   );
 });
 

@@ -85,7 +85,7 @@ test('a moved tag is deployed; a database and a granted service keep their image
   assert.match(await deploy(mixed(), '--dry-run'), /web changes from sha256:1{12} to sha256:2{12}/);
   assert.deepEqual(running('web', 'db', 'proxy'), ['1', '1', '1']);
   const said = await deploy();
-  assert.match(said, /shop-web: web changes from sha256:1{12} to sha256:2{12}/);
+  assert.match(said, /web: web changes from sha256:1{12} to sha256:2{12}/);
   assert.match(
     said,
     /it is a database; postgres:18 is now sha256:2{12}. To update it: photoncloud-ctl stack pull shop shop-db/,

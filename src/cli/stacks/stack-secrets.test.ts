@@ -92,10 +92,10 @@ test('a dry run and the audit log name each changed variable, and a rollback ret
   const revision = await storeRevision(context);
   const next = withToken('environment: { SAME: a, OTHER: second, new.one: a }');
   const preview = await printedBy(context, () => deploy(context, next, '--dry-run'));
-  assert.deepEqual(preview.match(/variable .*/g), [
-    'variable GONE removed',
-    'variable OTHER changed',
-    'variable "new.one" added',
+  assert.deepEqual(preview.match(/environment.*/g), [
+    'environment.OTHER: changed',
+    'environment.new.one: added',
+    'environment.GONE: removed',
   ]);
   assert.doesNotMatch(preview, /first|second|secret_missing/);
   assert.equal(await storeRevision(context), revision);

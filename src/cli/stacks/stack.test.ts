@@ -93,7 +93,7 @@ async function endRun(context: TestContext, state: 'succeeded' | 'failed'): Prom
 test('deploy writes all records, runs a job until its revision has succeeded, and changes nothing the second time', async () => {
   const context = await cluster();
   assert.equal(await deploy(context, shop, ['--dry-run']), 0);
-  assert.match(context.printed.out, /\+ service\/shop-db\n[^]*The controller would then/);
+  assert.match(context.printed.out, /\+ db\n {4}image: db\n[^]*Blocked:\n.*no_node.*\n$/);
   assert.deepEqual(await names(context), []);
 
   const waiting = deploy(context, shop, ['--wait', '60s']);
@@ -117,11 +117,11 @@ test('deploy writes all records, runs a job until its revision has succeeded, an
   assert.equal(await deploy(context, shop), 0);
   assert.match(
     context.printed.out,
-    /^= service\/shop-web unchanged\n= service\/shop-setup unchanged\n= service\/shop-db unchanged\n$/,
+    /^= web unchanged\n= setup unchanged\n= db unchanged\n$/,
   );
   assert.equal((await list(context, 'job-run', 'shop-setup')).length, 1);
   assert.equal(await deploy(context, shop.replaceAll('web:1', 'web:2')), 0);
-  assert.match(context.printed.out, /~ service\/shop-web\n {4}.*web:1.* → .*web:2/);
+  assert.match(context.printed.out, /~ web\n {4}.*web:1.* → .*web:2/);
   assert.equal((await list(context, 'job-run', 'shop-setup')).length, 2);
 });
 
@@ -217,7 +217,7 @@ test('a volume without a name changes no other service with that image at the ne
   const context = await cluster();
   const yaml = 'services: { db: { image: web, volumes: [/data] }, web: { image: web } }';
   for (const _ of [1, 2]) assert.equal(await deploy(context, yaml), 0);
-  assert.match(context.printed.out, /= service\/shop-web unchanged\n$/);
+  assert.match(context.printed.out, /= web unchanged\n$/);
 });
 
 test('a service that was scaled and scaled back is unchanged, without differences', async () => {
@@ -226,7 +226,7 @@ test('a service that was scaled and scaled back is unchanged, without difference
   await deploy(context, yaml);
   for (const replicas of [2, 1]) await ctl(context, 'scale', `web=${replicas}`);
   await deploy(context, yaml);
-  assert.match(context.printed.out, /= service\/shop-web unchanged\n$/);
+  assert.match(context.printed.out, /= web unchanged\n$/);
 });
 
 test('scale says that new replicas do not share a volume between machines', async () => {

@@ -37,7 +37,7 @@ const labels = new Map([
   ['data_lost', 'Lost data'],
 ]);
 const limit = 1000;
-const live = { watch: ['event', 'stack'] } as const;
+const live = { watch: ['event', 'stack', 'deployment-status'] } as const;
 
 export function EventsPage() {
   return (

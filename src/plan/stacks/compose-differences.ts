@@ -103,6 +103,7 @@ const rules = new Map<string, Rule>([
     kind: notShown,
     protocol: notShown,
     restart: notShown,
+    stopped: notShown,
     promoted: notShown,
     returned_to: notShown,
     databases: notShown,
@@ -123,8 +124,10 @@ export function composeDifferences(before: Service | undefined, after: Service):
   const has = Map.groupBy(settingsOf(after), ({ key }) => key);
   const keys = [...new Set([...has.keys(), ...had.keys()])].filter((key) => !replaced.includes(key));
 
-  if (!before) return keys.flatMap((key) => has.get(key)?.map(asNew) ?? []);
-  return keys.flatMap((key) => compare(key, had.get(key) ?? [], has.get(key) ?? []));
+  if (before) return keys.flatMap((key) => compare(key, had.get(key) ?? [], has.get(key) ?? []));
+
+  const settings = keys.flatMap((key) => has.get(key) ?? []);
+  return settings.filter(({ key, text }) => key !== 'deploy.replicas' || text !== '1').map(asNew);
 }
 
 /** Formats a difference in one line: `image: wordpress:6.5 → wordpress:6.6`. */
@@ -210,12 +213,9 @@ function without(prefix: string, name: string): string {
   return name.startsWith(prefix) ? name.slice(prefix.length) : name;
 }
 
+/** A note says that a tag names another image, so only the id of a built image is compared. */
 function imageOf(service: Service): Setting[] {
-  const { image, pinned_image: pin } = service.run ?? {};
-  const text = imageNameOf(service) ?? '';
-  return [
-    { key: 'image', text, hidden: pin ?? image, words: text === image ? 'is another image now' : 'was built again' },
-  ];
+  return [{ key: 'image', text: imageNameOf(service) ?? '', hidden: service.run?.image, words: 'was built again' }];
 }
 
 function variablesOf(values: Readonly<Record<string, unknown>> = {}): Setting[] {
@@ -259,10 +259,10 @@ function exposedOf({
   return { key: 'expose', text: String(port), hidden: Object.keys(settings).length > 0 ? settings : undefined };
 }
 
-function restartOf({ run }: Service): Setting[] {
+function restartOf({ kind, run }: Service): Setting[] {
   const policy = run?.restart_policy ?? 'always';
   // That is what a file without the key gets.
-  if (policy === 'on-failure') return [];
+  if (policy === 'on-failure' || kind === 'job') return [];
   return [{ key: 'restart', text: policy === 'never' ? 'no' : policy }];
 }
 

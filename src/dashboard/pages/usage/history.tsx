@@ -78,7 +78,7 @@ export default function UsageHistory({ kind, name }: UsageProps) {
   const events = useOperation(
     'listEvents',
     { subject: `${kind}/${name}`, notable: true, limit, ...range },
-    { watch: ['event', 'stack'] },
+    { watch: ['event', 'stack', 'deployment-status'] },
   );
   const marks = (events.data ?? []).flatMap(({ first_at: at, id, mark, message }): Mark[] =>
     markKinds.flatMap((one) =>

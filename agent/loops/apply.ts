@@ -42,6 +42,7 @@ import type { TaskOutputs } from '#agent/jobs/job-output.ts';
 import type { LoopInterfaces } from './interfaces.ts';
 import { refused } from '#agent/core/policy.ts';
 import type { ServiceUsers } from '#agent/processes/service-users.ts';
+import type { Downloads } from '#agent/images/downloads.ts';
 import type { SecretCache } from '#agent/secrets/cache.ts';
 import type { InstanceFiles } from '#agent/secrets/instance-files.ts';
 import { adminSocket, type MeshStore, sidecarProcess } from '#agent/network/sidecars/sidecar.ts';
@@ -66,6 +67,7 @@ export interface ApplyContext {
   cleaner: ImageCleaner;
   databases: DatabaseWatch;
   disks: DiskWatch;
+  downloads: Downloads;
   hooks: Hooks;
   keepalived: Keepalived;
   postStarts: PostStarts;
@@ -163,10 +165,10 @@ function unitHandlers(context: ApplyContext) {
     remove_network: ({ network }) => provided(storeOf(interfaces.engines, 'networks'), 'networks').remove(network),
     ensure_image: async ({ driver, image, instance, service, stack }, signal) => {
       const [store, asked] = [provided(engine(driver).images, 'images'), { image, service, instance_id: instance }];
-      images.set(
-        imageKey(image, stack),
-        await ensureImage(context, store, asked, signal, (id) => cleaner.isOpenTo(stack, id)),
+      const digest = await context.downloads.follow(`${service}/${instance}`, (onProgress) =>
+        ensureImage(context, store, asked, signal, (id) => cleaner.isOpenTo(stack, id), onProgress),
       );
+      images.set(imageKey(image, stack), digest);
     },
     fetch_secrets: async ({ instance, secrets, service }) => {
       const given = await signerOf(interfaces).secrets(service, instance);

@@ -156,6 +156,7 @@ export class SnapshotMaker {
       outputs: this.#context.outputs.kept(),
       postStarts: this.#context.postStarts.results(),
       verifications: this.#context.verifications.states(),
+      downloads: this.#context.downloads.progress(),
       hooks: this.#context.hooks.calls(),
       ...(config.controller && { identity: await this.#context.identity.view(full, check), trust }),
       secrets: { root: interfaces.memory.root, written: await secretFiles.view(full), cached: secretCache.list() },

@@ -15,6 +15,7 @@ import { Verifications } from '#agent/apps/health/verifications.ts';
 import { hasJoined, NodeIdentity } from '#agent/certificates/node-certificate.ts';
 import { Revocations } from '#agent/certificates/revocations.ts';
 import { TrustBundle } from '#agent/certificates/trust-bundle.ts';
+import { Downloads } from '#agent/images/downloads.ts';
 import { ImageCleaner } from '#agent/images/image-cleaner.ts';
 import type { LoopInterfaces } from './interfaces.ts';
 import { Keepalived } from '#agent/ingress/keepalived.ts';
@@ -224,6 +225,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
       onFound: () => mark('images'),
     }),
     disks: new DiskWatch({ ...interfaces, onChange: () => mark('disks') }),
+    downloads: new Downloads({ clock, onChange: mark }),
     filter: new FilterObserver({ interfaces, config, paths, onChange: () => mark('packet-filter') }),
     localTargets: new LocalTargets({ ...common, onChange: () => mark('packet-filter') }),
     localCalls: new LocalCalls(interfaces),

@@ -1,4 +1,5 @@
 // Reasons that are about images, their registries, and services that follow a tag.
+import { bytesText } from '#model/core/bytes.ts';
 import { failure } from '#model/core/failures.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 
@@ -27,6 +28,12 @@ export const imageReasons = {
     { problem: 'text', advice: 'text?', version: 'text?' },
     ({ problem }) => problem,
     'see the logins: photoncloud-ctl registry list',
+  ),
+  image_downloading: row(
+    { node: 'text', bytes: 'number', total_bytes: 'number' },
+    ({ bytes, node, total_bytes: total }) => `${node} pulls the image: ${bytesText(bytes)} of ${bytesText(total)}`,
+    'nothing: the instance starts when the node has the image',
+    'notice',
   ),
   // Pulls before an instance stops.
   image_pulling: row(

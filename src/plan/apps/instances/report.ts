@@ -193,6 +193,8 @@ function whyNotRunning(
     const failure = startFailure(snapshot, work);
     return failure ? reasonFields(failure) : reasonFieldsOf(record);
   }
+  const download = snapshot.downloads?.get(work.name);
+  if (download) return reasonFields(reasonOf('image_downloading', { node: snapshot.nodeId, ...download }));
   const found = plan.blocked.find((blocked) => blocked.key === key);
   if (!found) return undefined;
   if (found.reason === 'secret_pending' && found.details?.['problem'] === undefined) return undefined;

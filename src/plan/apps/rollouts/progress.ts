@@ -129,7 +129,14 @@ export function progressOf(target: Target, observed: Observed): Progress {
   const isDue = isStopping || behind.length > 0 || status.conditions.some(({ type }) => type === 'subset_empty');
   if (complete && !isDue && rollout?.state !== 'progressing') return { state: 'done', text: counts };
   const secrets = complete && behind.length > 0 ? `, ${behind.length} with a previous version of a secret` : '';
-  return { state: 'waiting', text: `${counts}${secrets}${why ? `: ${why}` : ''}`, ...advice };
+  return { state: 'waiting', text: `${counts}${secrets}${why ? `: ${why}` : ''}`, ...advice, ...shareOf(found) };
+}
+
+/** Returns the progress bar of an obstacle that is the pull of an image. */
+function shareOf(obstacle: Obstacle | undefined): Pick<Progress, 'share'> {
+  if (obstacle?.reason !== 'image_downloading') return {};
+  const share = Number(obstacle.details?.['bytes']) / Number(obstacle.details?.['total_bytes']);
+  return share >= 0 && share <= 1 ? { share } : {};
 }
 
 /**

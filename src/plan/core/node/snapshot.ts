@@ -469,6 +469,8 @@ export interface NodeSnapshot {
   postStarts?: ReadonlyMap<string, PostStartResult>;
   /** By instance. */
   verifications?: ReadonlyMap<string, VerifyState>;
+  /** By instance: the progress of a long pull of its image. */
+  downloads?: ReadonlyMap<string, { bytes: number; total_bytes: number }>;
   /** The node's own certificate; absent if no controller is configured. */
   identity?: IdentityView;
   trust?: TrustView;

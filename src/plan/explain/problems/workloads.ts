@@ -211,6 +211,7 @@ const startSteps: ReadonlySet<string> = new Set<ReasonCode>([
 ]);
 /** Each start waits for these, whatever their details say. */
 const startWaits: ReadonlySet<string> = new Set<ReasonCode>([
+  'image_downloading',
   'join_waits',
   'probe_failed',
   'sidecar_pending',

@@ -4,7 +4,15 @@ import type { ServiceInstance } from '#model/core/generated.ts';
 type Instance = Pick<ServiceInstance, 'desired' | 'reason_code' | 'restarts' | 'state'>;
 
 /** The reasons of a start that goes well. Any other one is a failure, such as a missing image. */
-const reasonsOfStart = [undefined, 'starting', 'probe_failed', 'post_start', 'sidecar_pending', 'verify_pending'];
+const reasonsOfStart = [
+  undefined,
+  'starting',
+  'image_downloading',
+  'probe_failed',
+  'post_start',
+  'sidecar_pending',
+  'verify_pending',
+];
 
 /** Checks whether an instance makes way for its successor, or starts without having crashed or failed. */
 export function isInReplacement({ desired = 'running', reason_code: code, restarts = 0, state }: Instance): boolean {

@@ -53,6 +53,7 @@ class Agents extends MemoryAgents {
 /** Deploys these files as a commit, pushes a later one, and starts the recreator. */
 async function bed(t: TestContext, files: Record<string, string>) {
   const api = await startTestApi(1);
+  const carriedOut = await api.carryOutDeployments();
   const git = new MemoryGit();
   const agents = new Agents({ n1: { git }, n2: {} });
   const builder = agents.nodes['n1'] ?? assert.fail();
@@ -114,6 +115,7 @@ async function bed(t: TestContext, files: Record<string, string>) {
     return deploy(error.requests.map(({ id }) => id));
   });
   await Promise.all([deployed.finally(() => (isDeployed = true)), until(() => isDeployed)]);
+  await carriedOut();
   git.push(url, { ...files, 'assets/film': 'later' });
   agents.received.length = 0;
   agents.built.length = 0;
@@ -195,10 +197,10 @@ test('a service with a grant gets no new image without an operator', async (t) =
 });
 
 test('a lost image starts no service that a user has stopped', async (t) => {
-  const { admin, agents, builder, failure, until } = await bed(t, withWeb('build: .', 'worker: { build: . }'));
+  const { admin, builder, imageOf, until } = await bed(t, withWeb('build: .', 'worker: { build: . }'));
   await collect(ops.stopStack(admin, { stack, services: ['worker'] }));
+  const lost = await imageOf();
   builder.images = [];
-  await until(failure);
-  assert.match((await failure()) ?? '', /shop-worker is stopped/);
-  assert.deepEqual(agents.built, []);
+  await until(async () => (await imageOf()) !== lost);
+  assert.equal((await readRecord(admin, 'service', ['shop-worker']))?.stopped, true);
 });

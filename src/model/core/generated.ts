@@ -7671,7 +7671,7 @@ export interface Service {
      */
     deadline_s?: number;
     /**
-     * Whether the service rolls back to the previous revision when the deadline passes.
+     * Whether the service rolls back to the previous revision when the deadline passes. Without this field, it does so only in a failed deployment of a stack; `false` turns that off too.
      */
     auto_rollback?: boolean;
     /**

@@ -78,8 +78,8 @@ export function planEvent(
   // Only the moment of the failure shows it: the record of the stack does not.
   if (node === undefined && last?.value.reason === 'deployment_failed') return undefined;
   const isKnown = last?.total === total && last.stamp === stamp;
-  // The outcome of a deployment changes its reason, but not its key or its time.
-  if ((isKnown && last.value.reason === reason) || lastMs < nowMs - keptMs) return undefined;
+  // The outcome of a deployment changes its message, but not its key or its time.
+  if ((isKnown && last.value.message === event.message) || lastMs < nowMs - keptMs) return undefined;
   const isContinued = last?.began === began && total > last.total;
   const isMerged = last !== undefined && !isKnown && lastMs >= last.last_ms && lastMs - last.first_ms < repeatMs;
   const firstMs = isMerged ? last.first_ms : isContinued ? lastMs : Math.min(beganMs, lastMs);

@@ -136,7 +136,7 @@ test('recent changes show a whole crash loop, a reboot, and a deployment that di
   for (const hasText of [
     /^Crash docs 214 times since .*: the app exited with code 3/,
     'Reboot Node n1 the machine has rebooted unexpectedly',
-    'Failed deployment wiki deployment 2 by bob (edit of a file) failed: wiki-web has crashed',
+    'Failed deployment wiki deployment 2 by bob (edit of a file) failed after 0s: wiki-web has crashed',
   ])
     await region('Recent changes').getByRole('listitem').filter({ hasText }).waitFor();
 });

@@ -231,7 +231,9 @@ test('a deployment is listed once, with its latest outcome and its duration', as
   assert.deepEqual(await listed(), ['deployment 1: deployment 4 by anna@ops-1 (files) succeeded in 12s']);
 
   await run(() => putDeployment(context, began, { state: 'rolled_back', failure: { message: 'it crashes' } }));
-  assert.deepEqual(await listed(), ['failed_deployment 1: deployment 4 by anna@ops-1 (files) failed: it crashes']);
+  assert.deepEqual(await listed(), [
+    'failed_deployment 1: deployment 4 by anna@ops-1 (files) failed after 12s: it crashes',
+  ]);
 });
 
 test('a reboot is notable once for the cluster, and for each stack on the machine, but not if another node reports it', async (t) => {

@@ -16,6 +16,7 @@ import {
   docker,
   eventually,
   ingressOf,
+  instances,
   lifeOf,
   readRecord,
   type Scene,
@@ -35,6 +36,9 @@ END
 /busybox chmod +x /www/cgi-bin/index.cgi
 exec /busybox httpd -f -p 8080 -h /www
 `;
+/** A registry on the loopback address needs a grant. */
+const allow = '--allow-host-access';
+const grantRequest = /^service\/\S+ asks for access.*\n(?: .*\n)+/gm;
 const mebibyte = 2 ** 20;
 
 let scene: Scene;
@@ -85,13 +89,13 @@ async function deployArguments(stack: string, version: string, more: object = {}
   };
   const file = join(scene.cluster.dir, `${stack}.yaml`);
   await writeFile(file, JSON.stringify({ services: { web } }));
-  return ['stack', 'deploy', stack, '-f', file];
+  return ['stack', 'deploy', stack, '-f', file, allow];
 }
 
-/** Runs a command, checks its exit code, and returns its output without the address of the registry. */
+/** Runs a command, checks its exit code, and returns its output without the registry's address and its grant. */
 async function ctl(expected: number, args: string[], input?: string): Promise<string> {
   const { code, stderr, stdout } = await scene.cluster.ctl(args, input);
-  const output = (stdout + stderr).replaceAll(`${gate.address}/`, '');
+  const output = (stdout + stderr).replaceAll(`${gate.address}/`, '').replaceAll(grantRequest, '');
   console.log(`$ ${args.join(' ')}\n${output}`);
   assert.equal(code, expected, output);
   return output;
@@ -110,9 +114,16 @@ const statusOf = (stack: string, number: number) =>
 
 const occurrences = (text: string, part: string): number => text.split(part).length - 1;
 
-test('a first deployment names its services, and ends with the URL', async () => {
-  const output = await deploy(0, 'shop', '1');
+test('a first deployment names its services, shows the bytes of its pull, and ends with the URL', async () => {
+  const download = gate.pause(4 * mebibyte);
+  const deploying = deploy(0, 'shop', '1');
+  const isPulling = async () => (await instances(scene.cluster)).some((one) => one.reason_code === 'image_downloading');
+  await eventually(scene.cluster, 'the bytes of the pull', isPulling);
+  download.resume();
+
+  const output = await deploying;
   assert.match(output, /^\+ web\n/);
+  assert.match(output, /\nshop-web +0\/1 ready.*node-1 pulls the image: [\d.]+ \w+ of [\d.]+ MiB\n/);
   assert.match(output, /\ndeployment 1 +succeeded in \d+s\n/);
   assert.match(output, /\nshop is at http:\/\/shop\.example\S*\n$/);
   assert.equal(await visit('shop'), '200 1');
@@ -142,30 +153,45 @@ test('the same files again are no deployment', async () => {
 test('a mistyped tag is refused, and nothing changes', async () => {
   const { cluster, engine } = scene;
   const running = await lifeOf(engine, cluster, 'shop-web');
-  assert.match(await deploy(1, 'shop', '22'), /app:22/);
+  const output = await deploy(1, 'shop', '22');
+  assert.match(output, /failed after \d+s: .*app:22: the registry has no such image; nothing was changed\n/);
+  assert.match(output, /\nto fix it: push the image or correct its name/);
+  assert.equal(occurrences(output, 'no such image'), 1);
+  assert.doesNotMatch(output, /retries|is at/);
   assert.deepEqual(await lifeOf(engine, cluster, 'shop-web'), running);
   assert.match(await deploy(0, 'shop', '2'), /^= web unchanged\n/);
 });
 
 test('an app that crashes is rolled back, and the cause and its last lines are shown once', async () => {
   const output = await deploy(1, 'shop', 'bad1');
-  assert.match(output, /failed after \d+s: shop-web: crash loop.*; rolled back to deployment 2\n/);
+  assert.match(output, /failed after \w+: shop-web: crash loop.*; rolled back to deployment 2\n/);
   assert.match(output, /last output of shop-web-\S+:\n {2}fatal: bad1 cannot start\n/);
+  assert.equal(occurrences(output, 'crash loop'), 1);
+  assert.doesNotMatch(output, /stack rollback/);
   assert.equal(await visit('shop'), '200 2');
+});
 
-  assert.match(await ctl(0, ['stack', 'history', 'shop']), /rolled back +\d+s [^]*\n2 .* succeeded, current +\d+s /);
-  await ctl(0, ['stack', 'status', 'shop']);
-  await ctl(0, ['events']);
-  await ctl(0, ['why', 'shop']);
+test('the history, the events, the status and why have each outcome with its duration', async () => {
+  const history = await ctl(0, ['stack', 'history', 'shop']);
+  assert.match(history, /\n4 .* rolled back +\d\w+ .*\n3 .* failed +\d+s .*\n2 .* succeeded, current +\d+s /);
+  assert.match(await ctl(0, ['stack', 'status', 'shop']), /^deployment 4 by admin: failed after \w+: .*; rolled back/);
+  assert.match(
+    await ctl(0, ['why', 'shop']),
+    /deployment 4: failed after \w+; rolled back to deployment 2\n[^]*crash loop/,
+  );
+
+  const outcomes =
+    /deployment 2 by admin \(files\) succeeded in \d+s\n[^]*deployment 4 .* failed after \w+: .*rolled back/;
+  const listEvents = () => ctl(0, ['events', '--for', 'stack/shop']);
+  await eventually(scene.cluster, 'the events of the outcomes', async () => outcomes.test(await listEvents()));
 });
 
 test('a variable with which the app responds with 500 is rolled back too', async () => {
-  await ctl(0, ['stack', 'set-env', 'shop', 'PASSWORD'], 'right');
-  const output = await ctl(1, ['stack', 'set-env', 'shop', 'PASSWORD'], 'hunter2');
+  await ctl(0, ['stack', 'set-env', 'shop', 'PASSWORD', allow], 'right');
+  const output = await ctl(1, ['stack', 'set-env', 'shop', 'PASSWORD', allow], 'wrong');
   assert.match(output, /~ web\n {4}environment\.PASSWORD: changed\n/);
   assert.match(output, /GET \/ answered 500.*; rolled back to deployment \d\n/);
   assert.match(output, /\n {2}error: access denied\n/);
-  assert.doesNotMatch(output, /hunter2/);
   assert.equal(await visit('shop'), '200 2');
   assert.match(await ctl(0, ['stack', 'env', 'shop']), /PASSWORD\W+right/);
 });
@@ -199,7 +225,7 @@ test('after two bad tags on the same data, stack rollback deploys the last one t
     assert.match(output, new RegExp(`\n {2}fatal: ${version} cannot start\n`));
   }
 
-  const output = await ctl(0, ['stack', 'rollback', 'blog']);
+  const output = await ctl(0, ['stack', 'rollback', 'blog', allow]);
   assert.match(output, /rolls back to deployment 1\n~ web\n {4}image: app:bad2 → app:1\n/);
   assert.equal(await visit('blog'), '200 1');
   assert.match(

@@ -49,7 +49,8 @@ export async function deploy(
   if (ended !== exitCodes.done && ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
   // The stack may have been deleted meanwhile, and the wait has already explained the failure.
   const states = await follow(context.ops.stackStatus({ stack }), () => undefined).catch(() => []);
-  printPublished(shown.terminal, states);
+  // If all are ready after a failure, the stack is as before.
+  if (ended === exitCodes.done || states.some(({ state }) => state !== 'ready')) printPublished(shown.terminal, states);
   if (ended !== exitCodes.done) return ended;
   printUnproven(shown.terminal, states);
   printUrls(shown.terminal, stack, await context.ops.stackUrls({ stack }));

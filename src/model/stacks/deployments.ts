@@ -81,9 +81,15 @@ export function stateName(status: DeploymentStatus | undefined): string {
 export function describeStatus(status: DeploymentStatus | undefined): string {
   if (!status) return 'waiting for a controller';
 
-  const { failure, message, pulled, state } = status;
-  const took = state === 'succeeded' ? ` in ${age(durationOf(status) ?? 0)}` : '';
-  const summary = failure ? `failed: ${failure.message}` : state.replace('_', ' ') + took;
+  const { failure, message, pulled } = status;
+  const summary = failure ? `${describeState(status)}: ${failure.message}` : describeState(status);
   const progress = pulled ? `: ${bytesText(pulled.bytes)} of ${bytesText(pulled.total_bytes)}` : '';
   return message === undefined ? summary : `${summary}; ${message}${progress}`;
+}
+
+/** Returns the state of a deployment, with the duration of a success or a failure: `failed after 40s`. */
+export function describeState(status: DeploymentStatus): string {
+  const durationMs = durationOf(status);
+  if (status.failure) return durationMs === undefined ? 'failed' : `failed after ${age(durationMs)}`;
+  return status.state === 'succeeded' ? `succeeded in ${age(durationMs ?? 0)}` : status.state.replace('_', ' ');
 }

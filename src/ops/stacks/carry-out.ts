@@ -2,6 +2,7 @@
 // Guarantees: a step can be repeated at any point, and ends with one write of the status. It writes records only with
 // the roles of the deployment's author, and only while no later step has begun.
 import { updateSettingsOf } from '#model/apps/defaults.ts';
+import { rollbackAdvice } from '#model/core/commands.ts';
 import { age } from '#model/core/duration.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts';
@@ -214,9 +215,12 @@ async function observe(work: Work, leaving: readonly string[]): Promise<StatusCh
 
   const { advice, ...cause } = failure;
   const decision = await readRollback(work);
-  const failed = { failure: cause, ...(advice !== undefined && { advice }) };
-  if ('blockedBy' in decision) return { ...failed, ...staysFailed(deployment, decision) };
-  return { ...failed, state: 'rolling_back', message: 'rolling back' };
+  if ('blockedBy' in decision)
+    return { failure: cause, ...(advice !== undefined && { advice }), ...staysFailed(deployment, decision) };
+
+  // The user need not roll back any more.
+  const remaining = advice?.replace(rollbackAdvice(deployment.stack), 'deploy a fix');
+  return { state: 'rolling_back', message: 'rolling back', failure: cause, ...(remaining && { advice: remaining }) };
 }
 
 async function awaitServices({ context, deployment, status }: Work, services: string[], leaving: readonly string[]) {

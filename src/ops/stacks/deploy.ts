@@ -5,7 +5,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { type ImagesContext, sendBuiltImages } from '#ops/images/push.ts';
-import { type Change, grantSubject, isService, plannedOf } from '#ops/write/change.ts';
+import { type Change, grantSubject, isService } from '#ops/write/change.ts';
 import { type Preview, previewChanges } from '#ops/write/preview.ts';
 import { withValues } from '#ops/secrets/changed-values.ts';
 import { confirmedGrants, type GrantChange, type GrantOptions } from '#ops/write/grants.ts';

@@ -1,6 +1,6 @@
 // Updates the images of a stack, in a deployment that starts from the services as they run.
 import { PhotonError } from '#model/core/errors.ts';
-import { grantSubject, plannedOf } from '#ops/write/change.ts';
+import { grantSubject } from '#ops/write/change.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import { planChanges } from '#ops/write/write.ts';
 import { confirmedGrants } from '#ops/write/grants.ts';

@@ -59,7 +59,7 @@ async function* followDeployment(context: OpContext, [stack = '', number = '']: 
   let result = yield* waitRows(context, { rows: [{ ...own, evaluate: untilWritten }], watched }, timeoutMs);
   if (result.outcome === 'done') {
     const services = await stackRows(context, { stack });
-    const rows = [own, ...services.rows.map((row) => besideDeployment(row, () => status))];
+    const rows = [own, ...services.rows.map((row) => besideDeployment(clusterId, row, () => status))];
     const remainingMs = Math.max(1, untilMs - clock.monotonic());
     result = yield* waitRows(context, { rows, watched: [...watched, ...services.watched] }, remainingMs);
   }
@@ -71,27 +71,36 @@ async function* followDeployment(context: OpContext, [stack = '', number = '']: 
 function progressOfDeployment(status: DeploymentStatus | undefined): Progress {
   const text = describeStatus(status);
   if (status?.state === 'succeeded' || status?.state === 'paused') return { state: 'done', text };
+  // The outcome has the cause.
+  if (status?.failure && !hasOutcome(status))
+    return { state: 'waiting', text: status.message === undefined ? 'failed' : `failed; ${status.message}` };
   if (status?.pulled) return { state: 'waiting', text, share: status.pulled.bytes / status.pulled.total_bytes };
   if (!hasOutcome(status)) return { state: 'waiting', text };
   return { state: 'failed', text, ...(status?.advice !== undefined && { advice: status.advice }) };
 }
 
 /** Returns the row of a service that leaves the verdict to its deployment, unless that has succeeded. */
-function besideDeployment(row: Row, statusOf: () => DeploymentStatus | undefined): Row {
-  let shown = 'waiting';
+function besideDeployment(clusterId: string, row: Row, statusOf: () => DeploymentStatus | undefined): Row {
+  let shown: Progress = { state: 'waiting', text: 'waiting' };
   const evaluate = (mirror: Mirror): Progress => {
     const status = statusOf();
+    const isRestored = status?.state === 'rolled_back' && status.services?.includes(row.name);
+    if (isRestored) return restoredProgress(clusterId, mirror, row.name);
     // A rollback replaces the change that the row waits for.
-    if (status?.failure) return { state: 'waiting', text: shown };
+    if (status?.failure) return shown;
 
     const progress = row.evaluate(mirror);
     if (status?.state === 'succeeded') return progress;
     if (status?.state === 'paused') return { ...progress, state: 'done' };
-    if (progress.state === 'failed') return { state: 'waiting', text: shown };
-    shown = progress.text;
-    return progress;
+    if (progress.state !== 'failed') shown = progress;
+    return shown;
   };
   return { ...row, evaluate };
+}
+
+function restoredProgress(clusterId: string, mirror: Mirror, service: string): Progress {
+  const { desired = 0, ready = 0 } = mirroredEntry(clusterId, mirror, 'service-status', service)?.record ?? {};
+  return { state: ready >= desired ? 'done' : 'waiting', text: `${ready}/${desired} ready, rolled back` };
 }
 
 /** Selects services of a stack. `leaving`: these are deleted afterwards, and until then may have the others' routes. */

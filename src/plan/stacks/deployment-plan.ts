@@ -4,6 +4,7 @@
 import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { listed } from '#model/core/phrases.ts';
 import { isOfDatabase, serverOf } from '#plan/databases/records.ts';
@@ -103,7 +104,7 @@ export function planDeployment(request: DeploymentRequest, facts: DeploymentFact
     effects: {
       openHosts: openOverrideWarnings(overrides, conversion.services).map(warning),
       leftovers: describeLeftovers(deleted, orphans),
-      published: describePorts(services),
+      published: describePorts(changes),
     },
   };
 }
@@ -242,8 +243,11 @@ function describeLeftovers({ dropped, replaced }: DeploymentPlan['deleted'], orp
   ];
 }
 
-function describePorts(services: readonly Service[]): Message[] {
-  return services.flatMap(({ name, run }) =>
-    run?.publish ? note(`${name} publishes ${describePublished(run).join(', ')}`) : [],
+/** Names the published ports of the services that get other ones. */
+function describePorts(changes: readonly { base: Service | undefined; record: Service }[]): Message[] {
+  return changes.flatMap(({ base, record: { name, run } }) =>
+    run?.publish && !sameJson(run.publish, base?.run?.publish)
+      ? note(`${name} publishes ${describePublished(run).join(', ')}`)
+      : [],
   );
 }

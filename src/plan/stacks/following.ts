@@ -100,7 +100,7 @@ export function withOutcome(status: StackStatus, history: readonly KeptDeploymen
 
   const { message: _message, retry: _retry, ...kept } = attempt;
   const message = describeStatus(deciding.status)
-    .replace(/^failed: /, '')
+    .replace(/^failed after [^:]+: /, '')
     .slice(0, longestMessage)
     .toWellFormed();
   return { ...status, attempt: { ...kept, state, since: timestamp(nowMs), ...(state === 'failed' && { message }) } };

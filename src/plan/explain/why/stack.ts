@@ -1,6 +1,7 @@
 // Explains a stack: its current deployment, how the latest one has ended, and what blocks its services.
+import type { DeploymentStatus } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
-import { describeStatus, hasOutcome, withStatuses } from '#model/stacks/deployments.ts';
+import { describeState, describeStatus, hasOutcome, withStatuses } from '#model/stacks/deployments.ts';
 import { describeOrigin } from '#model/stacks/origin.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import type { Explanation, WhyInput } from './parts.ts';
@@ -30,7 +31,7 @@ export function explainStack(input: WhyInput, stack: string): Explanation | unde
     const status = statuses.get(name)?.record;
     return kind === 'job' ? [] : `${name}: ${status?.ready ?? 0}/${status?.desired ?? 0} ready`;
   });
-  if (latest) actual.unshift(`deployment ${latest.number}: ${describeStatus(latest.status)}`);
+  if (latest) actual.unshift(`deployment ${latest.number}: ${withoutCause(latest.status)}`);
 
   const troubled = own.filter(({ name }) => {
     const status = statuses.get(name)?.record;
@@ -51,7 +52,13 @@ export function explainStack(input: WhyInput, stack: string): Explanation | unde
     });
 
   const isOpen = latest !== undefined && !hasOutcome(latest.status);
-  const idle = blocked.length === 0 ? 'nothing to do, as it matches the desired state' : 'see its services';
+  const settled = failure ? 'nothing, until the next deployment' : 'nothing to do, as it matches the desired state';
+  const idle = explanations.some((explanation) => explanation.blocked.length > 0) ? 'see its services' : settled;
   const next = [{ action: isOpen ? `the controller continues deployment ${latest.number}` : idle, when: 'now' }];
   return { kind: 'stack', id: stack, desired: [desired], actual, blocked, next, history: [] };
+}
+
+/** The cause of a failure is listed among the obstacles. */
+function withoutCause(status: DeploymentStatus | undefined): string {
+  return status?.failure ? [describeState(status), status.message].filter(Boolean).join('; ') : describeStatus(status);
 }

@@ -114,8 +114,9 @@ const statusOf = (stack: string, number: number) =>
 
 const occurrences = (text: string, part: string): number => text.split(part).length - 1;
 
-test('a first deployment names its services, shows the bytes of its pull, and ends with the URL', async () => {
+test('a first deployment names its services, shows the bytes of its pull, and ends with the URL', async (t) => {
   const download = gate.pause(4 * mebibyte);
+  t.after(download.resume);
   const deploying = deploy(0, 'shop', '1');
   const isPulling = async () => (await instances(scene.cluster)).some((one) => one.reason_code === 'image_downloading');
   await eventually(scene.cluster, 'the bytes of the pull', isPulling);
@@ -129,8 +130,9 @@ test('a first deployment names its services, shows the bytes of its pull, and en
   assert.equal(await visit('shop'), '200 1');
 });
 
-test('an update shows its difference and the bytes of its pull, while the old version serves', async () => {
+test('an update shows its difference and the bytes of its pull, while the old version serves', async (t) => {
   const download = gate.pause(4 * mebibyte);
+  t.after(download.resume);
   const deploying = deploy(0, 'shop', '2');
   await eventually(scene.cluster, 'the bytes of the pull', async () => (await statusOf('shop', 2))?.pulled);
   assert.match(await ctl(0, ['stack', 'status', 'shop']), /pulling app:2 on node-1: [\d.]+ \w+ of 8\.0 MiB/);
@@ -155,7 +157,7 @@ test('a mistyped tag is refused, and nothing changes', async () => {
   const running = await lifeOf(engine, cluster, 'shop-web');
   const output = await deploy(1, 'shop', '22');
   assert.match(output, /failed after \d+s: .*app:22: the registry has no such image; nothing was changed\n/);
-  assert.match(output, /\nto fix it: push the image or correct its name/);
+  assert.match(output, /\nto fix it: check the name and the tag of the image/);
   assert.equal(occurrences(output, 'no such image'), 1);
   assert.doesNotMatch(output, /retries|is at/);
   assert.deepEqual(await lifeOf(engine, cluster, 'shop-web'), running);
@@ -196,9 +198,10 @@ test('a variable with which the app responds with 500 is rolled back too', async
   assert.match(await ctl(0, ['stack', 'env', 'shop']), /PASSWORD\W+right/);
 });
 
-test('a deployment is completed even if its command is killed when it is stored', async () => {
+test('a deployment is completed even if its command is killed when it is stored', async (t) => {
   const { cluster } = scene;
   const download = gate.pause();
+  t.after(download.resume);
   const args = [join(import.meta.dirname, '../../../src/cli/main.ts'), ...(await deployArguments('shop', '3'))];
   const command = spawn(process.execPath, args, { env: { ...process.env, ...ctlEnvironment(cluster.dir) } });
   let printed = '';

@@ -106,7 +106,7 @@ test('a dry run and the audit log name each changed variable, and a rollback ret
   assert.equal(await variables(context), '# shop-web\nGONE=a\nOTHER=first\nSAME=a\n');
   assert.match(
     await printedBy(context, () => deploy(context, web('init: true'))),
-    /removed, with the variables GONE, OTHER, SAME/,
+    /environment\.GONE: removed\n.*OTHER: removed\n.*SAME: removed\n/,
   );
 });
 

@@ -84,8 +84,11 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
   const node = orders.map(({ node_id: id }) => id).join(', ');
   const retryAt = (parseTimestamp(status.since) ?? 0) + maxStepMs;
   if (failed || nowMs >= retryAt) {
-    const reported = failed ? orders[0]?.status?.problem : undefined;
-    const { advice, cause } = splitProblem(reported ?? `the pull of ${pull.image} took ${age(maxStepMs)}`);
+    // The agent's own advice promises retries, which end with the order.
+    const { cause: reported, problem } = orders[0]?.status ?? {};
+    const cause = failed ? (reported ?? problem) : `the pull of ${pull.image} took ${age(maxStepMs)}`;
+    const advice =
+      'check the name and the tag of the image, and that the node reaches its registry; then deploy again. To add a login: photoncloud-ctl registry login';
     return advance({ state: 'rolling_back', failure: { message: `${pull.service} on ${node}: ${cause}` }, advice });
   }
 
@@ -94,15 +97,6 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
   const { pulled: _previous, ...kept } = status;
   const next = { ...kept, message, ...pulledBy(orders) };
   if (!sameJson(next, status)) planAction(context, 'deployment_advance', key, message, [replace(entry, next)]);
-}
-
-/** Separates the first sentence of an agent's problem from its advice. The order ends, so no agent retries. */
-function splitProblem(problem: string): { cause: string; advice: string } {
-  const [, cause = problem, next] = /^(.*?)\. ([A-Z].*)$/s.exec(problem) ?? [];
-  if (next === undefined) return { cause, advice: 'check the image and its registry, then deploy again' };
-
-  const advice = next.replace(/[,;.] the agent retries the pull/i, ', then deploy again');
-  return { cause, advice: advice.replace(/^./, (first) => first.toLowerCase()) };
 }
 
 /** Returns the progress of the order that has downloaded most; nothing before its first bytes. */

@@ -58,6 +58,9 @@ function pullsOf(service: Service, { instances, nodes, services }: PullFacts): D
   return digest === undefined && eligible.length > 0 ? [{ ...image, nodes: eligible }] : [];
 }
 
+/** How long the pull of an image that a pipeline may still be pushing is retried. */
+const awaitedImageMs = 600_000;
+
 /** Orders the pulls of each deployment that prepares, and ends that state when they have ended. */
 export function prepareDeployments(context: PlanContext): void {
   const preparing = entriesOf(context.snapshot.tables.deploymentStatuses).filter(
@@ -81,19 +84,19 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
 
   const failed = open.find(({ orders }) => orders.every((order) => order.status?.problem !== undefined));
   const { orders, pull } = failed ?? first;
+  // The agent's own advice promises retries, which end with the order.
+  const problem = failed && (orders[0]?.status?.cause ?? orders[0]?.status?.problem);
   const node = orders.map(({ node_id: id }) => id).join(', ');
-  const retryAt = (parseTimestamp(status.since) ?? 0) + maxStepMs;
-  if (failed || nowMs >= retryAt) {
-    // The agent's own advice promises retries, which end with the order.
-    const { cause: reported, problem } = orders[0]?.status ?? {};
-    const cause = failed ? (reported ?? problem) : `the pull of ${pull.image} took ${age(maxStepMs)}`;
+  const retryAt = (parseTimestamp(status.since) ?? 0) + (failed ? awaitedImageMs : maxStepMs);
+  if ((failed && !pull.is_awaited) || nowMs >= retryAt) {
+    const cause = problem ?? `the pull of ${pull.image} took ${age(maxStepMs)}`;
     const advice =
       'check the name and the tag of the image, and that the node reaches its registry; then deploy again. To add a login: photoncloud-ctl registry login';
     return advance({ state: 'rolling_back', failure: { message: `${pull.service} on ${node}: ${cause}` }, advice });
   }
 
   context.blocked.push({ key, ...explain('image_pulling', { node, image: pull.image }), retryAt });
-  const message = `pulling ${pull.image} on ${node}`.slice(0, 1000);
+  const message = `pulling ${pull.image} on ${node}${failed ? `; retrying: ${problem}` : ''}`.slice(0, 1000);
   const { pulled: _previous, ...kept } = status;
   const next = { ...kept, message, ...pulledBy(orders) };
   if (!sameJson(next, status)) planAction(context, 'deployment_advance', key, message, [replace(entry, next)]);

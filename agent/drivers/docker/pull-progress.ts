@@ -36,7 +36,8 @@ export async function readProgress(
     rest = lines.pop() ?? '';
     for (const line of lines) take(line);
 
-    const sumOf = (field: keyof PullProgress): number => [...layers.values()].reduce((sum, layer) => sum + layer[field], 0);
+    const sumOf = (field: keyof PullProgress): number =>
+      [...layers.values()].reduce((sum, layer) => sum + layer[field], 0);
     onProgress({ bytes: sumOf('bytes'), total_bytes: sumOf('total_bytes') });
   }
   take(rest);

@@ -113,7 +113,8 @@ export class SimulatedDocker {
       alive: () =>
         Promise.resolve(new Set(this.#list(identity).flatMap(({ id, state }) => (state === 'running' ? id : [])))),
       images: {
-        ensure: (image, signal, askLogin, mayUse) => pass('ensureImage', () => this.#ensureImage(image, signal, askLogin, mayUse)),
+        ensure: (image, signal, askLogin, mayUse) =>
+          pass('ensureImage', () => this.#ensureImage(image, signal, askLogin, mayUse)),
         list: () => pass('images.list', () => this.#listImages(clusterId)),
         remove: (names) => pass('images.remove', () => this.#removeImage(names)),
       },

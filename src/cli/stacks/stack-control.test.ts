@@ -92,10 +92,7 @@ test('rollback undoes only the last deployment that updated a service, and only 
   await deploy(context, { db: 2, web: 2 });
   await deploy(context, { db: 2, web: 2 });
   await ctl(context, 'stack', 'restart', 'shop');
-  for (const text of [
-    /rolls back to deployment 2\n[^]*image: web:2 → web:1\n/,
-    /rolls back to deployment 2 again/,
-  ]) {
+  for (const text of [/rolls back to deployment 2\n[^]*image: web:2 → web:1\n/, /rolls back to deployment 2 again/]) {
     await ctl(context, 'stack', 'rollback', 'shop');
     assert.match(context.printed.out, text);
     assert.deepEqual(await both(context, ({ run }) => run?.image), ['db:2', 'web:1']);

@@ -115,10 +115,7 @@ test('deploy writes all records, runs a job until its revision has succeeded, an
 
   context.printed.out = '';
   assert.equal(await deploy(context, shop), 0);
-  assert.match(
-    context.printed.out,
-    /^= web unchanged\n= setup unchanged\n= db unchanged\n$/,
-  );
+  assert.match(context.printed.out, /^= web unchanged\n= setup unchanged\n= db unchanged\n$/);
   assert.equal((await list(context, 'job-run', 'shop-setup')).length, 1);
   assert.equal(await deploy(context, shop.replaceAll('web:1', 'web:2')), 0);
   assert.match(context.printed.out, /~ web\n {4}.*web:1.* → .*web:2/);

@@ -24,7 +24,10 @@ test('a changed field is named by its key in the compose file, with its value as
       image: 'wordpress:6.6',
       pinned_image: `wordpress:6.6@${digest('1')}`,
       restart_policy: 'always',
-      publish: [{ host_port: 8080, port: 80 }, { address: '::1', port: 53, protocol: 'udp' }],
+      publish: [
+        { host_port: 8080, port: 80 },
+        { address: '::1', port: 53, protocol: 'udp' },
+      ],
       volumes: [{ source: 'blog_html', target: '/html', read_only: true }],
       labels: { team: 'a' },
     },

@@ -39,9 +39,32 @@ const notShown = (): Setting[] => [];
 
 /** The fields of `run` that Compose names alike. */
 const sameNames = [
-  ...['container_name', 'cpu_shares', 'cpuset', 'device_cgroup_rules', 'devices', 'dns', 'dns_search', 'domainname'],
-  ...['extra_hosts', 'gpus', 'group_add', 'hostname', 'init', 'ipc', 'labels', 'pid', 'post_start', 'privileged'],
-  ...['stdin_open', 'stop_signal', 'sysctls', 'tmpfs', 'tty', 'ulimits', 'user', 'working_dir'],
+  'container_name',
+  'cpu_shares',
+  'cpuset',
+  'device_cgroup_rules',
+  'devices',
+  'dns',
+  'dns_search',
+  'domainname',
+  'extra_hosts',
+  'gpus',
+  'group_add',
+  'hostname',
+  'init',
+  'ipc',
+  'labels',
+  'pid',
+  'post_start',
+  'privileged',
+  'stdin_open',
+  'stop_signal',
+  'sysctls',
+  'tmpfs',
+  'tty',
+  'ulimits',
+  'user',
+  'working_dir',
 ];
 
 /** By the path of a field. Any other field is named by its path below `x-photoncloud`, where a file can set it. */

@@ -96,7 +96,6 @@ async function deployArguments(stack: string, version: string, more: object = {}
 async function ctl(expected: number, args: string[], input?: string): Promise<string> {
   const { code, stderr, stdout } = await scene.cluster.ctl(args, input);
   const output = (stdout + stderr).replaceAll(`${gate.address}/`, '').replaceAll(grantRequest, '');
-  console.log(`$ ${args.join(' ')}\n${output}`);
   assert.equal(code, expected, output);
   return output;
 }

@@ -122,7 +122,7 @@ test('after two deployments that have failed, a rollback restores the last one t
   context.controller.verdict = staysFailed;
   for (const tag of [2, 3]) await deploy(web('', tag));
   await expect(stack(['history']), 0, /\n3 .* failed, current .*\n2 .* failed .*\n1 .* succeeded /);
-  await expect(stack(['status']), 0, /deployment 3.* failed: shop-web: it crashes/);
+  await expect(stack(['status']), 0, /deployment 3.* failed after 0s: shop-web: it crashes/);
 
   context.controller.verdict = undefined;
   await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
@@ -281,7 +281,7 @@ test('edit deploys a changed file, keeps a text that is refused, and a deploymen
   const { context, deploy, service, stack } = await stackProject(t);
   await deploy({ ...web('', '${TAG}'), '.env': 'TAG=1\n' });
   await expect(stack(['edit'], editor('')), 0, /^compose.yaml unchanged\n$/);
-  await expect(stack(['edit', '.env'], editor('s/1/2/')), 0, /"localhost\/web:1" → "localhost\/web:2"/);
+  await expect(stack(['edit', '.env'], editor('s/1/2/')), 0, /image: localhost\/web:1 → localhost\/web:2/);
   const [, kept = ''] = /kept in (.*)/.exec(await expect(stack(['edit'], editor('s/image/imag/')), 2)) ?? [];
   assert.match(readFileSync(kept, 'utf8'), /imag:/);
   rmSync(dirname(kept), { recursive: true });

@@ -46,7 +46,7 @@ export async function stackHistory(context: OpContext, { stack }: { stack: strin
         description: describeOrigin(origin),
         state: stateName(status),
         summary: describeStatus(status),
-        ...(durationMs !== undefined && { duration_s: Math.round(durationMs / 1000) }),
+        ...(durationMs !== undefined && { duration_s: Math.floor(durationMs / 1000) }),
         is_current: deployment === lineage[0],
         has_built_images: deployment.built_images !== undefined,
       };

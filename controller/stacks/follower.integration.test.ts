@@ -292,7 +292,7 @@ test('a commit that still waits is rolled back when it fails, even after a refus
     await crash();
     await until(async () => (await history())[0]?.status?.state === 'rolled_back');
     assert.equal(await image(), 'web:1');
-    assert.match(await described(), /failed: shop-web: .*it crashes.*; rolled back to deployment 1/);
+    assert.match(await described(), /failed after \w+: shop-web: .*it crashes.*; rolled back to deployment 1/);
   }
   assert.deepEqual(await problems(), ['notice following_paused']);
 });

@@ -14,7 +14,7 @@ import { planChanges } from '#ops/write/write.ts';
 
 const service = (name: string, host = 'shop.example', options: object = {}) => ({
   name,
-  stack: 'shop',
+  ...(name.startsWith('shop-') && { stack: 'shop' }),
   protocol: 'http',
   ports: { http: 80 },
   run: { image: 'x' },
@@ -87,12 +87,16 @@ test('if two services have one host, the wait fails for the service without the 
 test('the wait for a deployment accepts that a service which is deleted afterwards still has the route', async () => {
   const context = testContext();
   await ready(context, 'a');
-  await ready(context, 'b');
+  await ready(context, 'shop-b');
   await serve(context, 2);
   const codeWith = (leaving: string[]) =>
     settle(
       context,
-      showWait(context, waitStack(context, { stack: 'shop', services: ['b'], leaving, timeoutMs: 10_000 }), 10_000),
+      showWait(
+        context,
+        waitStack(context, { stack: 'shop', services: ['shop-b'], leaving, timeoutMs: 10_000 }),
+        10_000,
+      ),
     );
   assert.deepEqual([await codeWith(['a']), await codeWith(['c'])], [0, 1]);
 });

@@ -308,7 +308,7 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   await page.getByRole('listitem', { name: 'Deployment 1' }).getByText('by Anna').waitFor();
 });
 
-test("a stack's deployer rolls back in Revisions, which removes the variable from the stack, and finds the stack in each form", async () => {
+test("a stack's deployer rolls back in Revisions, which changes only the service, and finds the stack in each form", async () => {
   const headers = await api.token([{ role: 'deployer' }]);
   for (const [at, variables] of [{ MODE: 'good' }, { MODE: 'bad', EXTRA: '1' }].entries()) {
     assert.equal((await api.call('changeService', { service: 'notes-web', variables }, { headers })).status, 200);
@@ -325,7 +325,8 @@ test("a stack's deployer rolls back in Revisions, which removes the variable fro
   await fillIn(own, 'Roll back', {});
   await own.getByRole('dialog').locator('del:text-is("bad") + ins:text-is("good")').waitFor();
   await submit(own, 'Roll back');
-  assert.ok(!(await stored<Stack>('stack', 'notes')).variables?.names.includes('notes-web:EXTRA'));
+  assert.doesNotMatch(JSON.stringify(await stored<Service>('service', 'notes-web')), /EXTRA/);
+  assert.ok((await stored<Stack>('stack', 'notes')).variables?.names.includes('notes-web:EXTRA'));
   for (const form of ['repository', 'catalog&app=ada-apps/watcher']) {
     await visit(`/deploy?from=${form}`, own);
     assert.equal(await own.getByLabel('Stack', { exact: true }).inputValue(), 'notes');

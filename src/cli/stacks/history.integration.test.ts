@@ -112,7 +112,7 @@ test('a new password of a database gets a warning with the plan', async (t) => {
   await expect(
     stack(['set-env', 'PASSWORD'], { input: 'new' }),
     0,
-    /shop-db: .*the old password stays valid.* exec shop-db sh -c 'psql /,
+    /db: .*the old password stays valid.* exec shop-db sh -c 'psql /,
   );
 });
 
@@ -122,7 +122,7 @@ test('after two deployments that have failed, a rollback restores the last one t
   context.controller.verdict = staysFailed;
   for (const tag of [2, 3]) await deploy(web('', tag));
   await expect(stack(['history']), 0, /\n3 .* failed, current .*\n2 .* failed .*\n1 .* succeeded /);
-  await expect(stack(['status']), 0, /deployment 3.* failed: shop-web: it crashes/);
+  await expect(stack(['status']), 0, /deployment 3.* failed after 0s: shop-web: it crashes/);
 
   context.controller.verdict = undefined;
   await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
@@ -180,7 +180,7 @@ test('a failed job has its advice in the status, and a redirect is no address of
 test('a variable of the cluster is deployed at once, survives the next deployment, which says so, and goes with unset-env', async (t) => {
   const { context, deploy, stack } = await stackProject(t);
   await deploy({ ...web(withPassword), '.env': 'PASSWORD=local' });
-  await expect(stack(['set-env', 'PASSWORD'], { input: "swordfish's $1\n" }), 0, /variable PASSWORD changed/);
+  await expect(stack(['set-env', 'PASSWORD'], { input: "swordfish's $1\n" }), 0, /environment\.PASSWORD: changed/);
   assert.match(await deploy(web(withPassword, 2)), /Uses variables that are set in the cluster, .*: PASSWORD\n/);
   await expect(stack(['env']), 0, /^PASSWORD=swordfish's \$1$/m);
   assert.doesNotMatch(JSON.stringify(await context.store.list('')), /swordfish/);
@@ -259,7 +259,7 @@ test('a rollback says that it undoes scale and stop', async (t) => {
   await expect(
     stack(['rollback']),
     0,
-    /(?=[^]*shop-web is stopped, and this deployment starts it again)[^]*\$\.replicas: 3 removed/,
+    /(?=[^]*shop-web is stopped, and this deployment starts it again)[^]*deploy\.replicas: 3 → 1/,
   );
 });
 
@@ -281,7 +281,7 @@ test('edit deploys a changed file, keeps a text that is refused, and a deploymen
   const { context, deploy, service, stack } = await stackProject(t);
   await deploy({ ...web('', '${TAG}'), '.env': 'TAG=1\n' });
   await expect(stack(['edit'], editor('')), 0, /^compose.yaml unchanged\n$/);
-  await expect(stack(['edit', '.env'], editor('s/1/2/')), 0, /"localhost\/web:1" → "localhost\/web:2"/);
+  await expect(stack(['edit', '.env'], editor('s/1/2/')), 0, /image: localhost\/web:1 → localhost\/web:2/);
   const [, kept = ''] = /kept in (.*)/.exec(await expect(stack(['edit'], editor('s/image/imag/')), 2)) ?? [];
   assert.match(readFileSync(kept, 'utf8'), /imag:/);
   rmSync(dirname(kept), { recursive: true });

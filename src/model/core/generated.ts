@@ -3751,6 +3751,19 @@ export interface DeploymentStatus {
    * @maxItems 10000
    */
   pulls?: DeploymentPull[];
+  /**
+   * The progress of the pull that `message` names.
+   */
+  pulled?: {
+    /**
+     * What the node has downloaded.
+     */
+    bytes: number;
+    /**
+     * The size of the layers that it has begun.
+     */
+    total_bytes: number;
+  };
   baseline?: DeploymentBaseline;
 }
 /**
@@ -5911,6 +5924,10 @@ export interface OrderStatus {
    * @maxItems 1000
    */
   deleted?: SnapshotId[];
+  /**
+   * The `problem` of a build or a pull without its advice, if it has one.
+   */
+  cause?: string;
   /**
    * With the `problem` of a build or a pull: the number of the attempt that has failed.
    */
@@ -8997,6 +9014,10 @@ export interface OrderStatus1 {
    * @maxItems 1000
    */
   deleted?: SnapshotId[];
+  /**
+   * The `problem` of a build or a pull without its advice, if it has one.
+   */
+  cause?: string;
   /**
    * With the `problem` of a build or a pull: the number of the attempt that has failed.
    */

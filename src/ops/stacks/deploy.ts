@@ -5,7 +5,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { type ImagesContext, sendBuiltImages } from '#ops/images/push.ts';
-import { type Change, grantSubject, isService, plannedOf } from '#ops/write/change.ts';
+import { type Change, grantSubject, isService } from '#ops/write/change.ts';
 import { type Preview, previewChanges } from '#ops/write/preview.ts';
 import { withValues } from '#ops/secrets/changed-values.ts';
 import { confirmedGrants, type GrantChange, type GrantOptions } from '#ops/write/grants.ts';
@@ -20,6 +20,7 @@ import type { StackEvent } from './events.ts';
 import type { Facts } from './facts.ts';
 import { type Content, largestPlainContent } from './record.ts';
 import { type PlannedStack, planStack } from './plan.ts';
+import { plannedInStack } from './planned.ts';
 import { refuseOldFormat, storeDeployment } from './store.ts';
 import { type Basis, type DeployInput, type StackRequest, stageVariables } from './stored-input.ts';
 
@@ -53,7 +54,7 @@ export async function* deployBundle(
   const planned = yield* planStack(context, request);
   const { changes, facts, plan } = planned;
   const grants = await authorize(context, request, planned);
-  yield { type: 'planned', changes: changes.map(plannedOf) };
+  yield { type: 'planned', changes: plannedInStack(changes, facts.conversion.project.services) };
 
   yield* sendToNodes(context, request, planned);
 
@@ -223,5 +224,7 @@ export async function* diffBundle(
   const changes = input.showValues
     ? await withValues(context, input.stack, planned.changes, facts.secrets)
     : planned.changes;
-  return { ...(await previewChanges(context, changes, grantOptionsOf(request, planned))), warnings };
+  const preview = await previewChanges(context, changes, grantOptionsOf(request, planned));
+  const grants = preview.changes.filter(({ kind }) => kind === 'grant');
+  return { ...preview, changes: [...plannedInStack(changes, facts.conversion.project.services), ...grants], warnings };
 }

@@ -11,6 +11,7 @@ import type {
   ServiceInstance,
   VolumeOrder,
 } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { maxStepMs, statusAfter, type StatusChange } from '#model/stacks/deployments.ts';
@@ -89,19 +90,33 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
 
   const failed = open.find(({ orders }) => orders.every((order) => order.status?.problem !== undefined));
   const { orders, pull } = failed ?? first;
-  const problem = failed && orders[0]?.status?.problem;
+  // The agent's own advice promises retries, which end with the order.
+  const problem = failed && (orders[0]?.status?.cause ?? orders[0]?.status?.problem);
   const node = orders.map(({ node_id: id }) => id).join(', ');
   const retryAt = (parseTimestamp(status.since) ?? 0) + (failed ? awaitedImageMs : maxStepMs);
   if ((failed && !pull.is_awaited) || nowMs >= retryAt) {
     const cause = problem ?? `the pull of ${pull.image} took ${age(maxStepMs)}`;
-    const advice = 'correct the name or the tag of the image, or add a login with photoncloud-ctl registry login';
+    const advice =
+      'check the name and the tag of the image, and that the node reaches its registry; then deploy again. To add a login: photoncloud-ctl registry login';
     return advance({ state: 'rolling_back', failure: { message: `${pull.service} on ${node}: ${cause}` }, advice });
   }
 
   context.blocked.push({ key, ...explain('image_pulling', { node, image: pull.image }), retryAt });
   const message = `pulling ${pull.image} on ${node}${failed ? `; retrying: ${problem}` : ''}`.slice(0, 1000);
-  if (message !== status.message)
-    planAction(context, 'deployment_advance', key, message, [replace(entry, { ...status, message })]);
+  const { pulled: _previous, ...kept } = status;
+  const next = { ...kept, message, ...pulledBy(orders) };
+  if (!sameJson(next, status)) planAction(context, 'deployment_advance', key, message, [replace(entry, next)]);
+}
+
+/** Returns the progress of the order that has downloaded most; nothing before its first bytes. */
+function pulledBy(orders: readonly VolumeOrder[]): Pick<DeploymentStatus, 'pulled'> {
+  const reported = orders.flatMap(({ status }) =>
+    status?.total_bytes
+      ? { bytes: Math.min(status.bytes ?? 0, status.total_bytes), total_bytes: status.total_bytes }
+      : [],
+  );
+  const [pulled] = reported.sort((a, b) => b.bytes - a.bytes);
+  return pulled ? { pulled } : {};
 }
 
 /** Returns the orders of a pull on those of its nodes that are alive, and writes the missing ones. */

@@ -98,7 +98,7 @@ test('a service gets a domain after the check of its DNS, and its URL is on the 
   await dialog().getByText('Add a DNS record that points to 10.0.0.1').waitFor();
   await field('Host name').fill('https://shop.example.org/');
   await dialog().getByText('Private address', { exact: true }).waitFor();
-  await dialog().getByText('"host":"shop.example.org"').waitFor();
+  await dialog().locator('div:has(> dt:text-is("x-photoncloud.routes")) ins:text-is("shop.example.org")').waitFor();
   await checkAccessible(page);
   assert.equal((await stored<Service>('service', 'shop-web')).routes, undefined);
   await confirm('Add a domain');
@@ -131,7 +131,7 @@ test('a changed variable is undone by a rollback', async () => {
   assert.ok(await dialog().getByRole('button', { name: 'Change' }).isDisabled());
   await field('Value').fill('broken');
   await dialog()
-    .locator('div:has(> dt:text-is("environment variable MODE")) del:text-is("demo") + ins:text-is("broken")')
+    .locator('div:has(> dt:text-is("environment.MODE")) del:text-is("demo") + ins:text-is("broken")')
     .waitFor();
   assert.doesNotMatch(await dialog().innerText(), /[0-9a-f]{16}/);
   await checkAccessible(page);
@@ -144,7 +144,7 @@ test('a changed variable is undone by a rollback', async () => {
   await checkAccessible(page);
   await page.getByRole('link', { name: 'Deployments' }).click();
   await page.getByRole('listitem', { name: 'Deployment 2' }).getByRole('button', { name: 'Roll back' }).click();
-  await dialog().getByText('service/shop-web').waitFor();
+  await dialog().getByText('web', { exact: true }).waitFor();
   await checkAccessible(page);
   await confirm('Roll back to this');
   await page.getByText('Rollback to deployment 2').waitFor();
@@ -276,7 +276,7 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   await checkAccessible(page);
   const commit = git.push(url, { 'compose.yaml': compose(1, '    cap_add: [NET_ADMIN]') });
   await button('I have added it: show the services').click();
-  await dialog().getByText('service/blog-web').waitFor();
+  await dialog().getByText('web', { exact: true }).waitFor();
   await dialog().getByRole('button', { name: 'Deploy', exact: true }).click();
   await page.getByRole('link', { name: 'Follow the deployment' }).click();
   const { source, variables } = await stored<Stack>('stack', 'blog');
@@ -308,7 +308,7 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   await page.getByRole('listitem', { name: 'Deployment 1' }).getByText('by Anna').waitFor();
 });
 
-test("a stack's deployer rolls back in Revisions, which removes the variable from the stack, and finds the stack in each form", async () => {
+test("a stack's deployer rolls back in Revisions, which changes only the service, and finds the stack in each form", async () => {
   const headers = await api.token([{ role: 'deployer' }]);
   for (const [at, variables] of [{ MODE: 'good' }, { MODE: 'bad', EXTRA: '1' }].entries()) {
     assert.equal((await api.call('changeService', { service: 'notes-web', variables }, { headers })).status, 200);
@@ -325,7 +325,8 @@ test("a stack's deployer rolls back in Revisions, which removes the variable fro
   await fillIn(own, 'Roll back', {});
   await own.getByRole('dialog').locator('del:text-is("bad") + ins:text-is("good")').waitFor();
   await submit(own, 'Roll back');
-  assert.ok(!(await stored<Stack>('stack', 'notes')).variables?.names.includes('notes-web:EXTRA'));
+  assert.doesNotMatch(JSON.stringify(await stored<Service>('service', 'notes-web')), /EXTRA/);
+  assert.ok((await stored<Stack>('stack', 'notes')).variables?.names.includes('notes-web:EXTRA'));
   for (const form of ['repository', 'catalog&app=ada-apps/watcher']) {
     await visit(`/deploy?from=${form}`, own);
     assert.equal(await own.getByLabel('Stack', { exact: true }).inputValue(), 'notes');

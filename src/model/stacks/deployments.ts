@@ -1,4 +1,5 @@
 // The states of a deployment, and its words for users.
+import { bytesText } from '#model/core/bytes.ts';
 import { age } from '#model/core/duration.ts';
 import type { Deployment, DeploymentStatus } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -46,7 +47,12 @@ export function statusAfter(
   nowMs: number,
 ): DeploymentStatus {
   const since = timestamp(nowMs);
-  const { message: _message, pulls: _pulls, ...kept } = status ?? { stack, number, uid, started_at: since };
+  const {
+    message: _message,
+    pulled: _pulled,
+    pulls: _pulls,
+    ...kept
+  } = status ?? { stack, number, uid, started_at: since };
   const next: DeploymentStatus = { ...kept, ...change, since };
   const cut = (text: string): string => text.slice(0, maxTextLength).toWellFormed();
 
@@ -75,8 +81,15 @@ export function stateName(status: DeploymentStatus | undefined): string {
 export function describeStatus(status: DeploymentStatus | undefined): string {
   if (!status) return 'waiting for a controller';
 
-  const { failure, message, state } = status;
-  const took = state === 'succeeded' ? ` in ${age(durationOf(status) ?? 0)}` : '';
-  const summary = failure ? `failed: ${failure.message}` : state.replace('_', ' ') + took;
-  return message === undefined ? summary : `${summary}; ${message}`;
+  const { failure, message, pulled } = status;
+  const summary = failure ? `${describeState(status)}: ${failure.message}` : describeState(status);
+  const progress = pulled ? `: ${bytesText(pulled.bytes)} of ${bytesText(pulled.total_bytes)}` : '';
+  return message === undefined ? summary : `${summary}; ${message}${progress}`;
+}
+
+/** Returns the state of a deployment, with the duration of a success or a failure: `failed after 40s`. */
+export function describeState(status: DeploymentStatus): string {
+  const durationMs = durationOf(status);
+  if (status.failure) return durationMs === undefined ? 'failed' : `failed after ${age(durationMs)}`;
+  return status.state === 'succeeded' ? `succeeded in ${age(durationMs ?? 0)}` : status.state.replace('_', ' ');
 }

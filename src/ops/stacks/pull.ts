@@ -1,6 +1,6 @@
 // Updates the images of a stack, in a deployment that starts from the services as they run.
 import { PhotonError } from '#model/core/errors.ts';
-import { grantSubject, plannedOf } from '#ops/write/change.ts';
+import { grantSubject } from '#ops/write/change.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import { planChanges } from '#ops/write/write.ts';
 import { confirmedGrants } from '#ops/write/grants.ts';
@@ -13,6 +13,7 @@ import { isRolledOut } from '#plan/stacks/deployments.ts';
 import { registryTagOf } from '#plan/databases/kept-image.ts';
 import { selectServices, type StackPart } from './control.ts';
 import type { StackEvent } from './events.ts';
+import { plannedInStack } from './planned.ts';
 import { planPulls } from './pulls.ts';
 import { readStackState } from './record.ts';
 import { readStack } from './records.ts';
@@ -59,7 +60,7 @@ export async function* pullStack(
     otherwise: `To update only other services, name them: photoncloud-ctl stack pull ${stack} SERVICE`,
   });
   const grants = await confirmedGrants(context, changes.map(grantSubject), consent);
-  yield { type: 'planned', changes: changes.map(plannedOf) };
+  yield { type: 'planned', changes: plannedInStack(changes) };
 
   const plan = planWithSameFiles(state, present, changes);
   const { laterRevisions } = consent;

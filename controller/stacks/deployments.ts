@@ -35,7 +35,7 @@ interface Task {
   subject: string;
   stop: AbortController;
   /** Absent once it has ended. */
-  ended?: Promise<void> | undefined;
+  running?: Promise<void> | undefined;
   failures?: Backoff | undefined;
 }
 
@@ -71,7 +71,7 @@ export class Deployments {
     this.#isClosed = true;
     for (const timer of this.#timers) timer.cancel();
     for (const { stop } of this.#tasks.values()) stop.abort();
-    await Promise.all([...this.#tasks.values()].flatMap(({ ended }) => ended ?? []));
+    await Promise.all([...this.#tasks.values()].flatMap(({ running }) => running ?? []));
   }
 
   #round(): void {
@@ -100,7 +100,10 @@ export class Deployments {
     const work = fence && this.#dueWork(stack, fence);
     const before = this.#tasks.get(stack);
     const isSame = work !== undefined && work.subject === before?.subject;
-    if (before?.ended) return isSame ? undefined : before.stop.abort();
+    if (before?.running) {
+      if (!isSame) before.stop.abort();
+      return;
+    }
     if (!work) return void this.#tasks.delete(stack);
     // After a success, the same subject means that the mirror does not have its write yet.
     if (isSame && (!before.failures || clock.monotonic() < before.failures.retryAt)) return;
@@ -113,12 +116,12 @@ export class Deployments {
       task.failures = afterFailure(stepBackoff, isSame ? before.failures : undefined, clock.monotonic(), random.next());
     };
     this.#tasks.set(stack, task);
-    task.ended = work
+    task.running = work
       .run(task.stop.signal)
       .catch(retry)
       .finally(() => {
         task.stop.abort();
-        task.ended = undefined;
+        task.running = undefined;
         this.#advance(stack);
       });
   }

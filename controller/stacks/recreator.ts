@@ -3,7 +3,7 @@
 // of a stack, so that gets no text of an error, which may quote a variable.
 // Callers must: call `close`.
 import type { Lead } from '#controller/alerts/alerts.ts';
-import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
+import { asPhotonError, type ErrorCode, type PhotonError } from '#model/core/errors.ts';
 import type { StackStatus } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { oncePer } from '#model/core/once-per.ts';

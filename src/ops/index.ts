@@ -42,7 +42,7 @@ export {
 } from '#ops/apps/rollouts.ts';
 export { diffUndo, undoRollout } from '#ops/apps/undo.ts';
 export { changeService } from '#ops/stacks/change-service.ts';
-export { scaleServices } from '#ops/apps/scale.ts';
+export { scaleServices } from '#ops/stacks/scale.ts';
 export { waitGone, waitServices } from '#ops/apps/wait/services.ts';
 
 // Jobs

@@ -12,7 +12,7 @@ export type KeptDeployment = Deployment & { status?: DeploymentStatus };
 /** The first format that has Deployment records. */
 export const firstFormatWithDeployments = 4;
 
-/** A step that has not ended after this time has failed. */
+/** A step that has not ended after this time has failed. `verifyLimitMs` may allow the services more. */
 export const maxStepMs = 1_800_000;
 
 const outcomes: readonly DeploymentState[] = ['succeeded', 'failed', 'rolled_back', 'superseded', 'cancelled'];

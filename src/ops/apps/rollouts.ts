@@ -331,7 +331,7 @@ export async function writeUndo(
     context,
     stored.name,
     (service) => (restored = restore(service)),
-    writeWithGrant(context, { ...consent, isUndo: true }, (one) => {
+    writeWithGrant(context, { ...consent, hasUntrustedInput: true }, (one) => {
       grant = one && (one.after ? (one.write.expect === 0 ? 'created' : 'updated') : 'deleted');
     }),
   );

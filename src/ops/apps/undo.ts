@@ -32,7 +32,7 @@ export async function diffUndo(
   const { restore, stored } = await readUndo(context, input);
   const changes = await planChanges(context, [manifestOf(context, restore(stored), 'the rollback')], { whole: true });
   const shown = input.showValues ? await withValues(context, stored.stack, changes) : changes;
-  const options: GrantOptions = { ...input, isUndo: true };
+  const options: GrantOptions = { ...input, hasUntrustedInput: true };
   return { ...(await previewChanges(context, shown, options)), warnings: notesOn(stored) };
 }
 

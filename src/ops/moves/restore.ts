@@ -98,7 +98,7 @@ async function checkUndo(context: OpContext, tables: ClusterTables, before: Serv
   const record = withRevision(before, target, revisions);
   checkVersions(record, await readVersions(context, [record]), target);
   const key = keyOf(context.clusterId, 'service', before.name);
-  await confirmedGrants(context, [{ kind: 'service', key, record, before }], { ...undo, isUndo: true });
+  await confirmedGrants(context, [{ kind: 'service', key, record, before }], { ...undo, hasUntrustedInput: true });
   return target.revision;
 }
 

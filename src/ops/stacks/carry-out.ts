@@ -1,6 +1,6 @@
 // The steps in which the controller carries out a deployment. `nextStep` in src/plan chooses them (ADR 55).
-// Guarantees: a step can be repeated at any point, and ends with one write of the status. It writes records only with
-// the roles of the deployment's author, and only while no later step has begun.
+// Guarantees: a step can be repeated at any point, and returns the next status, which its caller stores. It writes
+// records only with the roles of the deployment's author, and only while no later step has begun.
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { rollbackAdvice } from '#model/core/commands.ts';
 import { age } from '#model/core/duration.ts';
@@ -19,8 +19,7 @@ import { readValid } from '#ops/store/change.ts';
 import { readEntries, readRecords } from '#ops/store/read.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { isDeployer } from '#plan/access/person.ts';
-import { isInternalJob } from '#plan/jobs/one-off.ts';
-import { decideRollback, previousStates } from '#plan/stacks/automatic-rollback.ts';
+import { createdIn, decideRollback, planRollback, previousStates } from '#plan/stacks/automatic-rollback.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { policiesIn, servicesIn } from '#plan/stacks/deployment-records.ts';
 import {
@@ -30,8 +29,9 @@ import {
   jobsToRun,
   outdatedRuns,
   type StackRecords,
+  verifyLimitMs,
 } from '#plan/stacks/deployment-steps.ts';
-import { requestsSame, withChange } from '#plan/stacks/drift.ts';
+import { requestsSameRevision, withChange } from '#plan/stacks/drift.ts';
 import type { Guard } from '#platform/ports.ts';
 import { changeStackRecord } from './record.ts';
 import { waitResumed, waitStack } from './wait.ts';
@@ -47,15 +47,18 @@ export interface StepInput {
   guards: readonly Guard[];
 }
 
-interface Work extends StepInput {
+interface Step extends StepInput {
   deployment: KeptDeployment;
+}
+
+interface Work extends Step {
   status: DeploymentStatus;
   desired: StackRecords;
 }
 
 /** A leader that comes after the deadline must still see the services before it rolls them back. */
 const minWaitMs = 60_000;
-/** The store limits the guards of a transaction. */
+/** The store limits the guards of a transaction. Further instances are checked only when the step begins. */
 const maxGuards = 64;
 
 /** Takes a step, and returns the next state of its deployment. Throws if the step must be repeated. */
@@ -69,6 +72,8 @@ export async function takeStep({ deployment, type }: DeploymentStep, input: Step
       : { state: 'superseded', message: 'a later one replaces it' };
 
   try {
+    if (type === 'rolling_back' && !status?.applied) return await withdraw({ ...input, deployment });
+
     const desired = await compute(context, () => recordsOf(deployment));
     if (type === 'begin' || !status) return await begin(deployment, desired, input);
     const steps = { rolling_out: rollOut, verifying: verify, paused: awaitUser, rolling_back: rollBack };
@@ -76,18 +81,25 @@ export async function takeStep({ deployment, type }: DeploymentStep, input: Step
   } catch (thrown) {
     context.signal.throwIfAborted();
     const error = asPhotonError(thrown);
-    const mayPass = error.class === 'retryable' && remainingMs(context, status?.since ?? deployment.created_at) > 0;
-    if (error.class === 'conflict' || mayPass) throw error;
+    // A step that waits has its own deadline, and an error of the store is no verdict on the services.
+    const isWaiting = type === 'verifying' || type === 'paused';
+    const hasTime = isWaiting || remainingMs(context, status?.since ?? deployment.created_at, maxStepMs) > 0;
+    if (error.class === 'conflict' || (error.class === 'retryable' && hasTime)) throw error;
     if (type === 'rolling_back' && error instanceof GrantNeeded) return awaitsGrant(deployment, error);
-    return afterError(type, error.explain());
+    return afterError({ deployment, type }, error.explain());
   }
 }
 
-function afterError(type: DeploymentStep['type'], problem: string): StatusChange {
+function afterError({ deployment, type }: DeploymentStep, problem: string): StatusChange {
   // The errors are worded for an operation that checks all before its first write.
   const message = problem.replace('; nothing was written', '');
   if (type === 'begin') return { state: 'rolling_back', failure: { message } };
-  if (type === 'rolling_back') return { state: 'failed', partial: true, message: `could not roll back: ${message}` };
+  if (type === 'rolling_back')
+    return {
+      state: 'failed',
+      partial: deployment.status?.applied === true,
+      message: `could not roll back: ${message}`,
+    };
   if (type === 'verifying_rollback')
     return { state: 'rolled_back', message: `could not check the rollback: ${message}` };
   if (type === 'rolling_out') return { state: 'rolling_back', applied: true, partial: true, failure: { message } };
@@ -100,7 +112,7 @@ function awaitsGrant({ stack, status }: KeptDeployment, { requests }: GrantNeede
   return {
     state: 'failed',
     // The rollback has deleted the services that the deployment had created.
-    ...(Object.values(status?.baseline?.services ?? {}).includes('') && { partial: true }),
+    ...(createdIn(status?.baseline?.services).length > 0 && { partial: true }),
     message: `it is not rolled back, because the previous version of ${services} needs a grant now`,
     advice: `as an operator, roll back: photoncloud-ctl stack rollback ${stack} --allow-host-access`,
   };
@@ -113,8 +125,8 @@ function recordsOf({ policies = {}, services }: KeptDeployment): StackRecords {
   throw new PhotonError('invalid_record', 'the deployment has an invalid service or policy');
 }
 
-function remainingMs({ clock }: SecretsContext, since: string): number {
-  return Math.min(maxStepMs, (parseTimestamp(since) ?? 0) + maxStepMs - clock.now());
+function remainingMs({ clock }: SecretsContext, since: string, limitMs: number): number {
+  return Math.min(limitMs, (parseTimestamp(since) ?? 0) + limitMs - clock.now());
 }
 
 async function readServices(context: SecretsContext): Promise<Map<string, Service>> {
@@ -122,7 +134,7 @@ async function readServices(context: SecretsContext): Promise<Map<string, Servic
 }
 
 /** Returns a context whose writes fail with `conflict` once the step is outdated, or the stack's record has changed. */
-async function forWrites({ context, deployment, guards }: Work, more: readonly Guard[] = []): Promise<SecretsContext> {
+async function forWrites({ context, deployment, guards }: Step, more: readonly Guard[] = []): Promise<SecretsContext> {
   const outdated = new PhotonError('conflict', 'a record has changed during this step');
   const { key, modRevision, record } = await readValid(context, 'stack', [deployment.stack]).catch(
     (thrown: unknown) => {
@@ -166,12 +178,13 @@ async function rollOut(work: Work): Promise<StatusChange> {
     Object.hasOwn(status.baseline?.services ?? {}, name),
   );
 
-  const isWritten = (service: Service): boolean => requestsSame(stored.get(service.name), service);
-  const isAsBefore = ({ name }: Service): boolean => requestsSame(stored.get(name), baseline.get(name));
-  const replaced = changed.find((service) => !isWritten(service) && !isAsBefore(service));
-  if (replaced) {
-    const failure = { message: `a user has changed ${replaced.name} meanwhile` };
-    const hasBegun = changed.some((service) => isWritten(service) && !isAsBefore(service));
+  const isWritten = (service: Service): boolean => requestsSameRevision(stored.get(service.name), service);
+  const isAsBefore = ({ name }: Service): boolean => requestsSameRevision(stored.get(name), baseline.get(name));
+  const changedByUser = changed.find((service) => !isWritten(service) && !isAsBefore(service));
+  if (changedByUser) {
+    const failure = { message: `a user has changed ${changedByUser.name} meanwhile` };
+    const hasDeleted = deployment.replaced?.some((name) => baseline.has(name) && !stored.has(name)) === true;
+    const hasBegun = hasDeleted || changed.some((service) => isWritten(service) && !isAsBefore(service));
     if (hasBegun) return { state: 'failed', failure, applied: true, partial: true };
     return { state: 'rolling_back', failure, advice: 'to replace that change, deploy again' };
   }
@@ -210,13 +223,13 @@ async function stopOutdatedRuns(context: SecretsContext, jobs: readonly Service[
 async function verify(work: Work): Promise<StatusChange> {
   const { context, deployment, status } = work;
   const { dropped = [], dropped_policies: policies, stack, unused_secrets: secrets } = deployment;
-  const unready = await observe(work, dropped);
-  if (unready) return unready;
+  const unlessReady = await stateUnlessReady(work, dropped);
+  if (unlessReady) return unlessReady;
 
   await deleteRecordsOf(await forWrites(work), stack, { services: dropped, policies, secrets });
   // A renamed service gets its route only now.
-  const unrouted = dropped.length > 0 ? await observe(work, []) : undefined;
-  if (unrouted) return unrouted;
+  const unlessRouted = dropped.length > 0 ? await stateUnlessReady(work, []) : undefined;
+  if (unlessRouted) return unlessRouted;
 
   const statuses = await readEntries(context, 'service-status');
   const keys = new Set(status.services?.map((name) => keyOf(context.clusterId, 'service-status', name)));
@@ -225,19 +238,23 @@ async function verify(work: Work): Promise<StatusChange> {
   return { state: 'succeeded', unverified: true, message: 'it is unverified, because its route failed before it too' };
 }
 
-/** Returns the next state if the services do not become ready; undefined if they do. */
-async function observe(work: Work, leaving: readonly string[]): Promise<StatusChange | undefined> {
+/**
+ * Waits for the services. Returns undefined if they become ready, and otherwise the next state: paused, cancelled,
+ * rolling back, or failed if a rollback is not safe.
+ */
+async function stateUnlessReady(work: Work, leaving: readonly string[]): Promise<StatusChange | undefined> {
   const { context, deployment, desired, status } = work;
   const services = status.services ?? [];
   const { failure, held } = await awaitServices(work, services, leaving);
 
   const stored = await readServices(context);
-  const replaced = services.find((name) => !requestsSame(stored.get(name), desired.services.get(name)));
-  if (replaced !== undefined) return { state: 'cancelled', message: `a user has changed or deleted ${replaced}` };
+  const changedByUser = services.find((name) => !requestsSameRevision(stored.get(name), desired.services.get(name)));
+  if (changedByUser !== undefined)
+    return { state: 'cancelled', message: `a user has changed or deleted ${changedByUser}` };
   if (!failure) return held === undefined ? undefined : { state: 'paused', message: held };
 
   const { advice, ...cause } = failure;
-  const decision = await readRollback(work);
+  const decision = await checkRollback(work);
   if ('blockedBy' in decision)
     return { failure: cause, ...(advice !== undefined && { advice }), ...staysFailed(deployment, decision) };
 
@@ -246,15 +263,21 @@ async function observe(work: Work, leaving: readonly string[]): Promise<StatusCh
   return { state: 'rolling_back', message: 'rolling back', failure: cause, ...(remaining && { advice: remaining }) };
 }
 
-async function awaitServices({ context, deployment, status }: Work, services: string[], leaving: readonly string[]) {
-  const timeoutMs = Math.max(minWaitMs, remainingMs(context, status.since));
+/** Gives the verdict of `serviceRows`, which also ends the waits of the CLI. */
+async function awaitServices(
+  { context, deployment, desired, status }: Work,
+  services: string[],
+  leaving: readonly string[],
+) {
+  const limitMs = verifyLimitMs(services.flatMap((name) => desired.services.get(name) ?? []));
+  const timeoutMs = Math.max(minWaitMs, remainingMs(context, status.since, limitMs));
   const wait = waitStack(context, { stack: deployment.stack, services, leaving, timeoutMs });
   const { cause, held, outcome, pending, problem, unfinished: [service] = [] } = await follow(wait, () => undefined);
   if (outcome === 'interrupted' || cause !== undefined)
     throw new PhotonError('conflict', 'could not observe the services');
   if (outcome === 'done') return { held };
 
-  const message = outcome === 'failed' ? problem : `not ready after ${age(maxStepMs)}: ${problem}`;
+  const message = outcome === 'failed' ? problem : `not ready after ${age(limitMs)}: ${problem}`;
   return { failure: { message, advice: pending?.advice, ...(service !== undefined && { service }) } };
 }
 
@@ -267,7 +290,8 @@ async function awaitUser({ context, status }: Work): Promise<StatusChange> {
 
 // ---------------------------------------------------------------- back
 
-async function readRollback({ context, desired, status }: Work) {
+/** Decides whether a rollback is safe. Its `guards` hold for as long as it stays so. */
+async function checkRollback({ context, desired, status }: Work) {
   const [stored, instances, revisions, runs] = await Promise.all([
     readServices(context),
     readEntries(context, 'instance'),
@@ -279,7 +303,9 @@ async function readRollback({ context, desired, status }: Work) {
   const decision = decideRollback(status, { ...facts, instances: instances.map(({ record }) => record) });
   if ('blockedBy' in decision) return decision;
 
-  const kept = [...runs, ...instances].filter(({ record }) => decision.keeps.includes(record)).slice(0, maxGuards);
+  const kept = [...runs, ...instances]
+    .filter(({ record }) => decision.mustNotChange.includes(record))
+    .slice(0, maxGuards);
   return { baseline, stored, guards: kept.map(({ key, modRevision }) => ({ key, modRevision })) };
 }
 
@@ -289,35 +315,27 @@ function staysFailed({ stack }: KeptDeployment, decision: { blockedBy: string; i
   return { state: 'failed', message, ...(decision.isForData && { advice }) };
 }
 
+/** Ends a deployment that has failed before its first write: the stack points at its previous one again. */
+async function withdraw(step: Step): Promise<StatusChange> {
+  await restoreSettings(step);
+  return { state: 'failed', message: 'nothing was changed' };
+}
+
 /** Restores the records and the settings from before the deployment. */
 async function rollBack(work: Work): Promise<StatusChange> {
   const { deployment, desired, status } = work;
-  if (!status.applied) {
-    await restoreSettings(work);
-    return { state: 'failed', message: 'nothing was changed' };
-  }
 
   // The rollout has continued since the decision, and a previous leader may have restored some records.
-  const decision = await readRollback(work);
+  const decision = await checkRollback(work);
   if ('blockedBy' in decision) return { ...staysFailed(deployment, decision), partial: await isPartial(work) };
-  const { baseline, guards, stored } = decision;
+  const { guards, stored } = decision;
   const context = await forWrites(work, guards);
 
+  const plan = planRollback(status, desired, decision);
   const services: Service[] = [];
-  for (const before of [...baseline.values()].filter((service) => !isInternalJob(service))) {
-    const [current, deployed] = [stored.get(before.name), desired.services.get(before.name)];
-    const restored = current && deployed ? withChange(current, deployed, before) : (current ?? before);
-    if (current || !deployed) services.push(await withoutHolds(context, restored, current));
-  }
+  for (const service of plan.services) services.push(await withoutHolds(context, service, stored.get(service.name)));
 
-  // The job of a database represents that database, which stays.
-  const isKept = (name: string | undefined): boolean =>
-    [desired.services.get(name ?? '') ?? []].flat().some(isInternalJob);
-  const createdIn = (texts: Record<string, string> = {}) => Object.keys(texts).filter((name) => texts[name] === '');
-  await deleteRecordsOf(context, deployment.stack, {
-    services: createdIn(status.baseline?.services).filter((name) => !isKept(name)),
-    policies: createdIn(status.baseline?.policies).filter((id) => !isKept(desired.policies.get(id)?.source_service)),
-  });
+  await deleteRecordsOf(context, deployment.stack, plan.created);
   const started = new Set(jobsToRun(deployment, desired, services).map(({ name }) => name));
   await writeRecords(context, {
     services,
@@ -335,7 +353,7 @@ async function rollBack(work: Work): Promise<StatusChange> {
 /** Checks whether a service lacks the record of the deployment. */
 async function isPartial({ context, desired }: Work): Promise<boolean> {
   const stored = await readServices(context);
-  return [...desired.services.values()].some((service) => !requestsSame(stored.get(service.name), service));
+  return [...desired.services.values()].some((service) => !requestsSameRevision(stored.get(service.name), service));
 }
 
 /** Returns the grants of the baseline, except those that an operator has revoked since. */
@@ -346,10 +364,10 @@ async function unrevokedGrants(context: SecretsContext, status: DeploymentStatus
 }
 
 /** Restores the variables, the domains and the current deployment of the stack, unless it has a later one by now. */
-async function restoreSettings(work: Work): Promise<void> {
-  const { deployment, history } = work;
+async function restoreSettings(step: Step): Promise<void> {
+  const { deployment, history } = step;
   const { number, stack } = deployment;
-  const context = await forWrites(work);
+  const context = await forWrites(step);
   const states = previousStates(deployment, history);
   const previous = states.at(-1);
   if (!previous || (await readValid(context, 'stack', [stack])).record.deployment !== number) return;
@@ -361,13 +379,15 @@ async function restoreSettings(work: Work): Promise<void> {
     });
 
   const { backup, overrides, source, variables } = (parseJsonObject(previous.settings) ?? {}) as Partial<Stack>;
+  // Otherwise only a user can have changed them.
+  const filesHaveBackup = history.some((kept) => kept.sets_backup && kept.number >= (previous.deployment ?? 0));
   // A deployer cannot vouch for the values of an operator.
   const trusted =
     variables && isDeployer(context.person) ? { version: variables.version, names: variables.names } : variables;
   await changeStackRecord(context, stack, (record) => ({
     ...record,
     deployment: previous.deployment,
-    backup,
+    backup: filesHaveBackup ? backup : record.backup,
     overrides,
     variables: record.variables?.version === variables?.version ? record.variables : trusted,
     // Following a repository is no part of a deployment.

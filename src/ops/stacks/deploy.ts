@@ -157,7 +157,7 @@ async function readContentToKeep(context: StackContext, request: StackRequest, f
 
 function grantOptionsOf(request: StackRequest, { facts, plan }: PlannedStack): GrantOptions {
   const deleted = [...plan.deleted.replaced, ...plan.deleted.dropped].map(({ name }) => name);
-  return { ...request, isUndo: facts.trust.hasUntrustedInput, deleted };
+  return { ...request, hasUntrustedInput: facts.trust.hasUntrustedInput, deleted };
 }
 
 function refuseUnseenImages(

@@ -1,37 +1,77 @@
-// Records as a deployment that services of a stack were scaled, so that the controller verifies them.
-// Guarantees: the services are already written, so nothing rolls that deployment back: under load, the instances that
-// have started must stay even if others find no node.
+// Changes the number of instances of services.
 import { replicasOf } from '#model/apps/defaults.ts';
-import { asPhotonError } from '#model/core/errors.ts';
+import { hasCommonVolume } from '#model/volumes/mounts.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
+import { checkQuotas, checkServers } from '#ops/write/admission.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
-import { follow } from '#ops/core/stream.ts';
-import { readRecords } from '#ops/store/read.ts';
-import { manifestOf } from '#ops/write/manifest.ts';
-import { planChanges } from '#ops/write/write.ts';
-import { planScaling } from '#plan/stacks/deployment-plan.ts';
-import { readStackState } from './record.ts';
-import { storeDeployment } from './store.ts';
+import { recordScaling } from './record-scaling.ts';
+import { scaledDatabaseNote } from '#ops/write/database-guards.ts';
+import { type Changed, changeRecord, checkChange, readValid } from '#ops/store/change.ts';
 
-/** Stores the deployment of scaled services, if `planScaling` has one and no other deployment comes first. */
-export async function recordScaling(context: SecretsContext, stack: string, names: readonly string[]): Promise<void> {
-  const state = await readStackState(context, stack);
-  const services = (await readRecords(context, 'service')).filter((service) => service.stack === stack);
-  const scaled = services.filter(({ name }) => names.includes(name));
-  const manifests = scaled.map((service) => manifestOf(context, service, `stack ${stack}`));
-  const compared = await planChanges(context, manifests, { whole: true });
-  const changes = compared.map((change) => ({ ...change, verdict: 'update' as const }));
-  const plan = planScaling(state, services, changes);
-  if (!plan) return;
-
-  const origin = { type: 'scale', subject: describeScaling(stack, scaled) } as const;
-  const stored = storeDeployment(context, { state, origin, changes, plan, grants: [], laterRevisions: undefined });
-  await follow(stored, () => undefined).catch((thrown: unknown) => {
-    if (asPhotonError(thrown).class !== 'conflict') throw thrown;
-  });
+/** A scaled service. */
+export interface Scaled extends Changed {
+  /** What the user may not expect. */
+  note?: string;
 }
 
-function describeScaling(stack: string, scaled: readonly Service[]): string {
-  const parts = scaled.map((service) => `${service.name.slice(stack.length + 1)} to ${replicasOf(service)}`);
-  return parts.join(', ').slice(0, 200);
+const apart =
+  'replicas on different machines do not share a volume; to keep them together, set placement (deploy.placement in a compose file)';
+
+/**
+ * Sets the number of replicas of services. `replicas`: by service. Starts a stopped service too. Checks all before it
+ * writes one; throws `not_found` and `invalid_*`. A stack gets a deployment for it, unless its current one is under
+ * way or has failed.
+ * @role deployer for stacks, changes
+ */
+export async function scaleServices(
+  context: SecretsContext,
+  { replicas }: { replicas: Record<string, number> },
+): Promise<Scaled[]> {
+  const requests = Object.entries(replicas);
+  const notes = new Map<string, string | undefined>();
+  const planned = [];
+  for (const [name, count] of requests) {
+    const { key, record } = await readValid(context, 'service', [name]);
+    checkChange('service', [name], scaled(record, count));
+    planned.push({ kind: 'service' as const, key, before: record, record: scaled(record, count) });
+    const isApart = count > Math.max(1, replicasOf(record)) && hasCommonVolume(record.run) && !isOnOneNode(record);
+    notes.set(
+      name,
+      (await scaledDatabaseNote(context, record, scaled(record, count))) ?? (isApart ? apart : undefined),
+    );
+  }
+  await checkServers(context, planned);
+  await checkQuotas(context, planned);
+  const results: Scaled[] = [];
+  for (const [name, count] of requests) {
+    const changed = await changeRecord(context, 'service', [name], (service) => scaled(service, count));
+    const note = notes.get(name);
+    results.push({ ...changed, request: { replicas: count }, ...(note !== undefined && { note }) });
+  }
+
+  const changed = planned.filter((_service, index) => results[index]?.changed).map(({ record }) => record);
+  for (const [stack, services] of Map.groupBy(changed, (service) => service.stack)) {
+    const names = services.map(({ name }) => name);
+    if (stack !== undefined) await recordScaling(context, stack, names);
+  }
+  return results;
+}
+
+function isOnOneNode({ placement }: Service): boolean {
+  return placement?.constraints?.some((one) => /^node\.id ?==/.test(one)) === true;
+}
+
+function scaled({ stopped: _stopped, ...service }: Service, replicas: number): Service {
+  const reasons = {
+    'has no run': !service.run,
+    'is a job': service.kind === 'job',
+    'has mode: global': service.mode === 'global',
+  };
+  const [why] = Object.entries(reasons).find(([, holds]) => holds) ?? [];
+  if (why)
+    throw new PhotonError('invalid_argument', `has no replicas, because it ${why}`, {
+      where: `service/${service.name}`,
+    });
+  return replicasOf(service) === replicas ? service : { ...service, replicas };
 }

@@ -1,4 +1,5 @@
-// Waits for the services of a stack, and follows a deployment to its outcome. Changes nothing.
+// Waits for the services of a stack, for the controller's verdict, and follows a deployment to its outcome, for the CLI
+// and the dashboard. Changes nothing.
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { DeploymentStatus } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

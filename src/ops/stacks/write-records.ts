@@ -45,8 +45,8 @@ export async function writeRecords(context: OpContext, writes: Writes): Promise<
   const manifests = [...policies, ...services].map((record) => manifestOf(context, record, 'the deployment'));
   const changes = await planChanges(context, manifests, { whole: true });
 
-  // With `isUndo`, no record counts as an operator's own, so each new grant is a request.
-  const options = { isUndo: true, laterRevisions: consent.laterRevisions === true, deleted: leaving };
+  // With `hasUntrustedInput`, no record counts as an operator's own, so each new grant is a request.
+  const options = { hasUntrustedInput: true, laterRevisions: consent.laterRevisions === true, deleted: leaving };
   const { changes: grants, mayGrant, requests } = await planGrants(context, changes.map(grantSubject), options);
   const unconfirmed = requests.filter((request) => ownField(consent.grants, request.service) !== termsDigest(request));
   if (!mayGrant || unconfirmed.length > 0) throw new GrantNeeded(mayGrant ? unconfirmed : requests, mayGrant);

@@ -65,10 +65,14 @@ export interface GrantPlan {
 }
 
 /**
- * `isUndo`: as in `ServiceChange`. `deleted`: the services that the same operation deletes. `hasDocuments`: the
- * subjects are the user's own documents, except those with `isStored`.
+ * `hasUntrustedInput`: as in `ServiceChange`. `deleted`: the services that the same operation deletes.
+ * `hasDocuments`: the subjects are the user's own documents, except those with `isStored`.
  */
-export type GrantOptions = Consent & { isUndo?: boolean; deleted?: readonly string[]; hasDocuments?: boolean };
+export type GrantOptions = Consent & {
+  hasUntrustedInput?: boolean;
+  deleted?: readonly string[];
+  hasDocuments?: boolean;
+};
 
 /**
  * Writes nothing. Throws as `checkServers` and `checkQuotas`, and `invalid_argument` if every node refuses a service,
@@ -173,7 +177,7 @@ async function changeOfService(
   records: GrantRecords,
   name: string,
   own: readonly Subject[],
-  { isUndo = false, laterRevisions = false }: GrantOptions,
+  { hasUntrustedInput = false, laterRevisions = false }: GrantOptions,
 ): Promise<{ change: ServiceChange; carrier: string } | undefined> {
   const given = own.find(({ kind }) => kind === 'service');
   const other = own.find(({ before, kind }) => kind === 'instance' || (kind === 'job-run' && !before));
@@ -192,7 +196,7 @@ async function changeOfService(
   const grant = grants.find(({ service }) => service === name);
   const othersSecrets = await records.othersSecrets(after, before, given?.supplied ?? []);
   return {
-    change: { grant, before, after, registered, reserved, revisions, isUndo, laterRevisions, othersSecrets },
+    change: { grant, before, after, registered, reserved, revisions, hasUntrustedInput, laterRevisions, othersSecrets },
     carrier: carrier.key,
   };
 }

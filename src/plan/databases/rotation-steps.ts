@@ -164,7 +164,7 @@ function renewalOf({ context, version }: Turn, before: Service, after: Service):
     grant: entry?.record,
     before,
     after,
-    isUndo: false,
+    hasUntrustedInput: false,
     laterRevisions: false,
     othersSecrets: [],
   };

@@ -41,7 +41,7 @@ function decide(
 }
 
 test('a new image without data rolls back, unless the stack has never worked or the service forbids it', () => {
-  assert.deepEqual(decide(app, newApp), { keeps: [] });
+  assert.deepEqual(decide(app, newApp), { mustNotChange: [] });
 
   const baseline = { services: textsOf([app]), policies: {}, grants: {}, instances: {} };
   assert.deepEqual(decide(app, newApp, { baseline }), { blockedBy: 'the stack has not worked before' });
@@ -52,23 +52,27 @@ test('a new image without data rolls back, unless the stack has never worked or 
 
 test('a new image with data rolls back only while its old instances are all to keep running', () => {
   const blocked = { blockedBy: 'the new image of app may have changed its data', isForData: true };
-  assert.deepEqual(decide(app, newApp, withData, { instances: [old] }), { keeps: [old] });
+  assert.deepEqual(decide(app, newApp, withData, { instances: [old] }), { mustNotChange: [old] });
   assert.deepEqual(decide(app, newApp, withData, { instances: [{ ...old, desired: 'draining' }] }), blocked);
   assert.deepEqual(decide(app, newApp, withData, { instances: [{ ...old, instance_id: 'app-new' }] }), blocked);
 });
 
 test('another setting of the same image rolls back, even with data', () => {
-  assert.deepEqual(decide(app, serviceOf('app', { run: { image: 'app:1', args: ['-x'] } }), withData), { keeps: [] });
+  assert.deepEqual(decide(app, serviceOf('app', { run: { image: 'app:1', args: ['-x'] } }), withData), {
+    mustNotChange: [],
+  });
 });
 
 test('a service that a previous leader has restored does not block the rest of the rollback', () => {
-  assert.deepEqual(decide(app, newApp, withData, { stored: byName(app) }), { keeps: [] });
+  assert.deepEqual(decide(app, newApp, withData, { stored: byName(app) }), { mustNotChange: [] });
 });
 
 test('a new service with another image blocks the return of the deleted one that had its data', () => {
   const renamed = serviceOf('renamed', { run: { image: 'app:2' } });
   assert.ok('blockedBy' in decide(app, renamed, { uses_data: ['renamed'] }));
-  assert.deepEqual(decide(app, renamed, { uses_data: ['renamed'] }, { stored: byName(app, renamed) }), { keeps: [] });
+  assert.deepEqual(decide(app, renamed, { uses_data: ['renamed'] }, { stored: byName(app, renamed) }), {
+    mustNotChange: [],
+  });
 });
 
 test('a new migration blocks the rollback once it has begun, and must not begin during it', () => {
@@ -77,7 +81,7 @@ test('a new migration blocks the rollback once it has begun, and must not begin 
     { ...newApp, kind: 'job' },
   ] as const;
   const [earlier, waiting] = [runOf('app', { revision: revisionOf(job) ?? '' }), runOf('app')];
-  assert.deepEqual(decide(job, newJob, {}, { runs: [earlier, waiting] }), { keeps: [waiting] });
+  assert.deepEqual(decide(job, newJob, {}, { runs: [earlier, waiting] }), { mustNotChange: [waiting] });
   assert.deepEqual(decide(job, newJob, {}, { runs: [runOf('app', { revision: revisionOf(newJob) ?? '' })] }), {
     blockedBy: 'the job app has run, and may have changed the data',
     isForData: true,

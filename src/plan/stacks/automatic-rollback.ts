@@ -1,6 +1,7 @@
 // Decides whether a deployment that has failed rolls back, and to what. Pure.
-// Guarantees: never starts an older image on data that a newer one may have used. In doubt, the deployment stays. The
-// target is what was in effect when the deployment began, and never something older.
+// Guarantees: a service with data gets its older image again only while all its old instances still run, and no changed
+// job has run. In doubt, the deployment stays. The target is what was in effect when the deployment began, and never
+// something older.
 import { desiredOf } from '#model/apps/defaults.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { DeploymentStatus, JobRun, Service, ServiceInstance, ServiceRevision } from '#model/core/generated.ts';
@@ -12,7 +13,8 @@ import { requestedRecordOf } from '#plan/databases/kept-image.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { holdsDatabase } from '#plan/volumes/database-detection.ts';
 import { awaitedOf } from './deploy.ts';
-import { requestsSame } from './drift.ts';
+import type { StackRecords } from './deployment-steps.ts';
+import { requestsSameRevision, withChange } from './drift.ts';
 
 const databaseUrl = /\b(postgres(ql)?|mysql|mariadb|mongodb|sqlserver|mssql|clickhouse|libsql)(\+\w+)?:\/\/|\bjdbc:/i;
 const databaseVariable =
@@ -44,8 +46,10 @@ export interface RollbackFacts {
   runs: readonly JobRun[];
 }
 
-/** `keeps`: the old instances whose stop would make the rollback unsafe, and the waiting runs whose start would. */
-export type RollbackDecision = { keeps: (JobRun | ServiceInstance)[] } | { blockedBy: string; isForData?: true };
+/** `mustNotChange`: the old instances whose stop would make the rollback unsafe, and the waiting runs whose start would. */
+export type RollbackDecision =
+  | { mustNotChange: (JobRun | ServiceInstance)[] }
+  | { blockedBy: string; isForData?: true };
 
 /** Decides whether the records of a failed deployment may be replaced by those of its baseline. */
 export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): RollbackDecision {
@@ -53,29 +57,70 @@ export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): 
   const changed = Object.keys(services).flatMap((name) => facts.desired.get(name) ?? []);
   if (!hasWorked) return { blockedBy: 'the stack has not worked before' };
   if (Object.keys({ ...services, ...policies }).length === 0) return { blockedBy: 'it has changed no service' };
-  const pinned = changed.find(({ update }) => update?.auto_rollback === false);
-  if (pinned) return { blockedBy: `${pinned.name} has turned off automatic rollbacks` };
+  const optedOut = changed.find(({ update }) => update?.auto_rollback === false);
+  if (optedOut) return { blockedBy: `${optedOut.name} has turned off automatic rollbacks` };
 
   const usesData = ({ name }: Service): boolean => status.uses_data?.includes(name) === true;
-  const keeps: (JobRun | ServiceInstance)[] = [];
+  const mustNotChange: (JobRun | ServiceInstance)[] = [];
   for (const job of changed.filter((one) => (awaitedOf(one) === 'run' || usesData(one)) && mayMigrate(one, facts))) {
     const runs = facts.runs.filter((run) => run.service === job.name);
     if (runs.some((run) => run.revision === revisionOf(job)))
       return { blockedBy: `the job ${job.name} has run, and may have changed the data`, isForData: true };
-    keeps.push(...runs.filter((run) => run.revision === undefined));
+    mustNotChange.push(...runs.filter((run) => run.revision === undefined));
   }
 
   // A previous leader may have restored some records already.
-  const isRestored = ({ name }: Service): boolean => requestsSame(facts.stored.get(name), facts.baseline.get(name));
+  const isRestored = ({ name }: Service): boolean =>
+    requestsSameRevision(facts.stored.get(name), facts.baseline.get(name));
   for (const service of changed.filter((one) => one.kind !== 'job' && usesData(one) && !isRestored(one))) {
     const old = new Set(Object.hasOwn(instances, service.name) ? instances[service.name] : []);
     const serving = facts.instances.filter((one) => old.has(one.instance_id) && desiredOf(one) === 'running');
     if (!replacesImage(service, facts)) continue;
     if (old.size === 0 || serving.length < old.size)
       return { blockedBy: `the new image of ${service.name} may have changed its data`, isForData: true };
-    keeps.push(...serving);
+    // The old instances still run on this data, so the rollback starts no older image on it.
+    mustNotChange.push(...serving);
   }
-  return { keeps };
+  return { mustNotChange };
+}
+
+/** What a rollback writes, and the names of what it deletes. */
+export interface RollbackPlan {
+  services: Service[];
+  created: { services: string[]; policies: string[] };
+}
+
+/** Plans a rollback that `decideRollback` has allowed. It keeps what users have changed since, such as replicas. */
+export function planRollback(
+  status: DeploymentStatus,
+  desired: StackRecords,
+  { baseline, stored }: Pick<RollbackFacts, 'baseline' | 'stored'>,
+): RollbackPlan {
+  const services = [...baseline.values()].flatMap((previous) => {
+    if (isInternalJob(previous)) return [];
+
+    const deployed = desired.services.get(previous.name);
+    const current = stored.get(previous.name);
+    // The deployment drops this service, and may have deleted it already.
+    if (!deployed) return current ?? previous;
+    // Otherwise only a user can have deleted it.
+    return current ? withChange(current, deployed, previous) : [];
+  });
+
+  // The job of a database represents that database, which stays.
+  const databaseJobs = [...desired.services.values()].filter(isInternalJob).map(({ name }) => name);
+  const isOfDatabaseJob = (id: string): boolean =>
+    databaseJobs.includes(desired.policies.get(id)?.source_service ?? '');
+  const created = {
+    services: createdIn(status.baseline?.services).filter((name) => !databaseJobs.includes(name)),
+    policies: createdIn(status.baseline?.policies).filter((id) => !isOfDatabaseJob(id)),
+  };
+  return { services, created };
+}
+
+/** Returns the names of the records that a deployment creates: its baseline has an empty text for each. */
+export function createdIn(baseline: Readonly<Record<string, string>> = {}): string[] {
+  return Object.keys(baseline).filter((name) => baseline[name] === '');
 }
 
 /** Checks whether a job has got a program that it did not have before. */

@@ -83,7 +83,7 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
     planAction(context, 'deployment_advance', key, 'its pulls have ended', [replace(entry, next)]);
   };
   const open = (status.pulls ?? [])
-    .map((pull) => ({ pull, orders: ordersFor(context, status, pull) }))
+    .map((pull) => ({ pull, orders: ensureOrders(context, status, pull) }))
     .filter(({ orders }) => orders.length > 0 && !orders.some((order) => order.status?.state === 'done'));
   const [first] = open;
   if (!first) return advance({ state: 'rolling_out' });
@@ -98,6 +98,7 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
     const cause = problem ?? `the pull of ${pull.image} took ${age(maxStepMs)}`;
     const advice =
       'check the name and the tag of the image, and that the node reaches its registry; then deploy again. To add a login: photoncloud-ctl registry login';
+    // Nothing is written yet, so this only points the stack at its previous deployment.
     return advance({ state: 'rolling_back', failure: { message: `${pull.service} on ${node}: ${cause}` }, advice });
   }
 
@@ -120,7 +121,7 @@ function pulledBy(orders: readonly VolumeOrder[]): Pick<DeploymentStatus, 'pulle
 }
 
 /** Returns the orders of a pull on those of its nodes that are alive, and writes the missing ones. */
-function ordersFor(context: PlanContext, status: DeploymentStatus, pull: DeploymentPull): VolumeOrder[] {
+function ensureOrders(context: PlanContext, status: DeploymentStatus, pull: DeploymentPull): VolumeOrder[] {
   const { by_deployer: isByDeployer, image, image_digest: digest, service } = pull;
   const { number, stack, uid } = status;
   const app = {

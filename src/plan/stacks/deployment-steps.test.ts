@@ -4,7 +4,14 @@ import { revisionOf } from '#model/apps/revision.ts';
 import type { DeploymentStatus, JobRun, Service, ServiceInstance, Stack } from '#model/core/generated.ts';
 import type { KeptDeployment } from '#model/stacks/deployments.ts';
 import { textsOf } from './deployment-records.ts';
-import { beginDeployment, jobsToRun, nextStep, outdatedRuns, type StackRecords } from './deployment-steps.ts';
+import {
+  beginDeployment,
+  jobsToRun,
+  nextStep,
+  outdatedRuns,
+  type StackRecords,
+  verifyLimitMs,
+} from './deployment-steps.ts';
 import { historyOf } from './testing/history.ts';
 import { instanceOf, runOf, serviceOf } from './testing/plans.ts';
 
@@ -112,4 +119,11 @@ test('the run of an older revision is outdated unless it executes or has ended',
   assert.equal(isOutdated({ ...older, state: 'failed' }), false);
   assert.equal(isOutdated({ ...older, revision: revisionOf(migrate) ?? '' }), false);
   assert.equal(isOutdated(runOf('migrate')), false);
+});
+
+test('a deployment waits for 30 minutes, or for as long as its rollouts and jobs may take', () => {
+  const minutesFor = (fields: Partial<Service>): number => verifyLimitMs([serviceOf('app', fields)]) / 60_000;
+  assert.equal(minutesFor({ replicas: 1 }), 30);
+  assert.equal(minutesFor({ replicas: 20, update: { deadline_s: 540, min_ready_s: 60 } }), 200);
+  assert.equal(minutesFor({ kind: 'job', job: { deadline_s: 7200 } }), 120);
 });

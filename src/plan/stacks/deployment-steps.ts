@@ -1,7 +1,7 @@
 // Decides what the controller does next for the deployments of a stack (ADR 55). Pure.
 // Guarantees: decides from the records alone, so another leader continues. A deployment that has begun to write ends
 // its writes before a later one begins. An outcome never changes.
-import { desiredOf } from '#model/apps/defaults.ts';
+import { desiredOf, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type {
   DeploymentBaseline,
@@ -14,13 +14,15 @@ import type {
   Stack,
 } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { hasOutcome, type KeptDeployment, type StatusChange } from '#model/stacks/deployments.ts';
+import { hasOutcome, type KeptDeployment, maxStepMs, type StatusChange } from '#model/stacks/deployments.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { isOver } from '#plan/jobs/progress.ts';
 import { awaitedOf } from './deploy.ts';
 import { pullsBefore } from './deployment-pulls.ts';
 import { termsDigest } from './deployment-records.ts';
 import { sameService } from './drift.ts';
+
+const longestVerifyMs = 7 * 86_400_000;
 
 /** The work on one deployment. Most are named after the state in which the controller does them. */
 export interface DeploymentStep {
@@ -80,22 +82,16 @@ export function beginDeployment(deployment: KeptDeployment, desired: StackRecord
     return !deployment.is_written && (!stored || !sameService(stored, service));
   });
   const running = facts.instances.filter((instance) => desiredOf(instance) === 'running' && !instance.job);
-  const withImageVolumes = running.flatMap(({ has_image_volumes: has, service }) => (has ? service : []));
-  const isOwn = (name: string): boolean => desired.services.has(name);
-
-  // What an earlier deployment has changed counts until it was seen to work.
-  const earlier = facts.history.filter(({ number, status }) => number < deployment.number && status?.applied);
-  const last = earlier.find(({ is_written: isWritten }) => !isWritten)?.status;
-  const unproven = last?.state === 'succeeded' ? [] : (last?.services ?? []);
   const changedNames = changed.map(({ name }) => name);
-  const planned = [...(deployment.changed ?? []), ...(deployment.jobs ?? [])];
-  const services = [...new Set([...changedNames, ...planned, ...unproven])].filter(isOwn);
+  const earlier = facts.history.filter(({ number, status }) => number < deployment.number && status?.applied);
+  const inherited = inheritedFrom(earlier, desired, facts);
 
-  // Otherwise the failed rollout of a service that the files have dropped would roll back to its older image.
-  const inherited = (last?.uses_data ?? []).filter(
-    (name) => facts.services.has(name) && (!isOwn(name) || unproven.includes(name)),
-  );
-  const usesData = [...new Set([...(deployment.uses_data ?? []), ...withImageVolumes.filter(isOwn), ...inherited])];
+  const planned = [...(deployment.changed ?? []), ...(deployment.jobs ?? [])];
+  const isOwn = (name: string): boolean => desired.services.has(name);
+  const services = [...new Set([...changedNames, ...planned, ...inherited.unverified])].filter(isOwn);
+
+  const withImageVolumes = running.flatMap(({ has_image_volumes: has, service }) => (has ? service : [])).filter(isOwn);
+  const usesData = [...new Set([...(deployment.uses_data ?? []), ...withImageVolumes, ...inherited.usesData])];
 
   const isFirst = ![...facts.services.values()].some(({ stack }) => stack === deployment.stack);
   const hasWorked =
@@ -111,6 +107,30 @@ export function beginDeployment(deployment: KeptDeployment, desired: StackRecord
   const pulls = deployment.awaits_images ? needed.map((pull) => ({ ...pull, is_awaited: true })) : needed;
   const common = { services, uses_data: usesData, baseline };
   return pulls.length > 0 ? { state: 'preparing', pulls, ...common } : { state: 'rolling_out', ...common };
+}
+
+/**
+ * Returns what a deployment takes over from the last one that has written records. `unverified`: the services that were
+ * not seen to work. `usesData` also has those that the files have dropped since, so that their rollouts do not return
+ * to an older image.
+ */
+function inheritedFrom(earlier: readonly KeptDeployment[], desired: StackRecords, stored: StackRecords) {
+  const last = earlier.find(({ is_written: isWritten }) => !isWritten)?.status;
+  const unverified = last?.state === 'succeeded' ? [] : (last?.services ?? []);
+  const usesData = (last?.uses_data ?? []).filter(
+    (name) => stored.services.has(name) && (!desired.services.has(name) || unverified.includes(name)),
+  );
+  return { unverified, usesData };
+}
+
+/** Returns for how many ms a deployment waits for these services: longer, if their own deadlines allow that. */
+export function verifyLimitMs(services: readonly Service[]): number {
+  const limits = services.map((service) => {
+    if (service.kind === 'job') return service.job?.deadline_s ?? 0;
+    const { deadline_s: deadlineS, min_ready_s: minReadyS } = updateSettingsOf(service);
+    return replicasOf(service) * (deadlineS + minReadyS);
+  });
+  return Math.min(longestVerifyMs, Math.max(maxStepMs, ...limits.map((seconds) => 1000 * seconds)));
 }
 
 /**

@@ -76,7 +76,7 @@ function changedFields(before: object, after: object): string[] {
 }
 
 /** Checks whether two records request the same revision, and both run or both are stopped. Scaling does not count. */
-export function requestsSame(a: Service | undefined, b: Service | undefined): boolean {
+export function requestsSameRevision(a: Service | undefined, b: Service | undefined): boolean {
   const [first, second] = [a, b].map((service) => {
     const { replicas, revision } = service ? requestIn(service) : {};
     return service && [revision, replicas === 0];

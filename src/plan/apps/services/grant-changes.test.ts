@@ -73,7 +73,7 @@ class World {
       registered: [],
       reserved: nothingReserved,
       laterRevisions: false,
-      isUndo: false,
+      hasUntrustedInput: false,
       othersSecrets: [],
       ...more,
     };
@@ -112,7 +112,7 @@ class World {
     const { revisions } = this.changeTo(web);
     const { health: _health, restart: _restart, ...rest } = this.service;
     const target = revisions[at % revisions.length];
-    if (target) this.operate(this.changeTo({ ...rest, ...target.spec }, { isUndo: true }));
+    if (target) this.operate(this.changeTo({ ...rest, ...target.spec }, { hasUntrustedInput: true }));
   }
 
   run(rounds: number): void {

@@ -114,8 +114,8 @@ export interface ServiceChange extends Requested {
   after: Service;
   /** The grant is to hold for later revisions. */
   laterRevisions: boolean;
-  /** `after` has the spec of a recorded revision, which a deployer may have written. */
-  isUndo: boolean;
+  /** A deployer may have written part of `after`: it is a recorded revision, or comes from kept files. */
+  hasUntrustedInput: boolean;
   /** The versions in `after` whose values another person has chosen. */
   othersSecrets: readonly OthersSecret[];
 }
@@ -130,14 +130,14 @@ export function gapAfter(change: ServiceChange): GrantGap | undefined {
 
 /** Decides whether an operator's change keeps the grant, renews it, or needs a confirmation. */
 export function grantVerdict(change: ServiceChange): GrantVerdict {
-  const { after, before, grant, isUndo, laterRevisions, othersSecrets } = change;
+  const { after, before, grant, hasUntrustedInput, laterRevisions, othersSecrets } = change;
   const requested = requestedWorkload(after, change);
   if (laterRevisions && requested.spec !== undefined && !grant?.later_revisions) return 'ask';
   const isCovered = gapAfter(change) === undefined;
   if (!grant || !before || !wasCovered(change)) return isCovered ? 'keep' : 'ask';
   const had = workloadOfService(before, change.reserved).access;
   if (!isCovered) {
-    const isOwn = !isUndo && !othersSecrets.some((one) => one.is_new);
+    const isOwn = !hasUntrustedInput && !othersSecrets.some((one) => one.is_new);
     const isKnown = isOwn || (runGap(grant, requested) === undefined && isWithinPlacement(grant, after));
     return isKnown && accessBeyond(had, requested.access).length === 0 ? 'renew' : 'ask';
   }

@@ -38,7 +38,7 @@ function missingGrantLines({ context, tables }: Why, service: Service): string[]
     revisions: recordsOf(tables.revisions.get(name)),
     registered: [],
     laterRevisions: false,
-    isUndo: false,
+    hasUntrustedInput: false,
     othersSecrets: [],
   };
   if (!gapAfter(change)) return [];

@@ -111,7 +111,8 @@ function leftovers(scene: Scene): string[] {
       service !== undefined &&
       service !== reservedService &&
       !operator.services.has(service) &&
-      !operator.jobs.has(service) && !ofStack.includes(service);
+      !operator.jobs.has(service) &&
+      !ofStack.includes(service);
     // Volumes, their moves and their backups stay after their service is deleted.
     if (isDeleted && !['volume', 'move', 'backup', 'backup-request'].includes(kind)) found.push(`${name} is left over`);
     if (kind !== 'assignment' || service === reservedService) continue;

@@ -68,7 +68,9 @@ export class SimulatedNode implements DataNode {
     this.host = new SimulatedHost({ clock: world.clock, random: seededRandom(world.seed * 1009 + at) });
     this.host.caddy.process = 'caddy';
     this.host.behaviour = (instance, spec) => ({
-...this.behaviour(instance), ...(spec && world.images.start(this.withVariables(spec))) });
+      ...this.behaviour(instance),
+      ...(spec && world.images.start(this.withVariables(spec))),
+    });
     for (const image of ['example/app:1', 'example/app:2']) this.host.docker.images.add(image);
     this.client = world.store.client(id);
   }

@@ -6,9 +6,11 @@ import { test } from 'node:test';
 import { expect, run } from '#cli/testing/people.ts';
 import { stackProject } from '#cli/testing/stack-project.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { convertedUid } from '#model/stacks/deployments.ts';
 import { changeStackRecord } from '#ops/stacks/record.ts';
 import { readRecord } from '#ops/store/read.ts';
 import { collect, putAs } from '#ops/testing/context.ts';
+import { textsOf } from '#plan/stacks/deployment-records.ts';
 
 const files = (tag = 1, keys = 'expose: [8080]') => ({
   'compose.yaml': `services:
@@ -35,6 +37,28 @@ test('a variable of one service replaces that of the files, reaches no other ser
   );
   await expect(stack(['rollback', '--to', '1', '--restore-all-env']), 0);
   await expect(stack(['env', 'web']), 0, /MODE=demo/);
+});
+
+test('after an upgrade from format 3, an edit keeps earlier scaling, unless it changes the replicas', async (t) => {
+  for (const [edit, input, replicas] of [
+    [['env', 'set', 'shop-worker', 'A'], '1', 5],
+    [['stack', 'set-env', 'shop', 'COUNT'], '3', 3],
+  ] as const) {
+    const { context, deploy, service } = await stackProject(t);
+    await deploy(files(1, 'deploy: { replicas: "${COUNT:-2}" }'));
+    const scaled = { ...(await service()), replicas: 5 };
+    await putAs(context, keyOf('demo', 'service', 'shop-web'), scaled);
+    const converted = { uid: convertedUid, services: textsOf([scaled, await service('worker')]) };
+    for (const kind of ['deployment-status', 'deployment'] as const) {
+      const fields = kind === 'deployment' ? converted : { uid: convertedUid };
+      const record = await readRecord(context, kind, ['shop', '1']);
+      await putAs(context, keyOf('demo', kind, 'shop', '1'), { ...record, ...fields });
+    }
+
+    await expect(run(context, [...edit], { input }), 0);
+    await expect(run(context, ['env', 'set', 'shop-worker', 'B'], { input }), 0);
+    assert.equal((await service()).replicas, replicas);
+  }
 });
 
 test('a domain outlasts deployments, does not pause a repository, and goes with domain remove or with the stack', async (t) => {

@@ -12,6 +12,9 @@ export type KeptDeployment = Deployment & { status?: DeploymentStatus };
 /** The first format that has Deployment records. */
 export const firstFormatWithDeployments = 4;
 
+/** The uid of each deployment from an older format. Its services were written, but never verified. */
+export const convertedUid = 'format-3';
+
 /** A step that has not ended after this time has failed. `verifyLimitMs` may allow the services more. */
 export const maxStepMs = 1_800_000;
 
@@ -65,15 +68,16 @@ export function statusAfter(
   return next;
 }
 
-/** Returns how long a deployment took, in ms; undefined until it has ended. */
+/** Returns how long a deployment took, in ms; undefined until it has ended, or if that was not recorded. */
 export function durationOf(status: DeploymentStatus | undefined): number | undefined {
-  if (!status || !hasOutcome(status)) return undefined;
+  if (!status || !hasOutcome(status) || status.uid === convertedUid) return undefined;
   return Math.max(0, (parseTimestamp(status.since) ?? 0) - (parseTimestamp(status.started_at) ?? 0));
 }
 
 /** Returns the state of a deployment in one or two words, such as `rolled back`. */
 export function stateName(status: DeploymentStatus | undefined): string {
   if (status?.state === 'succeeded' && status.unverified) return 'unverified';
+  if (status?.state === 'succeeded' && status.uid === convertedUid) return 'applied';
   return status?.state.replace('_', ' ') ?? 'queued';
 }
 
@@ -91,5 +95,6 @@ export function describeStatus(status: DeploymentStatus | undefined): string {
 export function describeState(status: DeploymentStatus): string {
   const durationMs = durationOf(status);
   if (status.failure) return durationMs === undefined ? 'failed' : `failed after ${age(durationMs)}`;
-  return status.state === 'succeeded' ? `succeeded in ${age(durationMs ?? 0)}` : status.state.replace('_', ' ');
+  const isTimedSuccess = status.state === 'succeeded' && durationMs !== undefined;
+  return isTimedSuccess ? `succeeded in ${age(durationMs)}` : stateName(status);
 }

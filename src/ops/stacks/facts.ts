@@ -14,6 +14,7 @@ import { describeDifference, differences } from '#ops/store/differences.ts';
 import type { Change } from '#ops/write/change.ts';
 import { refuseRenames } from '#ops/write/database-guards.ts';
 import { type Manifest, manifestOf } from '#ops/write/manifest.ts';
+import { parse } from '#ops/write/parsers.ts';
 import { scheduleProblems } from '#ops/write/schedule-check.ts';
 import { planChanges } from '#ops/write/write.ts';
 import { recordsIn } from '#plan/core/entries.ts';
@@ -29,8 +30,9 @@ import {
   unlistedServices,
   warning,
 } from '#plan/stacks/deployment-request.ts';
-import { backupAfter } from '#plan/stacks/deployments.ts';
+import { backupAfter, type StackState } from '#plan/stacks/deployments.ts';
 import { refusal } from '#plan/stacks/existing-data.ts';
+import { lacksReplicasOfFiles, withReplicasOfFiles } from '#plan/stacks/format-3.ts';
 import { withStoredPin } from '#plan/stacks/pulls.ts';
 import { refuseOutdatedBuilds } from './build-arguments.ts';
 import { type ConvertedFacts, convertForNodes, type StoredFacts } from './convert-for-nodes.ts';
@@ -38,7 +40,7 @@ import type { StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { withRebuiltImages } from './local-tags.ts';
 import { planPulls } from './pulls.ts';
-import { readStackState, refuseOtherBase } from './record.ts';
+import { readContent, readStackState, refuseOtherBase } from './record.ts';
 import { readStack } from './records.ts';
 import { type PlannedSecret, protectValues } from './secrets.ts';
 import type { StackRequest } from './stored-input.ts';
@@ -90,13 +92,25 @@ async function* readStored(context: StackContext, request: StackRequest): AsyncG
   const newOverrides = basis.type === 'edit' ? basis.overrides : undefined;
 
   return {
-    state,
+    state: basis.type === 'edit' ? await withEarlierScaling(context, state) : state,
     services: recordsIn(services),
     policies: recordsIn(policies),
     otherServices: recordsIn(otherServices),
     variables: await planVariables(context, state.record, setVariables, basis.type !== 'rollback'),
     overrides: newOverrides ?? state.record.overrides ?? {},
   };
+}
+
+/** Returns a state from which an edit keeps what was scaled or stopped before the upgrade from format 3. */
+async function withEarlierScaling(context: StackContext, state: StackState): Promise<StackState> {
+  if (!lacksReplicasOfFiles(state)) return state;
+
+  const { bundle, variables } = (await readContent(context, state.record)).content;
+  const { services } = await parse(context, 'compose', bundle, {
+    stack: state.record.stack,
+    clusterVariables: variables,
+  });
+  return withReplicasOfFiles(state, services);
 }
 
 /** Yields what the user should know about the input. Throws `invalid_argument` before the vault is asked. */

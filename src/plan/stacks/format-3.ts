@@ -1,9 +1,10 @@
 // Turns the history that format 3 kept in the record of a stack into Deployment records. Pure.
 // Guarantees: each has an outcome, so that no controller carries it out.
 import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts';
-import type { KeptDeployment } from '#model/stacks/deployments.ts';
+import { convertedUid, type KeptDeployment } from '#model/stacks/deployments.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
-import { textsOf } from './deployment-records.ts';
+import { servicesIn, textsOf } from './deployment-records.ts';
+import type { StackState } from './deployments.ts';
 
 /** Returns the listed deployments of a stack, newest first. The latest gets `running` as its services. */
 export function convertHistory({ deployments = [], stack }: Stack, running: readonly Service[] = []): KeptDeployment[] {
@@ -11,7 +12,7 @@ export function convertHistory({ deployments = [], stack }: Stack, running: read
   return deployments.map((listed, index) => {
     const { changed_specs: _specs, dropped = [], services = [], state, ...kept } = listed;
     const { created_at: at, number } = listed;
-    const ids = { stack, number, uid: 'format-3' };
+    const ids = { stack, number, uid: convertedUid };
     const changed = [...services, ...dropped];
     const status: DeploymentStatus = {
       ...ids,
@@ -34,4 +35,26 @@ export function convertHistory({ deployments = [], stack }: Stack, running: read
       status,
     };
   });
+}
+
+/** Checks whether no files were converted since format 3, which did not record the replicas that they ask for. */
+export function lacksReplicasOfFiles({ lineage }: StackState): boolean {
+  const last = lineage.find(({ origin, uid }) => uid === convertedUid || !['scale', 'pull'].includes(origin.type));
+  return last?.uid === convertedUid;
+}
+
+/** Returns a state in which an earlier `scale` or `stop` is drift. `ofFiles`: the services of its current files. */
+export function withReplicasOfFiles(state: StackState, ofFiles: readonly Service[]): StackState {
+  const [current, ...earlier] = state.lineage;
+  if (!current) return state;
+
+  const recorded = servicesIn({ ...current.services, ...current.converted });
+  const converted = ofFiles.flatMap(({ name, replicas }) => {
+    const service = recorded.get(name);
+    if (!service) return [];
+
+    const { replicas: _scaled, stopped: _stopped, ...rest } = service;
+    return replicas === undefined ? rest : { ...rest, replicas };
+  });
+  return { ...state, lineage: [{ ...current, converted: textsOf(converted) }, ...earlier] };
 }

@@ -21,6 +21,7 @@ const tones: Partial<Record<string, 'bad' | 'good' | 'idle' | 'warn'>> = {
   paused: 'warn',
   failed: 'bad',
   'rolled back': 'bad',
+  applied: 'idle',
   superseded: 'idle',
   cancelled: 'idle',
 };

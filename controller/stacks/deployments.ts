@@ -5,6 +5,7 @@ import type { Lead } from '#controller/alerts/alerts.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import { firstFormatWithDeployments, type KeptDeployment, statusAfter } from '#model/stacks/deployments.ts';
+import { oldestFormat } from '#model/store/format.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { takeStep } from '#ops/stacks/carry-out.ts';
@@ -161,7 +162,7 @@ export class Deployments {
   #conversion(stack: string, history: readonly KeptDeployment[]): Write[] {
     const { clusterId, mirror } = this.#options;
     const stored = mirroredEntry(clusterId, mirror, 'stack', stack);
-    const { format = firstFormatWithDeployments } = mirroredEntry(clusterId, mirror, 'cluster')?.record ?? {};
+    const { format = oldestFormat } = mirroredEntry(clusterId, mirror, 'cluster')?.record ?? {};
     if (!stored?.record.deployments || format < firstFormatWithDeployments) return [];
 
     const { deployments: _listed, revisions: _revisions, ...record } = stored.record;

@@ -70,7 +70,7 @@ export async function* storeDeployment(
   if (state.record.deployments)
     throw new PhotonError('conflict', 'no controller has converted its history yet; nothing was written', {
       where: `stack ${stack}`,
-      next: 'Run the command again. If that fails too, see: photoncloud-ctl status',
+      next: 'Run photoncloud-ctl upgrade --finish, and then this command again. If that fails too, see: photoncloud-ctl status',
     });
 
   // The records name the versions of these two, which count only from then on.

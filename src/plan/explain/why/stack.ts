@@ -35,7 +35,10 @@ export function explainStack(input: WhyInput, stack: string): Explanation | unde
 
   const troubled = own.filter(({ name }) => {
     const status = statuses.get(name)?.record;
-    return !status || status.ready < status.desired || status.blocked.length + status.conditions.length > 0;
+    if (!status) return true;
+    // Outdated instances may serve while their replacements fail.
+    const lacksInstances = Math.min(status.ready, status.updated) < status.desired;
+    return lacksInstances || status.blocked.length + status.conditions.length > 0;
   });
   const explanations = troubled
     .slice(0, maxExplainedServices)

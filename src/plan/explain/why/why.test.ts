@@ -10,6 +10,7 @@ import { explain, memoryOfRecords } from './why.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { explain as explainCode } from '#model/explain/reasons.ts';
 import type { HostCertificate } from './https.ts';
+import { explainStack } from './stack.ts';
 import type { Explanation, Obstacle, WhySubject } from './parts.ts';
 
 interface Asked {
@@ -248,6 +249,23 @@ test('ports that foreign processes use block placement until a given time', () =
   cluster.avoidedPorts.clear();
   cluster.settle();
   assert.equal(cluster.status('web')?.ready, 1);
+});
+
+test('a stack names a missing image, even while the previous revision serves', () => {
+  const cluster = three();
+  cluster.put('service', serviceOf('shop-web', { stack: 'shop' }));
+  cluster.settle();
+  cluster.becomesReady = () => false;
+  cluster.put('service', serviceOf('shop-web', { stack: 'shop', run: { image: 'app:typo' } }));
+  cluster.settle();
+  const starting = cluster.instances('shop-web').find(({ state }) => state !== 'ready') ?? assert.fail();
+  cluster.put('instance', { ...starting, ...because('image_missing', 'app:typo: manifest unknown') });
+
+  const snapshot = cluster.snapshot();
+  const input = { snapshot, plan: planCluster(snapshot), events: [], leader: 'controller-1', certificates: [] };
+  const answer = explainStack(input, 'shop') ?? assert.fail();
+  assert.deepEqual(answer.actual, ['shop-web: 1/1 ready']);
+  assert.equal(obstacle(answer, 'image_missing').subject, starting.instance_id);
 });
 
 test('a missing image is named, with its time and advice', () => {

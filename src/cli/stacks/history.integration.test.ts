@@ -218,7 +218,11 @@ test('a rollback keeps a rotated password, and says so', async (t) => {
   await stack(['set-env', 'PASSWORD'], { input: 'leaked' });
   for (const tag of [1, 2]) await deploy(web(withPassword, tag));
   await stack(['set-env', 'PASSWORD'], { input: 'rotated' });
-  await expect(stack(['rollback', '--to', '1']), 0, /keeps the later change of PASSWORD .* --to 1 --restore-env NAME/);
+  await expect(
+    stack(['rollback', '--to', '1']),
+    0,
+    /keeps the later change of PASSWORD .* --to 1 --restore-env PASSWORD/,
+  );
   await expect(stack(['env']), 0, /^PASSWORD=rotated$/m);
   assert.equal((await service()).run?.image, 'localhost/web:1');
   assert.deepEqual(await context.ops.readStackVariables({ stack: 'shop' }), {
@@ -233,7 +237,7 @@ test("a rollback undoes the change of a variable only if it is named, and the ol
   for (const input of ['first', 'broken']) await stack(['set-env', 'PASSWORD'], { input });
   await stack(['set-env', 'UNUSED'], { input: 'stays' });
   const before = await record();
-  await expect(stack(['rollback']), 2, /last change was that of PASSWORD[^]*--to 2 --restore-env NAME/);
+  await expect(stack(['rollback']), 2, /last change was that of PASSWORD[^]*--to 2 --restore-env PASSWORD/);
   await expect(
     stack(['rollback', '--restore-env', 'UNUSED']),
     2,

@@ -259,7 +259,8 @@ export async function* rollbackStack(
       },
     );
   const kept = differing.filter((name) => !restoreEnv.includes(name));
-  const toRestore = `To undo the change of a variable: photoncloud-ctl stack rollback ${stack} --to ${number} --restore-env NAME`;
+  const variable = kept.length === 1 ? kept[0] : 'NAME';
+  const toRestore = `To undo the change of a variable: photoncloud-ctl stack rollback ${stack} --to ${number} --restore-env ${variable}`;
   if (to === undefined && restoreEnv.length === 0 && kept.length > 0 && onlyVariablesSince(deployments, number))
     throw new PhotonError(
       'invalid_argument',

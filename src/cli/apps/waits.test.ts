@@ -25,7 +25,7 @@ const serviceOf = (name: string, fields: Partial<Service> = {}): Service => ({
 const next = serviceOf('shop-web', { run: { image: 'shop-web:2' } });
 
 async function cluster(
-  read: NonNullable<MemoryNode['logs']>[string] = () => [[lineAt(0, 'no such table')]],
+  read: NonNullable<MemoryNode['logs']>[string] = () => [[lineAt(0, 'no such table'), lineAt(1, 'no such table')]],
 ): Promise<TestContext> {
   const context = testContext({ openAgents: new MemoryAgents({ n: { logs: { 'shop-web-0': read } } }).openAgents });
   await putAs(context, keyOf('demo', 'cluster'), {

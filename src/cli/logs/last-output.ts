@@ -42,5 +42,7 @@ export async function printLastOutput(context: Context, placed: readonly PlacedI
 }
 
 function textOf({ colour }: Terminal, { instance_id: id, lines }: LastOutput): string {
-  return `last output of ${id}:\n${lines.map((line) => `  ${safe(line, colour)}\n`).join('')}`;
+  // An app in a crash loop often prints the same line at each start.
+  const shown = lines.filter((line, index) => line !== lines[index - 1]);
+  return `last output of ${id}:\n${shown.map((line) => `  ${safe(line, colour)}\n`).join('')}`;
 }

@@ -56,10 +56,15 @@ export function printUnproven(terminal: Terminal, states: readonly ServiceState[
       terminal.err(`${visible(`${service}${state === 'failed' ? ' has failed' : ''}: ${reason}`)}\n`);
 }
 
-/** Prints the URLs of a stack, and what HTTPS needs. */
-export function printUrls(terminal: Terminal, stack: string, urls: readonly string[]): void {
+/** Prints the URLs of a stack, and what HTTPS needs unless the stack had all of them `before`. */
+export function printUrls(
+  terminal: Terminal,
+  stack: string,
+  urls: readonly string[],
+  before: readonly string[] = [],
+): void {
   for (const url of urls) terminal.out(`${stack} is at ${url}\n`);
-  if (urls.some((url) => url.startsWith('https:')))
+  if (urls.some((url) => url.startsWith('https:') && !before.includes(url)))
     terminal.err(
       'HTTPS needs the name to point at an ingress node. To check its certificate: photoncloud-ctl tls list\n',
     );

@@ -32,6 +32,8 @@ export async function deploy(
   { isTakeover, timeoutMs, ...flags }: ConsentFlags & { isTakeover?: boolean; timeoutMs: number | undefined },
 ): Promise<number> {
   const shown = progressContext(context);
+  // If this fails, the deployment reports the cause.
+  const urlsBefore = stack === undefined ? [] : await context.ops.stackUrls({ stack }).catch(() => []);
   const deployed = await withConsent(context, flags, (consent) =>
     followCompose(shown.terminal, run(consent), consent.confirmed !== undefined),
   );
@@ -53,6 +55,6 @@ export async function deploy(
   if (ended === exitCodes.done || states.some(({ state }) => state !== 'ready')) printPublished(shown.terminal, states);
   if (ended !== exitCodes.done) return ended;
   printUnproven(shown.terminal, states);
-  printUrls(shown.terminal, stack, await context.ops.stackUrls({ stack }));
+  printUrls(shown.terminal, stack, await context.ops.stackUrls({ stack }), urlsBefore);
   return ended;
 }

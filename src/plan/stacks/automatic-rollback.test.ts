@@ -78,6 +78,7 @@ test('a new migration blocks the rollback once it has begun, and must not begin 
   ] as const;
   const [earlier, waiting] = [runOf('app', { revision: revisionOf(job) ?? '' }), runOf('app')];
   assert.deepEqual(decide(job, newJob, {}, { runs: [earlier, waiting] }), { keeps: [waiting] });
+  assert.ok('blockedBy' in decide(job, newJob, {}, { runs: [earlier] }), 'its run was deleted');
   assert.deepEqual(decide(job, newJob, {}, { runs: [runOf('app', { revision: revisionOf(newJob) ?? '' })] }), {
     blockedBy: 'the job app has run, and may have changed the data',
     isForData: true,

@@ -60,9 +60,12 @@ export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): 
   const keeps: (JobRun | ServiceInstance)[] = [];
   for (const job of changed.filter((one) => (awaitedOf(one) === 'run' || usesData(one)) && mayMigrate(one, facts))) {
     const runs = facts.runs.filter((run) => run.service === job.name);
-    if (runs.some((run) => run.revision === revisionOf(job)))
+    const waiting = runs.filter((run) => run.revision === undefined);
+    // The deployment has started this job, so a user has deleted its run unless that still waits.
+    const isStarted = awaitedOf(job) === 'run' && requestsSame(facts.stored.get(job.name), job);
+    if (runs.some((run) => run.revision === revisionOf(job)) || (isStarted && waiting.length === 0))
       return { blockedBy: `the job ${job.name} has run, and may have changed the data`, isForData: true };
-    keeps.push(...runs.filter((run) => run.revision === undefined));
+    keeps.push(...waiting);
   }
 
   // A previous leader may have restored some records already.

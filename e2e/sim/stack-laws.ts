@@ -133,10 +133,10 @@ export class DataLaws {
     const version = this.#scene.world.images.versionOf(run?.image);
     if (version === undefined) return;
 
-    const isRolledBack = version < (this.#written.get(name) ?? 0);
+    // A migration belongs to the services that have its image.
+    const isMigrated = this.#written.get(name) === this.#migrated;
     this.#written.set(name, version);
-    if (isRolledBack && this.#clients.has(name))
-      this.#check(`${name} rolls back to`, version, 'the database', this.#migrated);
+    if (isMigrated) this.#check(`${name} rolls back to`, version, 'the database', this.#migrated);
   }
 
   #onStart({ args, env, labels: { instance, service }, volumes }: UnitSpec, version: number): void {

@@ -66,7 +66,7 @@ export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): 
     const runs = facts.runs.filter((run) => run.service === job.name);
     const waiting = runs.filter((run) => run.revision === undefined);
     // The deployment has started this job, so a user has deleted its run unless that still waits.
-    const isStarted = awaitedOf(job) === 'run' && requestsSame(facts.stored.get(job.name), job);
+    const isStarted = awaitedOf(job) === 'run' && requestsSameRevision(facts.stored.get(job.name), job);
     if (runs.some((run) => run.revision === revisionOf(job)) || (isStarted && waiting.length === 0))
       return { blockedBy: `the job ${job.name} has run, and may have changed the data`, isForData: true };
     mustNotChange.push(...waiting);

@@ -54,7 +54,7 @@ test('a stack of 2.0.0 is converted only when the upgrade is finished, and no se
     await putAs(context, keyOf('demo', 'cluster'), { ...cluster, format });
     await context.clock.advance(2000);
   };
-  const listServices = async () => (await context.store.list(prefixOf('demo', 'service'))).entries;
+  const listServices = async () => (await context.store.list(prefixOf('demo', 'service'))).kvs;
   await setFormat(3);
   for (const [key, record] of Object.entries(oldRecords)) await putAs(context, clusterPrefix('demo') + key, record);
   await context.clock.advance(2000);

@@ -1,13 +1,17 @@
 // The simulation has the deployments themselves: e2e/sim/stacks.integration.test.ts.
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
+import type { Service, Stack } from '#model/core/generated.ts';
 import { clusterPrefix, keyOf } from '#model/core/keys.ts';
+import type { KeptDeployment } from '#model/stacks/deployments.ts';
 import { readRecord } from '#ops/store/read.ts';
 import { opContext, putAs } from '#ops/testing/context.ts';
+import { textsOf } from '#plan/stacks/deployment-records.ts';
 import { historyOf } from '#plan/stacks/testing/history.ts';
+import { serviceOf } from '#plan/stacks/testing/plans.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { openMirror } from '#store/mirror.ts';
-import { Deployments } from './deployments.ts';
+import { Deployments, type DeploymentsOptions } from './deployments.ts';
 
 test('a deployment that is stored while the lead is in doubt for a moment is carried out', async (t) => {
   const context = opContext();
@@ -33,4 +37,53 @@ test('a deployment that is stored while the lead is in doubt for a moment is car
   // It has no stack, so its first step is its last.
   await context.clock.advance(1000);
   assert.equal((await readRecord(context, 'deployment-status', ['shop', '1']))?.state, 'cancelled');
+});
+
+/** Starts a leader on a store that has these records of the stack `shop`. */
+async function lead(t: TestContext, record: Stack, history: readonly KeptDeployment[], services: Service[] = []) {
+  const context = opContext();
+  await putAs(context, keyOf('demo', 'stack', 'shop'), record);
+  for (const service of services) await putAs(context, keyOf('demo', 'service', service.name), service);
+  for (const { status, ...deployment } of history) {
+    await putAs(context, keyOf('demo', 'deployment', 'shop', String(deployment.number)), deployment);
+    if (status) await putAs(context, keyOf('demo', 'deployment-status', 'shop', String(status.number)), status);
+  }
+
+  const ports = { ...context, log: silentLog };
+  const mirror = openMirror(context.store, [clusterPrefix('demo')], ports);
+  const own = { term: {}, fence: { key: 'absent', modRevision: 0 }, entries: () => [] };
+  // A leader that repeats a step without a pause would never let the test end.
+  let steps = 0;
+  const contextOf: DeploymentsOptions['contextOf'] = (_person, signal) =>
+    ++steps > 20 ? assert.fail('too many steps') : { ...context, signal };
+  const deployments = new Deployments({ ...ports, mirror, lead: () => own, contextOf });
+  t.after(() => deployments.close().then(() => mirror.close()));
+  await context.clock.advance(1100);
+  return context;
+}
+
+test('a deployment whose status would not fit into a record fails, and changes nothing', async (t) => {
+  const env = Object.fromEntries(Array.from({ length: 10 }, (_, index) => [`PART_${index}`, 'x'.repeat(30_000)]));
+  const large = [...'abcde'].map((name) => serviceOf(`shop-${name}`, { run: { image: 'web:1', env } }));
+  const history = historyOf({ version: '0'.repeat(16), status: null, dropped: large.map(({ name }) => name) });
+
+  const context = await lead(t, { stack: 'shop', deployment: 1 }, history, large);
+  const status = await readRecord(context, 'deployment-status', ['shop', '1']);
+  assert.equal(status?.state, 'failed');
+  assert.match(status.failure?.message ?? '', /could not save its status: .*too large/);
+});
+
+test('the status of a deleted deployment is deleted even while another deployment is under way', async (t) => {
+  const version = '0'.repeat(16);
+  const web = serviceOf('shop-web');
+  const history = historyOf(
+    { version },
+    { version, services: textsOf([web]), status: { state: 'verifying', services: [web.name] } },
+  );
+  const context = await lead(t, { stack: 'shop', deployment: 2 }, history, [web]);
+
+  await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'deployment', 'shop', '1') }]);
+  await context.clock.advance(1000);
+  assert.equal((await readRecord(context, 'deployment-status', ['shop', '2']))?.state, 'verifying');
+  assert.equal(await readRecord(context, 'deployment-status', ['shop', '1']), undefined);
 });

@@ -4,14 +4,14 @@
 import type { Lead } from '#controller/alerts/alerts.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
-import { firstFormatWithDeployments, type KeptDeployment, statusAfter } from '#model/stacks/deployments.ts';
+import { firstFormatWithDeployments, type KeptDeployment } from '#model/stacks/deployments.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { takeStep } from '#ops/stacks/carry-out.ts';
 import { mirroredEntries, mirroredEntry, mirroredHistory } from '#ops/store/mirrored-records.ts';
 import type { Person } from '#plan/access/person.ts';
 import { afterFailure, type Backoff, type BackoffRule } from '#plan/core/backoff.ts';
-import { type DeploymentStep, nextStep } from '#plan/stacks/deployment-steps.ts';
+import { type DeploymentStep, nextStep, storableStatus } from '#plan/stacks/deployment-steps.ts';
 import { convertHistory } from '#plan/stacks/format-3.ts';
 import type { ClusterPorts, Guard, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
@@ -130,10 +130,12 @@ export class Deployments {
     if (!stored && mirror.get(keyOf(clusterId, 'stack', stack))) return undefined;
 
     const history = mirroredHistory(clusterId, mirror, stack);
-    const step = nextStep(stored?.record, history);
+    // These come first, because a step may wait for a user, and statuses count for no share of the store.
+    const orphans = this.#orphanedStatuses(stack);
+    const step = orphans.length === 0 ? nextStep(stored?.record, history) : undefined;
     if (step) return this.#stepWork(step, history, fence);
 
-    const writes = [...this.#conversion(stack, history), ...this.#orphanedStatuses(stack)];
+    const writes = orphans.length > 0 ? orphans : this.#conversion(stack, history);
     if (writes.length === 0) return undefined;
     const subject = writes.map(({ expect, key }) => `${key} ${expect}`).join();
     return { subject, run: () => this.#commit(writes, fence) };
@@ -148,7 +150,7 @@ export class Deployments {
     const run = async (signal: AbortSignal): Promise<void> => {
       const context = this.#options.contextOf({ name: deployment.created_by, roles: deployment.roles }, signal);
       const change = await takeStep(step, { context, history, guards: [fence, { key, modRevision }] });
-      const value = encodeRecord(statusAfter(deployment, change, clock.now()));
+      const value = encodeRecord(storableStatus(deployment, change, clock.now()));
       await this.#commit([{ key, expect: modRevision, value }], fence);
     };
     return { subject: `${key} ${deployment.uid} ${modRevision} ${type}`, run };

@@ -5,6 +5,7 @@ import { desiredOf } from '#model/apps/defaults.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type {
   DeploymentBaseline,
+  DeploymentStatus,
   Grant,
   JobRun,
   MTLSPolicy,
@@ -14,8 +15,9 @@ import type {
   Stack,
 } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { hasOutcome, type KeptDeployment, type StatusChange } from '#model/stacks/deployments.ts';
-import { encodeRecord } from '#model/validation/validate.ts';
+import { describeProblem } from '#model/core/problem.ts';
+import { hasOutcome, type KeptDeployment, statusAfter, type StatusChange } from '#model/stacks/deployments.ts';
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { isOver } from '#plan/jobs/progress.ts';
 import { awaitedOf } from './deploy.ts';
 import { pullsBefore } from './deployment-pulls.ts';
@@ -56,6 +58,25 @@ export function nextStep(record: Stack | undefined, history: readonly KeptDeploy
 /** Checks whether a user has deleted the stack since this deployment was stored. */
 export function isCancelled(record: Stack | undefined, { number }: KeptDeployment): boolean {
   return !record || number <= (record.cancelled ?? 0);
+}
+
+/** What the first status leaves free for the messages of the later ones. */
+const messagesBytes = 32 * 1024;
+
+/**
+ * Returns the status after a step, or a failure if that is no valid record. An invalid status counts as absent, so the
+ * controller would begin the deployment again, and write the status without end.
+ */
+export function storableStatus(deployment: KeptDeployment, change: StatusChange, nowMs: number): DeploymentStatus {
+  const status = statusAfter(deployment, change, nowMs);
+  const bytes = Buffer.byteLength(encodeRecord(status)) + (deployment.status ? 0 : messagesBytes);
+  const checked = validateRecord('deployment-status', status, { unknownFields: 'keep', bytes });
+  if (checked.ok) return status;
+
+  const failure = { message: `could not save its status: ${checked.problems.map(describeProblem).join('; ')}` };
+  if (deployment.status) return statusAfter(deployment, { state: 'failed', failure }, nowMs);
+  const advice = 'change or delete fewer services in one deployment';
+  return statusAfter(deployment, { state: 'rolling_back', failure, advice }, nowMs);
 }
 
 /** The records of a deployment, or those that the store has, by name. */

@@ -364,6 +364,23 @@ test('a restored cluster continues with what an operator has deployed while it w
   assert.partialDeepStrictEqual((await historyOf(context))[0]?.status, { state: 'succeeded', services: ['shop-web'] });
 });
 
+test('a restored cluster does not bring back a stack that was deployed and then deleted while it was frozen', async (t) => {
+  const { context, deploy, stack } = await stackProject(t);
+  await deploy(web('', 1));
+  const cluster = await readRecord(context, 'cluster', []);
+  const restore = { backup_at: '2026-11-30T00:00:00Z', restored_at: '2026-12-01T00:00:00Z', confirmed: false };
+  await putAs(context, keyOf('demo', 'cluster'), { ...cluster, restore });
+  context.controller.verdict = () => 'waits';
+  await deploy(web('', 2));
+  const volume = { service: 'shop-web', slot: '0', node_id: 'n1', sources: ['shop_data'] };
+  await putAs(context, keyOf('demo', 'volume', 'shop-web', '0'), volume);
+  await expect(stack(['delete', '--yes']), 0);
+  assert.deepEqual(await numbersOf(context), [2, 1]);
+
+  await confirmRestore(context);
+  assert.equal(await readRecord(context, 'service', ['shop-web']), undefined);
+});
+
 test('the same files wait for the deployment that is under way, and other files supersede it', async (t) => {
   const { context, deploy, file, stack } = await stackProject(t);
   await deploy(web());

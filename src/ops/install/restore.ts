@@ -11,6 +11,7 @@ import { readStackState } from '#ops/stacks/record.ts';
 import { writeRecords } from '#ops/stacks/write-records.ts';
 import { hasRole } from '#plan/access/person.ts';
 import { policiesIn, servicesIn } from '#plan/stacks/deployment-records.ts';
+import { isCancelled } from '#plan/stacks/deployment-steps.ts';
 import { readRecords } from '#ops/store/read.ts';
 
 /**
@@ -54,9 +55,11 @@ export async function confirmRestore(context: OpContext): Promise<Changed & { st
  */
 async function writeQueued(context: OpContext): Promise<void> {
   for (const { stack } of await readRecords(context, 'stack')) {
-    const [current] = (await readStackState(context, stack)).lineage;
-    if (!current || current.status || !hasRole({ name: current.created_by, roles: current.roles }, 'operator'))
-      continue;
+    const { lineage, record } = await readStackState(context, stack);
+    const [current] = lineage;
+    if (!current || current.status || isCancelled(record, current)) continue;
+    if (!hasRole({ name: current.created_by, roles: current.roles }, 'operator')) continue;
+
     await writeRecords(context, {
       services: [...servicesIn(current.services).values()],
       policies: [...policiesIn(current.policies).values()],

@@ -270,6 +270,11 @@ test("a node gets a login only for the image of an instance that is assigned to 
   assert.deepEqual((await askForOrder('node-1')).fields, { login: { username: 'ops', password: 'of all' } });
   assert.deepEqual([(await askForOrder('node-2')).status, (await askForOrder('node-1', other)).status], [403, 403]);
   await store.transact([], [{ type: 'delete', key: keyOf(clusterId, 'service', 'app') }]);
+
+  // A deployment pulls the image of a service before it creates that service.
+  const app = { service: 'app', stack: 'shop', slot: 0, revision: '0'.repeat(16), run: { image: `${registry}/app:1` } };
+  await put(keyOf(clusterId, 'volume-order', 'node-1', 'o'), { ...order, task: 'pull', app });
+  assert.partialDeepStrictEqual((await askForOrder('node-1')).fields, { stack: 'shop' });
 });
 
 test('only a builder gets the logins of a stack without an instance, and only if the stack follows a repository', async () => {

@@ -160,11 +160,14 @@ export class SecretsApi {
     ];
     const found = await Promise.all(keys.map((key) => store.get(key)));
     const [node, order, owner] = found.map(({ kv }) => kv && parseEntry(clusterId, kv));
-    const images = node && order?.ok && order.kind === 'volume-order' ? imagesOfOrder(order.entry.record) : [];
+    const ordered = node && order?.ok && order.kind === 'volume-order' ? order.entry.record : undefined;
+    const images = ordered ? imagesOfOrder(ordered) : [];
     const { image, image_digest: digest } = images.find((one) => one.service === service) ?? {};
-    if (image === undefined || !owner?.ok || owner.kind !== 'service')
+    const stored = owner?.ok && owner.kind === 'service' ? owner.entry.record : undefined;
+    // A deployment pulls before it creates the service, and must not get the login of a stack that has its name.
+    const stack = ordered?.app?.stack ?? stored?.stack;
+    if (image === undefined || (!stored && stack === undefined))
       throw denied(`the node ${nodeId} has no order ${id} with an image of ${service}`);
-    const { stack } = owner.entry.record;
     return {
       service,
       instance_id: id,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { revisionOf } from '#model/apps/revision.ts';
-import type { DeploymentStatus, Run, Service } from '#model/core/generated.ts';
+import type { DeploymentStatus, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { decideRollback, previousStates, type RollbackFacts, servicesWithData } from './automatic-rollback.ts';
 import { textsOf } from './deployment-records.ts';
 import { historyOf } from './testing/history.ts';
@@ -55,6 +55,17 @@ test('a new image with data rolls back only while its old instances are all to k
   assert.deepEqual(decide(app, newApp, withData, { instances: [old] }), { keeps: [old] });
   assert.deepEqual(decide(app, newApp, withData, { instances: [{ ...old, desired: 'draining' }] }), blocked);
   assert.deepEqual(decide(app, newApp, withData, { instances: [{ ...old, instance_id: 'app-new' }] }), blocked);
+});
+
+test('a new image that has started on the volume of an added replica blocks the rollback', () => {
+  const volumes = [{ source: 'data', target: '/data', per_slot: true }];
+  const [before, after] = ['app:1', 'app:2'].map((image) => serviceOf('app', { run: { image, volumes } }));
+  const added = instanceOf('app', { instance_id: 'app-1' });
+  const decideWith = (...instances: ServiceInstance[]) =>
+    decide(before ?? assert.fail(), after ?? assert.fail(), withData, { instances });
+
+  assert.deepEqual(decideWith(old), { keeps: [old] });
+  assert.ok('blockedBy' in decideWith(old, added));
 });
 
 test('another setting of the same image rolls back, even with data', () => {

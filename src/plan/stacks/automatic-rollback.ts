@@ -69,9 +69,12 @@ export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): 
   const isRestored = ({ name }: Service): boolean => requestsSame(facts.stored.get(name), facts.baseline.get(name));
   for (const service of changed.filter((one) => one.kind !== 'job' && usesData(one) && !isRestored(one))) {
     const old = new Set(Object.hasOwn(instances, service.name) ? instances[service.name] : []);
-    const serving = facts.instances.filter((one) => old.has(one.instance_id) && desiredOf(one) === 'running');
+    const running = facts.instances.filter((one) => one.service === service.name && desiredOf(one) === 'running');
+    const serving = running.filter((one) => old.has(one.instance_id));
+    // An added replica has its own volume, and so need not wait until an old instance has stopped.
+    const hasNewWriter = dataVolumes(service.run).length > 0 && running.length > serving.length;
     if (!replacesImage(service, facts)) continue;
-    if (old.size === 0 || serving.length < old.size)
+    if (old.size === 0 || serving.length < old.size || hasNewWriter)
       return { blockedBy: `the new image of ${service.name} may have changed its data`, isForData: true };
     keeps.push(...serving);
   }

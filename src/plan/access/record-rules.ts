@@ -238,6 +238,7 @@ function isAbout(scope: StackScope, subject: unknown): boolean {
 /** The controller writes the records of a deployment in the name and with the roles that it has. */
 function deploymentRefusal(person: Person, { created_by: author, roles }: t.Deployment): string | undefined {
   if (author !== person.name) return 'it names another user as its author';
+  if (roles.length === 0) return 'it has no role';
   return roles.every(({ role, stack }) => hasRole(person, role, stack)) ? undefined : 'it has a role that you lack';
 }
 

@@ -3,7 +3,7 @@
 import type { DeploymentOrigin, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
 import { builtImagesOf } from './built-images.ts';
-import { keepsFiles, type StackState } from './deployments.ts';
+import { hasDeployerInput, keepsFiles, type StackState } from './deployments.ts';
 import { hasAddedDatabase, type Overrides, overrideWarnings } from './overrides.ts';
 import { type PlannedVariables, setByDeployers } from './variables.ts';
 
@@ -80,7 +80,7 @@ export function decideTrust(request: DeploymentRequest, facts: FileFacts, mayGra
   return {
     hasUntrustedInput: isKept(basis) || (hasInputOfOthers && mayGrant),
     // What is stored or restored can be a deployer's only if one has written to the stack.
-    isByDeployer: hasForeignFiles(request) || (usesStoredInput && state.record.by_deployer === true),
+    isByDeployer: hasForeignFiles(request) || (usesStoredInput && hasDeployerInput(state)),
     deployerVariables,
   };
 }

@@ -3,6 +3,7 @@
 // `update.follow` gave it.
 import type { Deployment, DeploymentOrigin, Stack } from '#model/core/generated.ts';
 import { hasOutcome, type KeptDeployment } from '#model/stacks/deployments.ts';
+import { isDeployer } from '#plan/access/person.ts';
 
 type History = readonly KeptDeployment[];
 
@@ -33,6 +34,16 @@ export function lineageOf(record: Stack, history: History): KeptDeployment[] {
     number = deployment.previous?.deployment;
   }
   return lineage;
+}
+
+/** Checks whether a deployer has stored a deployment. One of format 3 has no roles, and its stack has the mark. */
+export function isOfDeployer({ created_by: name, roles }: Deployment): boolean {
+  return roles.length > 0 && isDeployer({ name, roles });
+}
+
+/** Checks whether a deployer may have written what a stack keeps. It can replace a deployment without the record. */
+export function hasDeployerInput({ history, record }: StackState): boolean {
+  return record.by_deployer === true || history.some(isOfDeployer);
 }
 
 /** Returns the deployments that are deleted when `next` is stored. An automatic rollback needs the current one. */

@@ -20,7 +20,7 @@ import { pinnedDigestOf } from '#plan/images/reference.ts';
 import { currentRun } from './deploy.ts';
 import { type DeploymentPlan, policiesOf, type RecordChange, serviceChangesOf, servicesOf } from './deployment-plan.ts';
 import { termsDigest, textsOf } from './deployment-records.ts';
-import { backupAfter, type StackState } from './deployments.ts';
+import { backupAfter, hasDeployerInput, type StackState } from './deployments.ts';
 import { followerOf, sourceAfter } from './following.ts';
 import type { Overrides } from './overrides.ts';
 import type { PlannedTakeover } from './takeover.ts';
@@ -218,6 +218,8 @@ export function stackAfter(
     variables,
     source: isEmpty(source) ? undefined : source,
     overrides: isEmpty(overrides) ? undefined : overrides,
+    // A deployment copies from the history, which the deployer may delete afterwards.
+    by_deployer: hasDeployerInput(state) || record.by_deployer,
   };
   if (!deployment) return next;
   if (!files) return { ...next, deployment: deployment.number };
@@ -226,6 +228,6 @@ export function stackAfter(
     ...next,
     deployment: deployment.number,
     backup: backupAfter(record, state.lineage[0], files.backup),
-    by_deployer: files.isForeign || record.by_deployer,
+    by_deployer: files.isForeign || next.by_deployer,
   };
 }

@@ -1,0 +1,100 @@
+// Deployments with the real permissions and the real vault. A deployer writes some of their records by hand.
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { startTestApi } from '#controller/api/people/testing/api.ts';
+import type { Deployment, Service } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
+import { follow } from '#ops/core/stream.ts';
+import { deleteRecords, deployStack, putRecord, scaleServices, setSecret, setStackVariables } from '#ops/index.ts';
+import { readStackState, readVariables } from '#ops/stacks/record.ts';
+import { changeRecord } from '#ops/store/change.ts';
+import { readRecord } from '#ops/store/read.ts';
+import { carryOutDeployments, type Verdict } from '#ops/testing/deployments.ts';
+import type { Person } from '#plan/access/person.ts';
+import { textsOf } from '#plan/stacks/deployment-records.ts';
+import { serviceOf } from '#plan/stacks/testing/plans.ts';
+
+const stack = 'shop';
+const waitsIn =
+  (step: string): Verdict =>
+  ({ type }) =>
+    type === step ? 'waits' : undefined;
+const fails: Verdict = ({ type }) =>
+  type === 'verifying' ? { state: 'rolling_back', failure: { message: 'it crashes' } } : undefined;
+
+/** Returns the files of the service `web`, which uses the variable `MODE`. */
+function bundleOf(image: string, web: object = {}, top: object = {}) {
+  const text = JSON.stringify({ services: { web: { image, environment: { MODE: '${MODE:-}' }, ...web } }, ...top });
+  const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
+  return { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files };
+}
+
+/** Starts a cluster in which an operator has deployed `web:1`. The controller works only during `carryOut`. */
+async function start(t: TestContext) {
+  const api = await startTestApi();
+  t.after(() => api.close());
+  await api.put(keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1' });
+
+  const contextOf = (person: Person) => {
+    const { parse: _inWorker, ...context } = api.apis[0]?.contextOf(person, t.signal) ?? assert.fail();
+    return context;
+  };
+  const userOf = (person: Person) => {
+    const context = contextOf(person);
+    return {
+      context,
+      deploy: (...files: Parameters<typeof bundleOf>) =>
+        run(deployStack(context, { stack, bundle: bundleOf(...files), keepImages: true, prune: true })),
+      set: (setVariables: Record<string, string>) => run(setStackVariables(context, { stack, setVariables })),
+    };
+  };
+  const run = (operation: AsyncGenerator) => follow(operation, () => undefined);
+  const operator = userOf({ name: 'olga', roles: [{ role: 'operator' }] });
+  const deployer = userOf({ name: 'dora', roles: [{ role: 'deployer', stack }] });
+  const carryOut = (verdict?: Verdict) =>
+    carryOutDeployments({ ...operator.context, store: api.store }, stack, { contextOf, verdict });
+  const state = () => readStackState(api as never, stack);
+
+  const putAsDeployer = (kind: string, id: string, record: object) =>
+    putRecord(deployer.context, { kind, id, force: true, sources: [{ file: 'a.json', text: JSON.stringify(record) }] });
+  /** Writes a copy of the first deployment with these fields, in the name of the deployer. */
+  async function forge(fields: Partial<Deployment>): Promise<void> {
+    const { status: _status, ...first } = (await state()).history.at(-1) ?? assert.fail();
+    const author = { created_by: 'dora', roles: [{ role: 'deployer', stack }] };
+    const record = { ...first, ...author, ...fields };
+    const [written] = await putAsDeployer('deployment', `shop/${record.number}`, record);
+    if (written?.error) throw new Error(written.error.message);
+  }
+  /** Also makes it the second deployment of the stack, and the current one. */
+  async function forgeNext(fields: Partial<Deployment>): Promise<void> {
+    await forge({ number: 2, previous: { deployment: 1, settings: '{}' }, ...fields });
+    await putAsDeployer('stack', stack, { ...(await state()).record, deployment: 2 });
+  }
+
+  await operator.deploy('web:1');
+  await carryOut();
+  const web = async (): Promise<Service> => (await readRecord(api, 'service', ['shop-web'])) ?? assert.fail();
+  const variables = async () => readVariables(operator.context, (await state()).record);
+  return { api, carryOut, deployer, forge, forgeNext, operator, putAsDeployer, state, variables, web };
+}
+
+test("files that a deployer has put into the history count as a deployer's, even after an operator's copy", async (t) => {
+  for (const isCopied of [false, true]) {
+    const { carryOut, deployer, forge, operator, web } = await start(t);
+    await forge({});
+    if (isCopied) {
+      await scaleServices(operator.context, { replicas: { 'shop-web': 2 } });
+      await carryOut();
+      await deleteRecords(deployer.context, { kind: 'deployment', ids: ['shop/1'], force: true });
+    }
+
+    await operator.set({ MODE: 'fast' });
+    await carryOut();
+    assert.equal((await web()).run?.by_deployer, true);
+  }
+});
+
+test('a deployer cannot hide as the author of a deployment without roles', async (t) => {
+  const { forge } = await start(t);
+  await assert.rejects(forge({ roles: [] }), /it has no role/);
+});

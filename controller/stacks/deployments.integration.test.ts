@@ -98,3 +98,15 @@ test('a deployer cannot hide as the author of a deployment without roles', async
   const { forge } = await start(t);
   await assert.rejects(forge({ roles: [] }), /it has no role/);
 });
+test("a deployment with another stack's service pulls no image", async (t) => {
+  const { api, carryOut, forgeNext, state } = await start(t);
+  await api.put(keyOf('demo', 'service', 'bank-web'), serviceOf('bank-web', { stack: 'bank' }));
+  await forgeNext({
+    services: textsOf([serviceOf('bank-web', { stack: 'bank', run: { image: 'private.example/bank:2' } })]),
+  });
+
+  await carryOut(waitsIn('rolling_out'));
+  const { failure, state: outcome } = (await state()).history[0]?.status ?? assert.fail();
+  assert.equal(outcome, 'failed');
+  assert.match(failure?.message ?? '', /you may not write service\/bank-web/);
+});

@@ -35,7 +35,7 @@ import { requestsSame, withChange } from '#plan/stacks/drift.ts';
 import type { Guard } from '#platform/ports.ts';
 import { changeStackRecord } from './record.ts';
 import { waitResumed, waitStack } from './wait.ts';
-import { deleteRecordsOf, withoutHolds, writeRecords } from './write-records.ts';
+import { checkServices, deleteRecordsOf, withoutHolds, writeRecords } from './write-records.ts';
 
 /** What a step needs besides its deployment. */
 export interface StepInput {
@@ -142,7 +142,11 @@ async function forWrites({ context, deployment, guards }: Work, more: readonly G
 // ---------------------------------------------------------------- forward
 
 /** Notes what the deployment will change. If nodes must pull images first, `prepareDeployments` continues. */
-async function begin(deployment: KeptDeployment, desired: StackRecords, { context, history }: StepInput) {
+async function begin(deployment: KeptDeployment, given: StackRecords, { context, history }: StepInput) {
+  // A deployer may have written the deployment by hand, and the nodes pull before any write is checked.
+  const isChecked = !isDeployer(context.person) || deployment.is_written;
+  const desired = isChecked ? given : { ...given, services: await checkServices(context, deployment, given.services) };
+
   const [services, policies, grants, instances, nodes] = await Promise.all([
     readServices(context),
     readRecords(context, 'policy'),

@@ -2,7 +2,7 @@
 // Guarantees: writes no grant that an operator has not confirmed. Can be repeated: it writes only what differs.
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { MTLSPolicy, Service } from '#model/core/generated.ts';
+import type { Deployment, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
@@ -10,6 +10,7 @@ import { follow } from '#ops/core/stream.ts';
 import { ensureRun } from '#ops/jobs/runs.ts';
 import { readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
+import { checkClaims, checkQuotas } from '#ops/write/admission.ts';
 import { type Change, grantSubject } from '#ops/write/change.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { planGrants } from '#ops/write/grants.ts';
@@ -18,6 +19,7 @@ import { planChanges, writeChanges } from '#ops/write/write.ts';
 import { requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { inDependencyOrder } from '#plan/apps/services/dependencies.ts';
 import { keyIdsOf } from '#plan/core/entries.ts';
+import { servicesOf } from '#plan/stacks/deployment-plan.ts';
 import { termsDigest } from '#plan/stacks/deployment-records.ts';
 import { sameService } from '#plan/stacks/drift.ts';
 import { readStack } from './records.ts';
@@ -63,6 +65,24 @@ export async function writeRecords(context: OpContext, writes: Writes): Promise<
     for (const job of stage.filter(({ kind }) => kind === 'job')) await ensureRun(context, job);
     await write(apps.filter(({ record }) => stage.includes(record as Service)));
   }
+}
+
+/**
+ * Returns the services of a deployment by name, with the mark of their author. Writes nothing, and throws as
+ * `checkClaims` and `checkQuotas`.
+ */
+export async function checkServices(
+  context: OpContext,
+  { dropped = [], replaced = [] }: Deployment,
+  services: ReadonlyMap<string, Service>,
+): Promise<Map<string, Service>> {
+  const manifests = [...services.values()].map((service) => manifestOf(context, service, 'the deployment'));
+  const changes = await planChanges(context, manifests, { whole: true });
+
+  const subjects = changes.filter(({ verdict }) => verdict !== 'unchanged').map(grantSubject);
+  await checkClaims(context, subjects);
+  await checkQuotas(context, subjects, [...replaced, ...dropped]);
+  return new Map(servicesOf(changes).map((service) => [service.name, service]));
 }
 
 /** Deletes these services and policies of a stack, and those of the secrets that nothing needs. Throws at an error. */

@@ -110,3 +110,12 @@ test("a deployment with another stack's service pulls no image", async (t) => {
   assert.equal(outcome, 'failed');
   assert.match(failure?.message ?? '', /you may not write service\/bank-web/);
 });
+test("an operator's deployment shows no service of another stack that a deployer has listed", async (t) => {
+  const { api, carryOut, forgeNext, operator, state } = await start(t);
+  await api.put(keyOf('demo', 'service', 'bank-web'), serviceOf('bank-web', { stack: 'bank' }));
+  await forgeNext({ services: textsOf([serviceOf('bank-web', { stack: 'bank' })]) });
+
+  await operator.deploy('web:2');
+  await carryOut(waitsIn('verifying'));
+  assert.deepEqual(Object.keys((await state()).history[0]?.status?.baseline?.services ?? {}), ['shop-web']);
+});

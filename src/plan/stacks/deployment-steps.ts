@@ -163,15 +163,17 @@ export function outdatedRuns(job: Service, runs: readonly JobRun[], instances: r
 }
 
 function baselineOf(
-  { dropped = [], dropped_policies: droppedPolicies = [], replaced = [] }: KeptDeployment,
+  { dropped = [], dropped_policies: droppedPolicies = [], replaced = [], stack }: KeptDeployment,
   changed: readonly Service[],
   desired: StackRecords,
   stored: BeginFacts,
 ): Omit<DeploymentBaseline, 'instances'> {
-  const deleted = [...replaced, ...dropped].filter((name) => stored.services.has(name));
+  // The plan has these names from earlier deployments, in which a deployer may have listed another stack's records.
+  const deleted = [...replaced, ...dropped].filter((name) => stored.services.get(name)?.stack === stack);
   const services = [...changed.map(({ name }) => name), ...deleted];
   const changedPolicies = [...desired.policies].filter(([id, policy]) => !sameJson(stored.policies.get(id), policy));
-  const policies = [...changedPolicies.map(([id]) => id), ...droppedPolicies.filter((id) => stored.policies.has(id))];
+  const deletedPolicies = droppedPolicies.filter((id) => stored.policies.get(id)?.stack === stack);
+  const policies = [...changedPolicies.map(([id]) => id), ...deletedPolicies];
   const textOf = (record: MTLSPolicy | Service | undefined): string => (record ? encodeRecord(record) : '');
 
   const grants = stored.grants.filter(({ service }) => services.includes(service));

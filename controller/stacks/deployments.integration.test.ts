@@ -119,3 +119,31 @@ test("an operator's deployment shows no service of another stack that a deployer
   await carryOut(waitsIn('verifying'));
   assert.deepEqual(Object.keys((await state()).history[0]?.status?.baseline?.services ?? {}), ['shop-web']);
 });
+test('a rollback keeps the new version of a secret that was rotated before it', async (t) => {
+  const { carryOut, operator, web } = await start(t);
+  const rotate = (value: string) => setSecret(operator.context, { stack, name: 'key', value: btoa(value) });
+  const keyOfWeb = async () => (await web()).run?.secrets?.find(({ name }) => name === 'key')?.version;
+  await rotate('leaked');
+  await operator.deploy('web:1', { secrets: ['key'] }, { secrets: { key: { external: true } } });
+  await carryOut();
+
+  await operator.set({ MODE: 'fatal' });
+  await carryOut((step) => fails(step) ?? waitsIn('rolling_back')(step));
+  await rotate('new');
+  const rotated = await keyOfWeb();
+  await carryOut();
+  assert.equal(await keyOfWeb(), rotated);
+});
+
+test("a deployer's command that an operator's deployment keeps remains a deployer's", async (t) => {
+  const { carryOut, deployer, operator, web } = await start(t);
+  await deployer.deploy('web:2');
+  await carryOut();
+  await operator.deploy('web:3');
+  await carryOut(waitsIn('rolling_out'));
+  const backup = { before: ['evil'] };
+  await changeRecord(deployer.context, 'service', ['shop-web'], (service) => ({ ...service, backup }));
+
+  await carryOut();
+  assert.partialDeepStrictEqual(await web(), { backup, run: { image: 'web:3', by_deployer: true } });
+});

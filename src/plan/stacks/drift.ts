@@ -1,22 +1,37 @@
 // Drift: what users have changed in the services of a stack since its deployment, as with `scale` or `apply`. Pure.
 // Guarantees: a merge keeps each field that only one side has changed.
-import type { Service } from '#model/core/generated.ts';
+import type { SecretUse, Service } from '#model/core/generated.ts';
 import { isObject, ownField, sameJson } from '#model/core/json.ts';
 import type { KeptDeployment } from '#model/stacks/deployments.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
+import { withAuthor } from '#plan/grants/authors.ts';
 import { servicesIn } from './deployment-records.ts';
 import { isRolledOut } from './deployments.ts';
 
 /** Returns `current` with the change from `base` to `next`. If both have changed a field, `next` decides. */
 export function withChange(current: Service, base: Service, next: Service): Service {
   const merged = mergeValue(current, base, next) as Service;
-  if (!merged.run || merged.run.image === next.run?.image) return merged;
+  if (!merged.run) return merged;
 
-  // A pin belongs to its tag.
-  const { pinned_image: _ofOtherTag, ...run } = merged.run;
-  const pin = current.run?.pinned_image;
-  return { ...merged, run: { ...run, ...(pin !== undefined && { pinned_image: pin }) } };
+  const run = { ...merged.run };
+  if (run.secrets) run.secrets = run.secrets.map((use) => withRotation(use, current, base));
+  if (run.image !== next.run?.image) {
+    // A pin belongs to its tag.
+    delete run.pinned_image;
+    if (current.run?.pinned_image !== undefined) run.pinned_image = current.run.pinned_image;
+  }
+
+  // What it executes beyond `next` is from `current`.
+  const service = { ...merged, run };
+  return current.run?.by_deployer ? withAuthor(service, next, 'deployer') : service;
+}
+
+/** Returns a secret with its version in `current`, if only that side has changed it. Lists are not merged otherwise. */
+function withRotation(use: SecretUse, current: Service, base: Service): SecretUse {
+  const versionIn = ({ run }: Service) => run?.secrets?.find(({ name }) => name === use.name)?.version;
+  const version = versionIn(current);
+  return version !== undefined && !use.variables && use.version === versionIn(base) ? { ...use, version } : use;
 }
 
 function mergeValue(current: unknown, base: unknown, next: unknown): unknown {

@@ -147,3 +147,29 @@ test("a deployer's command that an operator's deployment keeps remains a deploye
   await carryOut();
   assert.partialDeepStrictEqual(await web(), { backup, run: { image: 'web:3', by_deployer: true } });
 });
+test("an operator's rollback does not vouch for the variables in a deployer's deployment", async (t) => {
+  const { carryOut, deployer, forge, operator, state } = await start(t);
+  await deployer.set({ MODE: 'evil' });
+  const { history, record } = await state();
+  const { status: _status, roles: _roles, ...queued } = history[0] ?? assert.fail();
+  const variables = { ...record.variables, of_operators: ['MODE'] };
+  await forge({ ...queued, previous: { deployment: 1, settings: JSON.stringify({ variables }) } });
+
+  await operator.set({ MODE: 'good' });
+  await carryOut(fails);
+  assert.partialDeepStrictEqual((await state()).record, { deployment: 1, variables: record.variables });
+  assert.equal((await state()).record.variables?.of_operators, undefined);
+});
+
+test('a rollback keeps the variables and the backup settings that were set during its deployment', async (t) => {
+  const { carryOut, operator, state, variables } = await start(t);
+  await operator.set({ MODE: 'fatal' });
+  await carryOut(waitsIn('verifying'));
+  const backup = { schedule: '0 3 * * *' };
+  await operator.set({ TOKEN: 'for later' });
+  await changeRecord(operator.context, 'stack', [stack], (record) => ({ ...record, backup }));
+
+  await carryOut(fails);
+  assert.deepEqual(await variables(), { TOKEN: 'for later' });
+  assert.partialDeepStrictEqual((await state()).record, { deployment: 1, backup });
+});

@@ -3977,6 +3977,10 @@ export interface Deployment {
    */
   sets_backup?: boolean;
   /**
+   * The settings of the stack with this deployment, as in `previous`. An automatic rollback keeps what differs from them by then.
+   */
+  settings?: string;
+  /**
    * What the stack had before. An automatic rollback restores it.
    */
   previous?: {

@@ -6,7 +6,6 @@ import { rollbackAdvice } from '#model/core/commands.ts';
 import { age } from '#model/core/duration.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts';
-import { parseJsonObject } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { listed } from '#model/core/phrases.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -20,7 +19,7 @@ import { readEntries, readRecords } from '#ops/store/read.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { isDeployer } from '#plan/access/person.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
-import { decideRollback, previousStates } from '#plan/stacks/automatic-rollback.ts';
+import { decideRollback, undoneDeployments } from '#plan/stacks/automatic-rollback.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { policiesIn, servicesIn } from '#plan/stacks/deployment-records.ts';
 import {
@@ -31,9 +30,12 @@ import {
   outdatedRuns,
   type StackRecords,
 } from '#plan/stacks/deployment-steps.ts';
+import { isOfDeployer } from '#plan/stacks/deployments.ts';
 import { requestsSame, withChange } from '#plan/stacks/drift.ts';
+import { type Settings, settingsOf, undoneVariables, withoutDeployment } from '#plan/stacks/settings.ts';
 import type { Guard } from '#platform/ports.ts';
-import { changeStackRecord } from './record.ts';
+import { changeStackRecord, readVariables } from './record.ts';
+import { planVariables, putVariables } from './variables.ts';
 import { waitResumed, waitStack } from './wait.ts';
 import { checkServices, deleteRecordsOf, withoutHolds, writeRecords } from './write-records.ts';
 
@@ -354,29 +356,40 @@ async function restoreSettings(work: Work): Promise<void> {
   const { deployment, history } = work;
   const { number, stack } = deployment;
   const context = await forWrites(work);
-  const states = previousStates(deployment, history);
-  const previous = states.at(-1);
-  if (!previous || (await readValid(context, 'stack', [stack])).record.deployment !== number) return;
+  const undone = undoneDeployments(deployment, history);
+  const { record } = await readValid(context, 'stack', [stack]);
+  if (undone.length === 0 || record.deployment !== number) return;
 
-  for (const [name, version] of new Map(states.flatMap(({ secrets = {} }) => Object.entries(secrets))))
+  // A value that an operator stores counts as that operator's choice.
+  const trusted = undone.filter((one) => isDeployer(context.person) || !isOfDeployer(one));
+  for (const [name, version] of new Map(trusted.flatMap(({ previous }) => Object.entries(previous?.secrets ?? {}))))
     await withSecrets(context, async (secrets) => {
       const { value } = await secrets.read({ scope: stack, name }, version);
       await secrets.put({ scope: stack, name, value });
     });
 
-  const { backup, overrides, source, variables } = (parseJsonObject(previous.settings) ?? {}) as Partial<Stack>;
-  // A deployer cannot vouch for the values of an operator.
-  const trusted =
-    variables && isDeployer(context.person) ? { version: variables.version, names: variables.names } : variables;
-  await changeStackRecord(context, stack, (record) => ({
+  let settings: Settings = record;
+  for (const one of undone) settings = await undoSettings(context, settings, one);
+  await changeStackRecord(context, stack, () => ({
     ...record,
-    deployment: previous.deployment,
-    backup,
-    overrides,
-    variables: record.variables?.version === variables?.version ? record.variables : trusted,
-    // Following a repository is no part of a deployment.
-    source: record.source?.git ? record.source : source,
+    ...settings,
+    deployment: undone.at(-1)?.previous?.deployment,
+    by_deployer: undone.some(isOfDeployer) || record.by_deployer,
   }));
+}
+
+/** Returns the settings without the changes of a deployment. Stores the variables if a user has changed some since. */
+async function undoSettings(context: SecretsContext, current: Settings, deployment: KeptDeployment): Promise<Settings> {
+  const restored = withoutDeployment(current, deployment);
+  const { found, left } = settingsOf(deployment);
+  const isUndone = [restored, left].some(({ variables }) => variables?.version === found.variables?.version);
+  if (isUndone) return restored;
+
+  const recordOf = ({ variables }: Settings): Stack => ({ stack: deployment.stack, ...(variables && { variables }) });
+  const valuesOf = (settings: Settings) => readVariables(context, recordOf(settings));
+  const changes = undoneVariables(await valuesOf(current), await valuesOf(found), await valuesOf(left));
+  const planned = await planVariables(context, recordOf(current), changes, false);
+  return { ...restored, variables: await putVariables(context, recordOf(current), planned) };
 }
 
 async function verifyRollback(work: Work): Promise<StatusChange> {
@@ -388,6 +401,6 @@ async function verifyRollback(work: Work): Promise<StatusChange> {
 }
 
 function rolledBack({ history }: StepInput, deployment: KeptDeployment): StatusChange {
-  const number = previousStates(deployment, history).at(-1)?.deployment;
+  const number = undoneDeployments(deployment, history).at(-1)?.previous?.deployment;
   return { state: 'rolled_back', message: `rolled back${number === undefined ? '' : ` to deployment ${number}`}` };
 }

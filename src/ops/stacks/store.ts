@@ -77,7 +77,7 @@ export async function* storeDeployment(
   const variables = files ? await putVariables(context, state.record, files.variables) : state.record.variables;
   const version = files ? yield* putContent(context, draft, files.content) : state.lineage[0]?.version;
 
-  const deployment = newDeployment(draft, await readRecordFacts(context, draft, version));
+  const deployment = newDeployment(draft, await readRecordFacts(context, draft, { variables, version }));
   if (deployment) checkChange('deployment', [stack, String(deployment.number)], deployment);
 
   await files?.writeShared();
@@ -95,7 +95,11 @@ export async function* storeDeployment(
   return records;
 }
 
-async function readRecordFacts(context: OpContext, draft: Draft, version: string | undefined): Promise<RecordFacts> {
+async function readRecordFacts(
+  context: OpContext,
+  draft: Draft,
+  stored: Pick<RecordFacts, 'variables' | 'version'>,
+): Promise<RecordFacts> {
   const runs = await runsByJob(context, draft.plan.jobs);
   const secrets = draft.files ? await readRecords(context, 'secret', [draft.state.record.stack]) : [];
   const revisions = new Map<string, ServiceRevision[]>();
@@ -107,7 +111,7 @@ async function readRecordFacts(context: OpContext, draft: Draft, version: string
     created_by: context.operator,
     roles: rolesOf(context),
   };
-  return { author, version, runs, revisions, secrets };
+  return { ...stored, author, runs, revisions, secrets };
 }
 
 /** Returns the least roles with which the controller can do what this user may. */

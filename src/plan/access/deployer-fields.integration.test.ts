@@ -97,7 +97,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   deployment: {
     // The controller writes its records with the roles of its author, and so a deployer's `grants` give nothing.
     executes: `created_by roles.role roles.stack services policies converted version jobs grants later_revisions
-      previous_images previous.deployment previous.settings previous.secrets`,
+      previous_images previous.deployment previous.settings previous.secrets settings`,
     harmless: `stack number uid created_at origin.type origin.machine origin.directory origin.commit origin.author
       origin.subject origin.template origin.to origin.rolled_back changed replaced dropped dropped_policies
       unused_secrets uses_data awaits_images is_written built_images sets_backup`,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { DeploymentStatus, Run, Service, ServiceInstance } from '#model/core/generated.ts';
-import { decideRollback, previousStates, type RollbackFacts, servicesWithData } from './automatic-rollback.ts';
+import { decideRollback, type RollbackFacts, servicesWithData, undoneDeployments } from './automatic-rollback.ts';
 import { textsOf } from './deployment-records.ts';
 import { historyOf } from './testing/history.ts';
 import { instanceOf, runOf, serviceOf } from './testing/plans.ts';
@@ -110,7 +110,7 @@ test('a volume and the address of a database count as data, and so does a databa
 test('a rollback passes over the deployments that never took effect, and over no other', () => {
   const targetsAfter = (status: Partial<DeploymentStatus>) => {
     const history = historyOf({ status: { applied: true } }, { status }, { status: { state: 'rolling_back' } });
-    return previousStates(history[0] ?? assert.fail(), history).map(({ deployment }) => deployment);
+    return undoneDeployments(history[0] ?? assert.fail(), history).map(({ previous }) => previous?.deployment);
   };
   assert.deepEqual(targetsAfter({ state: 'superseded' }), [2, 1]);
   assert.deepEqual(targetsAfter({ state: 'failed', applied: true }), [2]);

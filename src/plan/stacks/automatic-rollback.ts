@@ -111,12 +111,14 @@ function differInImage(before: Service, after: Service, { revisions }: RollbackF
 }
 
 /**
- * Returns what the stack had before a deployment, without the deployments that never took effect. `history`: newest
- * first. Of several, the earliest comes last.
+ * Returns the deployments that a rollback undoes: this one, and those before it that never took effect. Both lists are
+ * newest first.
  */
-export function previousStates(deployment: KeptDeployment, history: readonly KeptDeployment[]) {
-  const states = deployment.previous ? [deployment.previous] : [];
-  for (const { number, previous, status } of history)
-    if (number === states.at(-1)?.deployment && previous && !status?.applied) states.push(previous);
-  return states;
+export function undoneDeployments(deployment: KeptDeployment, history: readonly KeptDeployment[]): KeptDeployment[] {
+  const undone = deployment.previous ? [deployment] : [];
+  for (const earlier of history) {
+    const isPrevious = earlier.number === undone.at(-1)?.previous?.deployment;
+    if (isPrevious && earlier.previous && !earlier.status?.applied) undone.push(earlier);
+  }
+  return undone;
 }

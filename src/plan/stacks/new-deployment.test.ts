@@ -50,7 +50,7 @@ function deploy(
       files,
       ...draft,
     },
-    { author, version: '0', runs: new Map(), revisions: new Map(), secrets: [], ...facts },
+    { author, version: '0', variables: undefined, runs: new Map(), revisions: new Map(), secrets: [], ...facts },
   );
 }
 
@@ -70,6 +70,7 @@ test('a deployment has all its services, what it changes and deletes, and the im
     services: textsOf([newWeb, api]),
     changed: ['shop-web', 'shop-worker'],
     dropped: ['shop-worker'],
+    settings: '{}',
     previous: { deployment: 1, settings: '{}' },
     previous_images: { 'shop-web': pin },
   });

@@ -23,6 +23,7 @@ import { termsDigest, textsOf } from './deployment-records.ts';
 import { backupAfter, hasDeployerInput, type StackState } from './deployments.ts';
 import { followerOf, sourceAfter } from './following.ts';
 import type { Overrides } from './overrides.ts';
+import { settingsText } from './settings.ts';
 import type { PlannedTakeover } from './takeover.ts';
 
 /** A deployment that is planned and authorized. */
@@ -58,6 +59,8 @@ export interface RecordFacts {
   author: Pick<Deployment, 'uid' | 'created_at' | 'created_by' | 'roles'>;
   /** Of the secret with its files; undefined if they were not kept. */
   version: string | undefined;
+  /** Those that the stack has with this deployment. */
+  variables: Stack['variables'];
   /** By the name of each planned job. */
   runs: ReadonlyMap<string, readonly JobRun[]>;
   /** By the name of each of `outgoingServices`. */
@@ -114,6 +117,8 @@ function recordOf(draft: Draft, facts: RecordFacts): Deployment {
   if (origin.type === 'commit') deployment.awaits_images = true;
   if (files ? files.backup : current?.sets_backup) deployment.sets_backup = true;
   deployment.previous = previousState(record, secrets.replaced);
+  const stored = { deployment, variables: facts.variables, operator: facts.author.created_by };
+  deployment.settings = settingsText(stackAfter(record, draft, stored));
   return deployment;
 }
 
@@ -144,13 +149,8 @@ function planSecrets({ files, state }: Draft, facts: RecordFacts) {
 
 /** Returns what an automatic rollback restores besides the services. */
 function previousState(record: Stack, secrets: readonly [name: string, version: string][]) {
-  const { backup, deployment, overrides, variables } = record;
-  const source = record.source?.git ? undefined : record.source;
-  const previous: NonNullable<Deployment['previous']> = {
-    settings: JSON.stringify({ backup, overrides, variables, source }),
-  };
-
-  if (deployment !== undefined) previous.deployment = deployment;
+  const previous: NonNullable<Deployment['previous']> = { settings: settingsText(record) };
+  if (record.deployment !== undefined) previous.deployment = record.deployment;
   if (secrets.length > 0) previous.secrets = Object.fromEntries(secrets);
   return previous;
 }

@@ -55,16 +55,21 @@ async function lead(t: TestContext, record: Stack, history: readonly KeptDeploym
   // A leader that repeats a step without a pause would never let the test end.
   let steps = 0;
   const contextOf: DeploymentsOptions['contextOf'] = (_person, signal) =>
-    ++steps > 20 ? assert.fail('too many steps') : { ...context, signal };
+    ++steps > 50 ? assert.fail('too many steps') : { ...context, signal };
   const deployments = new Deployments({ ...ports, mirror, lead: () => own, contextOf });
   t.after(() => deployments.close().then(() => mirror.close()));
   await context.clock.advance(1100);
   return context;
 }
 
-test('a deployment whose status would not fit into a record fails, and changes nothing', async (t) => {
+/** Returns a service of 300 kB for each letter. */
+function largeServices(letters: string): Service[] {
   const env = Object.fromEntries(Array.from({ length: 10 }, (_, index) => [`PART_${index}`, 'x'.repeat(30_000)]));
-  const large = [...'abcde'].map((name) => serviceOf(`shop-${name}`, { run: { image: 'web:1', env } }));
+  return letters.split('').map((letter) => serviceOf(`shop-${letter}`, { run: { image: 'web:1', env } }));
+}
+
+test('a deployment whose status would not fit into a record fails, and changes nothing', async (t) => {
+  const large = largeServices('abcde');
   const history = historyOf({ version: '0'.repeat(16), status: null, dropped: large.map(({ name }) => name) });
 
   const context = await lead(t, { stack: 'shop', deployment: 1 }, history, large);
@@ -86,4 +91,21 @@ test('the status of a deleted deployment is deleted even while another deploymen
   await context.clock.advance(1000);
   assert.equal((await readRecord(context, 'deployment-status', ['shop', '2']))?.state, 'verifying');
   assert.equal(await readRecord(context, 'deployment-status', ['shop', '1']), undefined);
+});
+
+test('small deployments with large statuses get their steps more slowly, and still get them', async (t) => {
+  const large = largeServices('abcd');
+  const context = await lead(t, { stack: 'shop' }, [], large);
+  const fields = { version: '0'.repeat(16), status: null, services: textsOf([serviceOf('shop-web')]) };
+  const small = { ...fields, changed: ['shop-web'], dropped: large.map(({ name }) => name) };
+  for (const deployment of historyOf(...Array.from({ length: 8 }, () => small)).toReversed()) {
+    await putAs(context, keyOf('demo', 'stack', 'shop'), { stack: 'shop', deployment: deployment.number });
+    await putAs(context, keyOf('demo', 'deployment', 'shop', String(deployment.number)), deployment);
+    await context.clock.advance(1000);
+  }
+
+  const lastState = async () => (await readRecord(context, 'deployment-status', ['shop', '8']))?.state;
+  assert.equal(await lastState(), undefined);
+  await context.clock.advance(180_000);
+  assert.equal(await lastState(), 'verifying');
 });

@@ -4,7 +4,7 @@
 import type { Lead } from '#controller/alerts/alerts.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
-import { firstFormatWithDeployments, type KeptDeployment } from '#model/stacks/deployments.ts';
+import { firstFormatWithDeployments, type KeptDeployment, statusBytesPerMs } from '#model/stacks/deployments.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { takeStep } from '#ops/stacks/carry-out.ts';
@@ -42,6 +42,8 @@ interface Task {
 /** Only for a new term, and for retries: a change of a record starts its step at once. */
 const roundMs = 500;
 const stepBackoff: BackoffRule = { firstMs: 250, capMs: 30_000, factor: 2, forgetAfterMs: 600_000 };
+/** A stack may be this far ahead of `statusBytesPerMs`, which is about 10 MB, before its work waits. */
+const maxDebtMs = 300_000;
 const watchedKinds = ['stack', 'deployment', 'deployment-status'] as const;
 
 export class Deployments {
@@ -49,6 +51,8 @@ export class Deployments {
   readonly #timers: Timer[];
   /** By stack. */
   readonly #tasks = new Map<string, Task>();
+  /** By stack: when `statusBytesPerMs` covers all that was written for it. */
+  readonly #paidAt = new Map<string, number>();
   #term: object | undefined;
   #isClosed = false;
 
@@ -75,7 +79,9 @@ export class Deployments {
   }
 
   #round(): void {
-    const { clusterId, mirror } = this.#options;
+    const { clock, clusterId, mirror } = this.#options;
+    for (const [stack, paidAt] of this.#paidAt) if (paidAt <= clock.monotonic()) this.#paidAt.delete(stack);
+
     const lead = this.#options.lead();
     const term = lead?.fence && lead.term;
     for (const stack of this.#tasks.keys()) this.#advance(stack);
@@ -116,14 +122,21 @@ export class Deployments {
       task.failures = afterFailure(stepBackoff, isSame ? before.failures : undefined, clock.monotonic(), random.next());
     };
     this.#tasks.set(stack, task);
-    task.running = work
-      .run(task.stop.signal)
+    task.running = this.#runInTurn(stack, work, task.stop.signal)
       .catch(retry)
       .finally(() => {
         task.stop.abort();
         task.running = undefined;
         this.#advance(stack);
       });
+  }
+
+  async #runInTurn(stack: string, work: Work, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options;
+    const waitMs = (this.#paidAt.get(stack) ?? -Infinity) - clock.monotonic() - maxDebtMs;
+    if (waitMs > 0) await clock.sleep(waitMs, signal);
+    signal.throwIfAborted();
+    await work.run(signal);
   }
 
   #dueWork(stack: string, fence: Guard): Work | undefined {
@@ -141,7 +154,7 @@ export class Deployments {
     const writes = orphans.length > 0 ? orphans : this.#conversion(stack, history);
     if (writes.length === 0) return undefined;
     const subject = writes.map(({ expect, key }) => `${key} ${expect}`).join();
-    return { subject, run: () => this.#commit(writes, fence) };
+    return { subject, run: () => this.#commit(stack, writes, fence) };
   }
 
   #stepWork(step: DeploymentStep, history: readonly KeptDeployment[], fence: Guard): Work {
@@ -154,7 +167,7 @@ export class Deployments {
       const context = this.#options.contextOf({ name: deployment.created_by, roles: deployment.roles }, signal);
       const change = await takeStep(step, { context, history, guards: [fence, { key, modRevision }] });
       const value = encodeRecord(storableStatus(deployment, change, clock.now()));
-      await this.#commit([{ key, expect: modRevision, value }], fence);
+      await this.#commit(deployment.stack, [{ key, expect: modRevision, value }], fence);
     };
     return { subject: `${key} ${deployment.uid} ${modRevision} ${type}`, run };
   }
@@ -191,7 +204,11 @@ export class Deployments {
     return orphans.slice(0, 40).map(({ key, modRevision }) => ({ key, expect: modRevision }));
   }
 
-  async #commit(writes: readonly Write[], fence: Guard): Promise<void> {
+  async #commit(stack: string, writes: readonly Write[], fence: Guard): Promise<void> {
+    const nowMs = this.#options.clock.monotonic();
+    const bytes = writes.reduce((sum, { value = '' }) => sum + Buffer.byteLength(value), 0);
+    this.#paidAt.set(stack, Math.max(nowMs, this.#paidAt.get(stack) ?? nowMs) + bytes / statusBytesPerMs);
+
     const outcome = await commitOne(this.#options.store, { writes }, fence);
     if (outcome.status === 'failed') throw outcome.error;
     if (outcome.status !== 'done') throw new PhotonError('conflict', 'a record or the leader has changed');

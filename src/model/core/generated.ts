@@ -3764,6 +3764,10 @@ export interface DeploymentStatus {
      */
     total_bytes: number;
   };
+  /**
+   * When `message` or `pulled` last changed, if the status is so large that they change only rarely.
+   */
+  progress_at?: string;
   baseline?: DeploymentBaseline;
 }
 /**

@@ -15,6 +15,12 @@ export const firstFormatWithDeployments = 4;
 /** A step that has not ended after this time has failed. `verifyLimitMs` may allow the services more. */
 export const maxStepMs = 1_800_000;
 
+/**
+ * The controller writes at most so much for the deployments of a stack, on average. A status has the previous records of
+ * its services, so a small act of a deployer or a node can cause a large write, which no other limit counts.
+ */
+export const statusBytesPerMs = 32;
+
 const outcomes: readonly DeploymentState[] = ['succeeded', 'failed', 'rolled_back', 'superseded', 'cancelled'];
 
 /** Checks whether a deployment has its outcome. */
@@ -49,6 +55,7 @@ export function statusAfter(
   const since = timestamp(nowMs);
   const {
     message: _message,
+    progress_at: _progressAt,
     pulled: _pulled,
     pulls: _pulls,
     ...kept

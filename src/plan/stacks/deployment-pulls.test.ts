@@ -68,6 +68,26 @@ test('a pull that fails or takes too long fails the deployment', () => {
   assert.match(hanging.settle()?.failure?.message ?? '', /^web on a: the pull of web:2 took /);
 });
 
+test('a node that keeps changing its report makes the controller write a large status only rarely', () => {
+  const { cluster, settle } = preparing([['a']]);
+  cluster.asleep.add('a');
+  const baseline = { services: { web: 'x'.repeat(1_000_000) }, policies: {}, grants: {}, instances: {} };
+  const { message: _first, ...status } = settle() ?? assert.fail();
+  cluster.put('deployment-status', { ...status, baseline }, 'shop', '1');
+  settle();
+  const bytesAfter = (bytes: number): number | undefined => {
+    const { record: order } = entriesOf(cluster.tables.orders)[0] ?? assert.fail();
+    const reported = { state: 'running', bytes, total_bytes: 100 } as const;
+    cluster.put('volume-order', { ...order, status: reported }, 'a', order.order_id);
+    return settle()?.pulled?.bytes;
+  };
+
+  assert.equal(bytesAfter(1), undefined);
+  cluster.pass(60);
+  assert.equal(settle()?.pulled?.bytes, 1);
+  assert.equal(bytesAfter(2), 1);
+});
+
 test('a lost node does not block a deployment', () => {
   const { cluster, settle } = preparing([['a'], ['b']]);
   cluster.die('b');

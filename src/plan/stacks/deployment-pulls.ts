@@ -12,9 +12,9 @@ import type {
   VolumeOrder,
 } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { maxStepMs, statusAfter, type StatusChange } from '#model/stacks/deployments.ts';
+import { maxStepMs, statusAfter, statusBytesPerMs, type StatusChange } from '#model/stacks/deployments.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { requestedReplicas } from '#plan/apps/rollouts/replaced-change.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
@@ -60,6 +60,8 @@ function pullsOf(service: Service, { instances, nodes, services }: PullFacts): D
 
 /** How long the pull of an image that a pipeline may still be pushing is retried. */
 const awaitedImageMs = 600_000;
+/** A status that needs a shorter pause costs little more than the report that changes it. */
+const minPauseMs = 500;
 
 /** Orders the pulls of each deployment that prepares, and ends that state when they have ended. */
 export function prepareDeployments(context: PlanContext): void {
@@ -104,9 +106,25 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
 
   context.blocked.push({ key, ...explain('image_pulling', { node, image: pull.image }), retryAt });
   const message = `pulling ${pull.image} on ${node}${failed ? `; retrying: ${problem}` : ''}`.slice(0, 1000);
+  const next = withProgress(status, { message, ...pulledBy(orders) }, nowMs);
+  if (next) planAction(context, 'deployment_advance', key, message, [replace(entry, next)]);
+}
+
+/** Returns the status with the progress of its pulls; undefined if it has that, or was written too recently. */
+function withProgress(
+  status: DeploymentStatus,
+  progress: Pick<DeploymentStatus, 'message' | 'pulled'>,
+  nowMs: number,
+): DeploymentStatus | undefined {
   const { pulled: _previous, ...kept } = status;
-  const next = { ...kept, message, ...pulledBy(orders) };
-  if (!sameJson(next, status)) planAction(context, 'deployment_advance', key, message, [replace(entry, next)]);
+  const next = { ...kept, ...progress };
+  if (sameJson(next, status)) return undefined;
+
+  const pauseMs = JSON.stringify(status).length / statusBytesPerMs;
+  if (pauseMs < minPauseMs) return next;
+  // The clock may have been set back.
+  const elapsedMs = Math.abs(nowMs - (parseTimestamp(status.progress_at ?? '') ?? 0));
+  return elapsedMs < pauseMs ? undefined : { ...next, progress_at: timestamp(nowMs) };
 }
 
 /** Returns the progress of the order that has downloaded most; nothing before its first bytes. */

@@ -64,7 +64,7 @@ test('a new image that has started on the volume of an added replica blocks the 
   const decideWith = (...instances: ServiceInstance[]) =>
     decide(before ?? assert.fail(), after ?? assert.fail(), withData, { instances });
 
-  assert.deepEqual(decideWith(old), { keeps: [old] });
+  assert.deepEqual(decideWith(old), { mustNotChange: [old] });
   assert.ok('blockedBy' in decideWith(old, added));
 });
 

@@ -3,7 +3,6 @@
 // `update.follow` gave it.
 import type { Deployment, DeploymentOrigin, Stack } from '#model/core/generated.ts';
 import { hasOutcome, type KeptDeployment } from '#model/stacks/deployments.ts';
-import { isDeployer } from '#plan/access/person.ts';
 
 type History = readonly KeptDeployment[];
 
@@ -37,8 +36,8 @@ export function lineageOf(record: Stack, history: History): KeptDeployment[] {
 }
 
 /** Checks whether a deployer has stored a deployment. One of format 3 has no roles, and its stack has the mark. */
-export function isOfDeployer({ created_by: name, roles }: Deployment): boolean {
-  return roles.length > 0 && isDeployer({ name, roles });
+export function isOfDeployer({ roles }: Deployment): boolean {
+  return roles.length > 0 && !roles.some(({ role, stack }) => role === 'operator' && stack === undefined);
 }
 
 /** Checks whether a deployer may have written what a stack keeps. It can replace a deployment without the record. */

@@ -173,3 +173,24 @@ test('a rollback keeps the variables and the backup settings that were set durin
   assert.deepEqual(await variables(), { TOKEN: 'for later' });
   assert.partialDeepStrictEqual((await state()).record, { deployment: 1, backup });
 });
+
+test('a deployment that has not begun fails if a secret is rotated, and succeeds if it is repeated', async (t) => {
+  const { carryOut, operator, state, web } = await start(t);
+  const rotate = (value: string) => setSecret(operator.context, { stack, name: 'key', value: btoa(value) });
+  const deploy = (image: string) =>
+    operator.deploy(image, { secrets: ['key'] }, { secrets: { key: { external: true } } });
+  await rotate('leaked');
+  await deploy('web:1');
+  await carryOut();
+
+  await deploy('web:2');
+  await rotate('new');
+  const rotated = await web();
+  await carryOut();
+  assert.deepEqual(await web(), rotated);
+  assert.equal((await state()).history[0]?.status?.failure?.message, 'a user has changed the secret key meanwhile');
+
+  await deploy('web:2');
+  await carryOut();
+  assert.partialDeepStrictEqual((await web()).run, { image: 'web:2', secrets: rotated.run?.secrets });
+});

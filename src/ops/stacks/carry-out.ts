@@ -5,7 +5,7 @@ import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { rollbackAdvice } from '#model/core/commands.ts';
 import { age } from '#model/core/duration.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts';
+import type { DeploymentStatus, Secret, Service, Stack } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { listed } from '#model/core/phrases.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -27,6 +27,7 @@ import {
   isCancelled,
   jobsToRun,
   outdatedRuns,
+  outdatedSecret,
   type StackRecords,
   verifyLimitMs,
 } from '#plan/stacks/deployment-steps.ts';
@@ -157,6 +158,12 @@ async function forWrites({ context, deployment, guards }: Step, more: readonly G
 
 /** Notes what the deployment will change. If nodes must pull images first, `prepareDeployments` continues. */
 async function begin(deployment: KeptDeployment, given: StackRecords, { context, history }: StepInput) {
+  const secret = outdatedSecret(given.services.values(), await readChangedSecrets(context, deployment));
+  if (secret !== undefined && !deployment.is_written) {
+    const failure = { message: `a user has changed the secret ${secret} meanwhile` };
+    return { state: 'rolling_back', failure, advice: 'deploy again' } as const;
+  }
+
   // A deployer may have written the deployment by hand, and the nodes pull before any write is checked.
   const isChecked = !isDeployer(context.person) || deployment.is_written;
   const desired = isChecked ? given : { ...given, services: await checkServices(context, deployment, given.services) };
@@ -172,6 +179,15 @@ async function begin(deployment: KeptDeployment, given: StackRecords, { context,
   return compute(context, () =>
     beginDeployment(deployment, desired, { services, policies: byId, grants, instances, nodes, history }),
   );
+}
+
+/** Returns the secrets of the stack that have changed since a deployment was stored. */
+async function readChangedSecrets(context: SecretsContext, { number, stack }: KeptDeployment): Promise<Secret[]> {
+  const [own, secrets] = await Promise.all([
+    readValid(context, 'deployment', [stack, String(number)]),
+    readEntries(context, 'secret', [stack]),
+  ]);
+  return secrets.filter(({ modRevision }) => modRevision > own.modRevision).map(({ record }) => record);
 }
 
 /** Writes the records that differ, and starts the jobs. */

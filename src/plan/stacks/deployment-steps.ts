@@ -10,12 +10,14 @@ import type {
   JobRun,
   MTLSPolicy,
   Node,
+  Secret,
   Service,
   ServiceInstance,
   Stack,
 } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { describeProblem } from '#model/core/problem.ts';
+import { isOfDeployment } from '#model/secrets/secrets.ts';
 import {
   hasOutcome,
   type KeptDeployment,
@@ -100,6 +102,17 @@ export interface BeginFacts extends StackRecords {
   nodes: readonly Node[];
   /** Newest first. */
   history: readonly KeptDeployment[];
+}
+
+/**
+ * Returns the name of a user's secret whose previous version these services would get. `changed`: the secrets of the
+ * stack that have changed since the deployment was stored.
+ */
+export function outdatedSecret(services: Iterable<Service>, changed: readonly Secret[]): string | undefined {
+  const uses = [...services].flatMap(({ run }) => run?.secrets ?? []);
+  const isOutdated = ({ name, versions: [current] }: Secret): boolean =>
+    uses.some((use) => use.name === name && use.version !== current?.version);
+  return changed.find((secret) => !isOfDeployment(secret.name) && isOutdated(secret))?.name;
 }
 
 /** Returns the first status of a deployment: what it changes, what it waits for, and which images it needs first. */

@@ -3764,6 +3764,10 @@ export interface DeploymentStatus {
      */
     total_bytes: number;
   };
+  /**
+   * When `message` or `pulled` last changed, if the status is so large that they change only rarely.
+   */
+  progress_at?: string;
   baseline?: DeploymentBaseline;
 }
 /**
@@ -3976,6 +3980,10 @@ export interface Deployment {
    * Its files have `x-photoncloud.backup`. If the next files lack that, `backup` is removed.
    */
   sets_backup?: boolean;
+  /**
+   * The settings of the stack with this deployment, as in `previous`. An automatic rollback keeps what differs from them by then.
+   */
+  settings?: string;
   /**
    * What the stack had before. An automatic rollback restores it.
    */

@@ -5,8 +5,7 @@ import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { rollbackAdvice } from '#model/core/commands.ts';
 import { age } from '#model/core/duration.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts';
-import { parseJsonObject } from '#model/core/json.ts';
+import type { DeploymentStatus, Secret, Service, Stack } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { listed } from '#model/core/phrases.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -19,7 +18,7 @@ import { readValid } from '#ops/store/change.ts';
 import { readEntries, readRecords } from '#ops/store/read.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { isDeployer } from '#plan/access/person.ts';
-import { createdIn, decideRollback, planRollback, previousStates } from '#plan/stacks/automatic-rollback.ts';
+import { createdIn, decideRollback, planRollback, undoneDeployments } from '#plan/stacks/automatic-rollback.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { policiesIn, servicesIn } from '#plan/stacks/deployment-records.ts';
 import {
@@ -28,14 +27,18 @@ import {
   isCancelled,
   jobsToRun,
   outdatedRuns,
+  outdatedSecret,
   type StackRecords,
   verifyLimitMs,
 } from '#plan/stacks/deployment-steps.ts';
+import { isOfDeployer } from '#plan/stacks/deployments.ts';
 import { requestsSameRevision, withChange } from '#plan/stacks/drift.ts';
+import { type Settings, settingsOf, undoneVariables, withoutDeployment } from '#plan/stacks/settings.ts';
 import type { Guard } from '#platform/ports.ts';
-import { changeStackRecord } from './record.ts';
+import { changeStackRecord, readVariables } from './record.ts';
+import { planVariables, putVariables } from './variables.ts';
 import { waitResumed, waitStack } from './wait.ts';
-import { deleteRecordsOf, withoutHolds, writeRecords } from './write-records.ts';
+import { checkServices, deleteRecordsOf, withoutHolds, writeRecords } from './write-records.ts';
 
 /** What a step needs besides its deployment. */
 export interface StepInput {
@@ -154,7 +157,17 @@ async function forWrites({ context, deployment, guards }: Step, more: readonly G
 // ---------------------------------------------------------------- forward
 
 /** Notes what the deployment will change. If nodes must pull images first, `prepareDeployments` continues. */
-async function begin(deployment: KeptDeployment, desired: StackRecords, { context, history }: StepInput) {
+async function begin(deployment: KeptDeployment, given: StackRecords, { context, history }: StepInput) {
+  const secret = outdatedSecret(given.services.values(), await readChangedSecrets(context, deployment));
+  if (secret !== undefined && !deployment.is_written) {
+    const failure = { message: `a user has changed the secret ${secret} meanwhile` };
+    return { state: 'rolling_back', failure, advice: 'deploy again' } as const;
+  }
+
+  // A deployer may have written the deployment by hand, and the nodes pull before any write is checked.
+  const isChecked = !isDeployer(context.person) || deployment.is_written;
+  const desired = isChecked ? given : { ...given, services: await checkServices(context, deployment, given.services) };
+
   const [services, policies, grants, instances, nodes] = await Promise.all([
     readServices(context),
     readRecords(context, 'policy'),
@@ -166,6 +179,15 @@ async function begin(deployment: KeptDeployment, desired: StackRecords, { contex
   return compute(context, () =>
     beginDeployment(deployment, desired, { services, policies: byId, grants, instances, nodes, history }),
   );
+}
+
+/** Returns the secrets of the stack that have changed since a deployment was stored. */
+async function readChangedSecrets(context: SecretsContext, { number, stack }: KeptDeployment): Promise<Secret[]> {
+  const [own, secrets] = await Promise.all([
+    readValid(context, 'deployment', [stack, String(number)]),
+    readEntries(context, 'secret', [stack]),
+  ]);
+  return secrets.filter(({ modRevision }) => modRevision > own.modRevision).map(({ record }) => record);
 }
 
 /** Writes the records that differ, and starts the jobs. */
@@ -368,31 +390,40 @@ async function restoreSettings(step: Step): Promise<void> {
   const { deployment, history } = step;
   const { number, stack } = deployment;
   const context = await forWrites(step);
-  const states = previousStates(deployment, history);
-  const previous = states.at(-1);
-  if (!previous || (await readValid(context, 'stack', [stack])).record.deployment !== number) return;
+  const undone = undoneDeployments(deployment, history);
+  const { record } = await readValid(context, 'stack', [stack]);
+  if (undone.length === 0 || record.deployment !== number) return;
 
-  for (const [name, version] of new Map(states.flatMap(({ secrets = {} }) => Object.entries(secrets))))
+  // A value that an operator stores counts as that operator's choice.
+  const trusted = undone.filter((one) => isDeployer(context.person) || !isOfDeployer(one));
+  for (const [name, version] of new Map(trusted.flatMap(({ previous }) => Object.entries(previous?.secrets ?? {}))))
     await withSecrets(context, async (secrets) => {
       const { value } = await secrets.read({ scope: stack, name }, version);
       await secrets.put({ scope: stack, name, value });
     });
 
-  const { backup, overrides, source, variables } = (parseJsonObject(previous.settings) ?? {}) as Partial<Stack>;
-  // Otherwise only a user can have changed them.
-  const filesHaveBackup = history.some((kept) => kept.sets_backup && kept.number >= (previous.deployment ?? 0));
-  // A deployer cannot vouch for the values of an operator.
-  const trusted =
-    variables && isDeployer(context.person) ? { version: variables.version, names: variables.names } : variables;
-  await changeStackRecord(context, stack, (record) => ({
+  let settings: Settings = record;
+  for (const one of undone) settings = await undoSettings(context, settings, one);
+  await changeStackRecord(context, stack, () => ({
     ...record,
-    deployment: previous.deployment,
-    backup: filesHaveBackup ? backup : record.backup,
-    overrides,
-    variables: record.variables?.version === variables?.version ? record.variables : trusted,
-    // Following a repository is no part of a deployment.
-    source: record.source?.git ? record.source : source,
+    ...settings,
+    deployment: undone.at(-1)?.previous?.deployment,
+    by_deployer: undone.some(isOfDeployer) || record.by_deployer,
   }));
+}
+
+/** Returns the settings without the changes of a deployment. Stores the variables if a user has changed some since. */
+async function undoSettings(context: SecretsContext, current: Settings, deployment: KeptDeployment): Promise<Settings> {
+  const restored = withoutDeployment(current, deployment);
+  const { found, left } = settingsOf(deployment);
+  const isUndone = [restored, left].some(({ variables }) => variables?.version === found.variables?.version);
+  if (isUndone) return restored;
+
+  const recordOf = ({ variables }: Settings): Stack => ({ stack: deployment.stack, ...(variables && { variables }) });
+  const valuesOf = (settings: Settings) => readVariables(context, recordOf(settings));
+  const changes = undoneVariables(await valuesOf(current), await valuesOf(found), await valuesOf(left));
+  const planned = await planVariables(context, recordOf(current), changes, false);
+  return { ...restored, variables: await putVariables(context, recordOf(current), planned) };
 }
 
 async function verifyRollback(work: Work): Promise<StatusChange> {
@@ -404,6 +435,6 @@ async function verifyRollback(work: Work): Promise<StatusChange> {
 }
 
 function rolledBack({ history }: StepInput, deployment: KeptDeployment): StatusChange {
-  const number = previousStates(deployment, history).at(-1)?.deployment;
+  const number = undoneDeployments(deployment, history).at(-1)?.previous?.deployment;
   return { state: 'rolled_back', message: `rolled back${number === undefined ? '' : ` to deployment ${number}`}` };
 }

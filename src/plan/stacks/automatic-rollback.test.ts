@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { revisionOf } from '#model/apps/revision.ts';
-import type { DeploymentStatus, Run, Service } from '#model/core/generated.ts';
-import { decideRollback, previousStates, type RollbackFacts, servicesWithData } from './automatic-rollback.ts';
+import type { DeploymentStatus, Run, Service, ServiceInstance } from '#model/core/generated.ts';
+import { decideRollback, type RollbackFacts, servicesWithData, undoneDeployments } from './automatic-rollback.ts';
 import { textsOf } from './deployment-records.ts';
 import { historyOf } from './testing/history.ts';
 import { instanceOf, runOf, serviceOf } from './testing/plans.ts';
@@ -57,6 +57,17 @@ test('a new image with data rolls back only while its old instances are all to k
   assert.deepEqual(decide(app, newApp, withData, { instances: [{ ...old, instance_id: 'app-new' }] }), blocked);
 });
 
+test('a new image that has started on the volume of an added replica blocks the rollback', () => {
+  const volumes = [{ source: 'data', target: '/data', per_slot: true }];
+  const [before, after] = ['app:1', 'app:2'].map((image) => serviceOf('app', { run: { image, volumes } }));
+  const added = instanceOf('app', { instance_id: 'app-1' });
+  const decideWith = (...instances: ServiceInstance[]) =>
+    decide(before ?? assert.fail(), after ?? assert.fail(), withData, { instances });
+
+  assert.deepEqual(decideWith(old), { mustNotChange: [old] });
+  assert.ok('blockedBy' in decideWith(old, added));
+});
+
 test('another setting of the same image rolls back, even with data', () => {
   assert.deepEqual(decide(app, serviceOf('app', { run: { image: 'app:1', args: ['-x'] } }), withData), {
     mustNotChange: [],
@@ -104,7 +115,7 @@ test('a volume and the address of a database count as data, and so does a databa
 test('a rollback passes over the deployments that never took effect, and over no other', () => {
   const targetsAfter = (status: Partial<DeploymentStatus>) => {
     const history = historyOf({ status: { applied: true } }, { status }, { status: { state: 'rolling_back' } });
-    return previousStates(history[0] ?? assert.fail(), history).map(({ deployment }) => deployment);
+    return undoneDeployments(history[0] ?? assert.fail(), history).map(({ previous }) => previous?.deployment);
   };
   assert.deepEqual(targetsAfter({ state: 'superseded' }), [2, 1]);
   assert.deepEqual(targetsAfter({ state: 'failed', applied: true }), [2]);

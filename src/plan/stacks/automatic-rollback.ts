@@ -77,9 +77,12 @@ export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): 
     requestsSameRevision(facts.stored.get(name), facts.baseline.get(name));
   for (const service of changed.filter((one) => one.kind !== 'job' && usesData(one) && !isRestored(one))) {
     const old = new Set(Object.hasOwn(instances, service.name) ? instances[service.name] : []);
-    const serving = facts.instances.filter((one) => old.has(one.instance_id) && desiredOf(one) === 'running');
+    const running = facts.instances.filter((one) => one.service === service.name && desiredOf(one) === 'running');
+    const serving = running.filter((one) => old.has(one.instance_id));
+    // An added replica has its own volume, and so need not wait until an old instance has stopped.
+    const hasNewWriter = dataVolumes(service.run).length > 0 && running.length > serving.length;
     if (!replacesImage(service, facts)) continue;
-    if (old.size === 0 || serving.length < old.size)
+    if (old.size === 0 || serving.length < old.size || hasNewWriter)
       return { blockedBy: `the new image of ${service.name} may have changed its data`, isForData: true };
     // The old instances still run on this data, so the rollback starts no older image on it.
     mustNotChange.push(...serving);
@@ -156,12 +159,14 @@ function differInImage(before: Service, after: Service, { revisions }: RollbackF
 }
 
 /**
- * Returns what the stack had before a deployment, without the deployments that never took effect. `history`: newest
- * first. Of several, the earliest comes last.
+ * Returns the deployments that a rollback undoes: this one, and those before it that never took effect. Both lists are
+ * newest first.
  */
-export function previousStates(deployment: KeptDeployment, history: readonly KeptDeployment[]) {
-  const states = deployment.previous ? [deployment.previous] : [];
-  for (const { number, previous, status } of history)
-    if (number === states.at(-1)?.deployment && previous && !status?.applied) states.push(previous);
-  return states;
+export function undoneDeployments(deployment: KeptDeployment, history: readonly KeptDeployment[]): KeptDeployment[] {
+  const undone = deployment.previous ? [deployment] : [];
+  for (const earlier of history) {
+    const isPrevious = earlier.number === undone.at(-1)?.previous?.deployment;
+    if (isPrevious && earlier.previous && !earlier.status?.applied) undone.push(earlier);
+  }
+  return undone;
 }

@@ -5,17 +5,27 @@ import { desiredOf, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts
 import { revisionOf } from '#model/apps/revision.ts';
 import type {
   DeploymentBaseline,
+  DeploymentStatus,
   Grant,
   JobRun,
   MTLSPolicy,
   Node,
+  Secret,
   Service,
   ServiceInstance,
   Stack,
 } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { hasOutcome, type KeptDeployment, maxStepMs, type StatusChange } from '#model/stacks/deployments.ts';
-import { encodeRecord } from '#model/validation/validate.ts';
+import { describeProblem } from '#model/core/problem.ts';
+import { isOfDeployment } from '#model/secrets/secrets.ts';
+import {
+  hasOutcome,
+  type KeptDeployment,
+  maxStepMs,
+  statusAfter,
+  type StatusChange,
+} from '#model/stacks/deployments.ts';
+import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { isOver } from '#plan/jobs/progress.ts';
 import { awaitedOf } from './deploy.ts';
 import { pullsBefore } from './deployment-pulls.ts';
@@ -60,6 +70,25 @@ export function isCancelled(record: Stack | undefined, { number }: KeptDeploymen
   return !record || number <= (record.cancelled ?? 0);
 }
 
+/** What the first status leaves free for the messages of the later ones. */
+const messagesBytes = 32 * 1024;
+
+/**
+ * Returns the status after a step, or a failure if that is no valid record. An invalid status counts as absent, so the
+ * controller would begin the deployment again, and write the status without end.
+ */
+export function storableStatus(deployment: KeptDeployment, change: StatusChange, nowMs: number): DeploymentStatus {
+  const status = statusAfter(deployment, change, nowMs);
+  const bytes = Buffer.byteLength(encodeRecord(status)) + (deployment.status ? 0 : messagesBytes);
+  const checked = validateRecord('deployment-status', status, { unknownFields: 'keep', bytes });
+  if (checked.ok) return status;
+
+  const failure = { message: `could not save its status: ${checked.problems.map(describeProblem).join('; ')}` };
+  if (deployment.status) return statusAfter(deployment, { state: 'failed', failure }, nowMs);
+  const advice = 'change or delete fewer services in one deployment';
+  return statusAfter(deployment, { state: 'rolling_back', failure, advice }, nowMs);
+}
+
 /** The records of a deployment, or those that the store has, by name. */
 export interface StackRecords {
   services: ReadonlyMap<string, Service>;
@@ -73,6 +102,17 @@ export interface BeginFacts extends StackRecords {
   nodes: readonly Node[];
   /** Newest first. */
   history: readonly KeptDeployment[];
+}
+
+/**
+ * Returns the name of a user's secret whose previous version these services would get. `changed`: the secrets of the
+ * stack that have changed since the deployment was stored.
+ */
+export function outdatedSecret(services: Iterable<Service>, changed: readonly Secret[]): string | undefined {
+  const uses = [...services].flatMap(({ run }) => run?.secrets ?? []);
+  const isOutdated = ({ name, versions: [current] }: Secret): boolean =>
+    uses.some((use) => use.name === name && use.version !== current?.version);
+  return changed.find((secret) => !isOfDeployment(secret.name) && isOutdated(secret))?.name;
 }
 
 /** Returns the first status of a deployment: what it changes, what it waits for, and which images it needs first. */
@@ -162,15 +202,17 @@ export function outdatedRuns(job: Service, runs: readonly JobRun[], instances: r
 }
 
 function baselineOf(
-  { dropped = [], dropped_policies: droppedPolicies = [], replaced = [] }: KeptDeployment,
+  { dropped = [], dropped_policies: droppedPolicies = [], replaced = [], stack }: KeptDeployment,
   changed: readonly Service[],
   desired: StackRecords,
   stored: BeginFacts,
 ): Omit<DeploymentBaseline, 'instances'> {
-  const deleted = [...replaced, ...dropped].filter((name) => stored.services.has(name));
+  // The plan has these names from earlier deployments, in which a deployer may have listed another stack's records.
+  const deleted = [...replaced, ...dropped].filter((name) => stored.services.get(name)?.stack === stack);
   const services = [...changed.map(({ name }) => name), ...deleted];
   const changedPolicies = [...desired.policies].filter(([id, policy]) => !sameJson(stored.policies.get(id), policy));
-  const policies = [...changedPolicies.map(([id]) => id), ...droppedPolicies.filter((id) => stored.policies.has(id))];
+  const deletedPolicies = droppedPolicies.filter((id) => stored.policies.get(id)?.stack === stack);
+  const policies = [...changedPolicies.map(([id]) => id), ...deletedPolicies];
   const textOf = (record: MTLSPolicy | Service | undefined): string => (record ? encodeRecord(record) : '');
 
   const grants = stored.grants.filter(({ service }) => services.includes(service));

@@ -35,6 +35,16 @@ export function lineageOf(record: Stack, history: History): KeptDeployment[] {
   return lineage;
 }
 
+/** Checks whether a deployer has stored a deployment. One of format 3 has no roles, and its stack has the mark. */
+export function isOfDeployer({ roles }: Deployment): boolean {
+  return roles.length > 0 && !roles.some(({ role, stack }) => role === 'operator' && stack === undefined);
+}
+
+/** Checks whether a deployer may have written what a stack keeps. It can replace a deployment without the record. */
+export function hasDeployerInput({ history, record }: StackState): boolean {
+  return record.by_deployer === true || history.some(isOfDeployer);
+}
+
 /** Returns the deployments that are deleted when `next` is stored. An automatic rollback needs the current one. */
 export function expiredDeployments(next: Deployment, history: History): KeptDeployment[] {
   let bytes = JSON.stringify(next).length;

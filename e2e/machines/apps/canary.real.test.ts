@@ -97,7 +97,7 @@ test('a deployer promotes a canary under load without a failed request, and the 
   await writeVersion('v2');
   assert.match(
     (await deployer.ctl(['stack', 'deploy', 'shop', '-f', file, '--dry-run'])).stdout,
-    /shop-web waits with its canaries for rollout promote/,
+    /shop-web would wait with its canaries for rollout promote/,
   );
   await deploy('v2');
   await waitFor('a call of the canary', async () => (await call(ingress(), host, path)).body === 'v2');

@@ -51,7 +51,9 @@ function inside(stack: string, script: string): Promise<string> {
 test('a missing directory is created, but not below a mount point until that is mounted', async () => {
   const { admin, first } = cluster;
   await first.must('mkdir /mnt/disk; echo "tmpfs /mnt/disk tmpfs noauto" >>/etc/fstab');
-  await deploy(admin, 'disk', '/srv/disk', { volumes: ['/srv/new/below:/new', '/mnt/disk/app:/disk'] }, {}, []);
+  await deploy(admin, 'disk', '/srv/disk', { volumes: ['/srv/new/below:/new', '/mnt/disk/app:/disk'] }, {}, [
+    '--detach',
+  ]);
   await waitFor('the reason', async () =>
     (await admin.ctl(['why', 'disk-app'])).stdout.includes('/mnt/disk, which is not mounted'),
   );
@@ -168,7 +170,7 @@ test("a deployer's single file is writable, survives an update, and is never a l
   assert.doesNotMatch(await first.must('docker volume ls --quiet --filter dangling=true'), /file_dir_/);
 
   await first.must('ln -sf /etc/shadow /var/lib/docker/volumes/file_dir_*/_data/file');
-  await deploy(deployer, 'file', '/srv/file', { ...keys, environment: { VERSION: '3' } }, {}, []);
+  await deploy(deployer, 'file', '/srv/file', { ...keys, environment: { VERSION: '3' } }, {}, ['--detach']);
   await waitFor('the refusal', async () => (await admin.ctl(['why', 'file-app'])).stdout.includes('no regular file'));
 });
 

@@ -328,6 +328,18 @@ test('the CLI writes no service, so a controller completes a deployment whose CL
   assert.deepEqual(await images(), ['localhost/web:2', 'localhost/api:2']);
 });
 
+test('a rollback restores the replicas that its deployment had, and a later edit keeps them', async (t) => {
+  const { context, deploy, service, stack } = await stackProject(t);
+  await deploy(web('', 1));
+  await expect(run(context, ['scale', 'shop-web=3']), 0);
+  await deploy(web('', 2));
+
+  await expect(stack(['rollback']), 0, /rolls back to deployment 2\n/);
+  assert.partialDeepStrictEqual(await service(), { replicas: 3, run: { image: 'localhost/web:1' } });
+  await expect(run(context, ['env', 'set', 'shop-web', 'A'], { input: 'b' }), 0);
+  assert.equal((await service()).replicas, 3);
+});
+
 test('scaling does not end a deployment that is under way, and is not what a rollback undoes', async (t) => {
   const { context, deploy, service, stack } = await stackProject(t);
   await deploy(web('', 1));

@@ -48,20 +48,19 @@ export async function* planStack(
   return { facts, plan, changes, takeover };
 }
 
-/** Returns the changes with the drift that an edit keeps, and without the pauses that a rollback ends. */
+/** Returns the changes with the drift that they keep, and without the pauses that a rollback ends. */
 async function changesToWrite(
   context: OpContext,
   { basis }: StackRequest,
   compared: readonly Change[],
   { withDrift }: FilesPlan,
 ): Promise<Change[]> {
-  if (basis.type === 'rollback') return Promise.all(compared.map((change) => asRollback(context, change)));
-
   const changes: Change[] = [];
   for (const change of compared) {
     const merged = isService(change) ? withDrift.get((change.record as Service).name) : undefined;
     changes.push(merged ? await withRecord(context, change, merged) : change);
   }
+  if (basis.type === 'rollback') return Promise.all(changes.map((change) => asRollback(context, change)));
   if (basis.type === 'edit') await noteFailedBases(context, changes);
   return changes;
 }

@@ -1,6 +1,7 @@
 // Plans a deployment: which drift it keeps, what it deletes, which jobs it needs, and what it says about that. Pure.
 // Guarantees: changes no record that belongs to another stack, or to none. An edit keeps what users have changed in the
 // services; any other deployment of files replaces that, and names it.
+import { replicasOf } from '#model/apps/defaults.ts';
 import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Deployment, JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
@@ -150,14 +151,24 @@ export function planScaling(
 }
 
 /** Decides what becomes of the changes that users have made since the current deployment, such as with `scale`. */
-function planDrift({ basis }: DeploymentRequest, { changes, services, state }: DeploymentFacts) {
+function planDrift({ basis, origin }: DeploymentRequest, { changes, services, state }: DeploymentFacts) {
   const [current] = state.lineage;
   const drifts = driftOf(current, services);
   const withDrift = new Map<string, Service>();
   const conversions: Service[] = [];
   const warnings: Message[] = [];
 
-  for (const service of servicesOf(changes)) {
+  const restored = basis.type === 'rollback' ? state.history.find(({ number }) => number === origin?.to) : undefined;
+  const scaled = scaledReplicas(restored);
+
+  for (const converted of servicesOf(changes)) {
+    const replicas = scaled.get(converted.name);
+    const service = replicas === undefined ? converted : { ...converted, replicas };
+    if (service !== converted) {
+      withDrift.set(service.name, service);
+      conversions.push(converted);
+    }
+
     const drift = drifts.get(service.name);
     if (!drift) continue;
 
@@ -178,6 +189,17 @@ function planDrift({ basis }: DeploymentRequest, { changes, services, state }: D
       );
   }
   return { withDrift, conversions, warnings };
+}
+
+/** Returns, by service, the number of replicas that a deployment had instead of that of its files. */
+function scaledReplicas(deployment: Deployment | undefined): Map<string, number> {
+  const deployed = servicesIn(deployment?.services);
+  const scaled = new Map<string, number>();
+  for (const [name, converted] of servicesIn(deployment?.converted)) {
+    const replicas = replicasOf(deployed.get(name) ?? converted);
+    if (replicas !== replicasOf(converted)) scaled.set(name, replicas);
+  }
+  return scaled;
 }
 
 function refuseForeign(stack: string, changes: readonly RecordChange[]): void {

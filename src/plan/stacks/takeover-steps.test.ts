@@ -227,3 +227,11 @@ test('a takeover does not wait for the run of a cron job, but stops nothing if i
   assert.match(lacking.takeover.problem ?? '', /image_not_found/);
   assert.ok(!lacking.tasks.includes('take_over'));
 });
+
+test('a hand-back cancels the deployment of the stack', () => {
+  const cluster = new TakenCluster();
+  cluster.put('stack', { stack: 'shop', deployment: 3 }, 'shop');
+  cluster.after(0, db, web);
+  assert.equal(cluster.handBack(), 'returned');
+  assert.equal(cluster.tables.stacks.get('shop')?.record.cancelled, 3);
+});

@@ -237,7 +237,16 @@ function awaitSteadiness(context: PlanContext, takeover: Takeover, instances: re
  * of it can run.
  */
 function deleteStack(context: PlanContext, { services: first, stack }: Takeover): Step | undefined {
-  const { assignments, grants, instances, policies, services } = context.snapshot.tables;
+  const { assignments, grants, instances, policies, services, stacks } = context.snapshot.tables;
+  // First, so that its deployment writes no service again.
+  const entry = stacks.get(stack);
+  const { cancelled = 0, deployment = 0 } = entry?.record ?? {};
+  if (entry && deployment > cancelled) {
+    const write = replace(entry, { ...entry.record, cancelled: deployment });
+    planAction(context, 'takeover_advance', entry.key, 'its stack is handed back', [write]);
+    return { message: 'cancelling the deployment of the stack' };
+  }
+
   const present = [...services.values()]
     .filter(({ record }) => record.stack === stack)
     .map(({ record }) => record.name);

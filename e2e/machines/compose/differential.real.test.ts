@@ -54,10 +54,12 @@ const compose: Runner = {
   down: () => 'docker-compose --profile all down --volumes --timeout 0; rm -rf /srv/missing',
   label: (_, service) => `com.docker.compose.service=${service}`,
 };
+const deployCommand = (project: string): string =>
+  `photoncloud-ctl stack deploy ${project} --profile all --build --allow-host-access`;
 const stack: Runner = {
   name: 'stack',
-  up: (project) => `${stack.create(project)} --wait=${patienceMs / 1000}s`,
-  create: (project) => `photoncloud-ctl stack deploy ${project} --profile all --build --allow-host-access`,
+  up: (project) => `${deployCommand(project)} --wait=${patienceMs / 1000}s`,
+  create: (project) => `${deployCommand(project)} --detach`,
   down: (project) => `photoncloud-ctl stack delete ${project} --yes`,
   label: (project, service) => `photoncloud.service=${project}-${service}`,
 };

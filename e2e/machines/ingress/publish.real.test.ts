@@ -130,7 +130,7 @@ test('a published port takes no traffic from a running program, and the reason n
   const services = Object.entries(claims).map(
     ([name, [port]]) => [name, { command: 'tcp:80 udp:80', ports: [port] }] as const,
   );
-  await deployed(deployer, 'thief', Object.fromEntries(services));
+  await deployed(deployer, 'thief', Object.fromEntries(services), '--detach');
   for (const [name, [, reason]] of Object.entries(claims)) await reasonOf(`thief-${name}`, reason);
   assert.equal(await ask(outside, `tcp:${ip}:7001`), `tcp:7001 ${outside.ip}`);
   assert.equal(await ask(outside, `udp:${ip}:7002`), `udp:7002 ${outside.ip}`);
@@ -147,7 +147,7 @@ test('thousands of listeners hide no port from the check', async (t) => {
   const last = rows
     .map(([, port = '']) => Number.parseInt(port, 16))
     .findLast((port) => port >= 10_000 && port < 15_000);
-  await deployed(deployer, 'hidden', { web: { command: 'tcp:80', ports: [`${last}:80`] } });
+  await deployed(deployer, 'hidden', { web: { command: 'tcp:80', ports: [`${last}:80`] } }, '--detach');
   await reasonOf('hidden-web', new RegExp(`^port_taken: 0.0.0.0:${last} is in use by another process`));
   const error = `docker inspect -f '{{.State.Error}}' $(docker ps -aq --filter label=photoncloud.service=hidden-web)`;
   assert.equal(await cluster.first.must(error), '\n', 'Docker has not tried the port');

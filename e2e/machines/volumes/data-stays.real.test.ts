@@ -89,7 +89,7 @@ test('after a restore, a stack waits for the node with its data, and the advice 
     find /var/lib/photoncloud-store -mindepth 1 -maxdepth 1 ! -name tls -exec rm -r {} +; systemctl start photoncloud-chainfire`);
   await first.must(`${store} import /root/backup.jsonl; systemctl start photoncloud-controller`);
   await waitFor('the first report', async () => (await readRecord(admin, `nodes/${first.name}`))?.['volumes_epoch']);
-  await deploy('blog', services, `--ignore-data-on=${second.name}`);
+  await deploy('blog', services, `--ignore-data-on=${second.name}`, '--detach');
   const says = (name: string, pattern: RegExp): Promise<RegExpExecArray> =>
     waitFor(`${pattern} for ${name}`, async () => pattern.exec((await admin.ctl(['why', name])).stdout) ?? undefined);
   for (const name of names) await says(name, /since the store was restored: node-2/);

@@ -123,7 +123,7 @@ test('a new database gets no write through a socket in another mount, even if a 
 });
 
 test('a new database gets no write in the network of another container', async () => {
-  const deploy = async (directory: string, flags = ''): Promise<void> => {
+  const deploy = async (directory: string, flags = '--detach'): Promise<void> => {
     const db = {
       image: postgres(15),
       network_mode: 'service:net',

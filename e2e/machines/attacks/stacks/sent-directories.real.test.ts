@@ -40,7 +40,7 @@ test("a deployer's image changes no file of a read-only directory that an operat
   ];
 
   // Docker creates the volume before it refuses this image.
-  await deploy(deployer, { image: 'localhost/invalid:1', command, volumes });
+  await deploy(deployer, { image: 'localhost/invalid:1', command, volumes }, '--detach');
   await waitFor('the failure', async () =>
     (await instances(cluster, 'site-app'))[0]?.reason?.includes('not a directory'),
   );

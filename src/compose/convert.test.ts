@@ -227,6 +227,10 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
     { placement: { constraints: ['= node.arch != "amd64"', '= node.hostname == "pi"', 'node.id!=b'] } },
   ],
   [
+    'deploy: { update_config: { order: start-first, failure_action: pause } }',
+    { update: { order: 'start-first', max_surge: 1, auto_rollback: false } },
+  ],
+  [
     'deploy: { update_config: { parallelism: 2, order: start-first, failure_action: rollback } }',
     {},
     { update: { order: 'start-first', max_surge: 2, auto_rollback: true } },

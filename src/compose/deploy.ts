@@ -151,11 +151,11 @@ function updateOf(part: Part, scope: Scope): Piece {
         'a rollout continues as soon as new instances are ready',
       );
   }
-  const failureAction = textOf(keys.get('failure_action'));
+  const failureAction = keys.get('failure_action');
   const update: Service['update'] = {
     order,
     ...(order === 'start-first' ? { max_surge: most } : { max_unavailable: most }),
-    ...(failureAction !== undefined && { auto_rollback: failureAction === 'rollback' }),
+    ...(failureAction && { auto_rollback: textOf(failureAction) === 'rollback' }),
   };
   return { update };
 }

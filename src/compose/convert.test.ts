@@ -228,6 +228,7 @@ const rules: readonly [keys: string, run: object, others?: object][] = [
   ],
   [
     'deploy: { update_config: { order: start-first, failure_action: pause } }',
+    {},
     { update: { order: 'start-first', max_surge: 1, auto_rollback: false } },
   ],
   [

@@ -323,6 +323,19 @@ test('a hotfix during a rollout fails the commit, and is not rolled back', async
   );
 });
 
+test('a user who rolls back a service during its rollout also rolls back the variable that has changed it', async (t) => {
+  const { admin, api, history, image, open, push, until } = await bed(t);
+  await open();
+  await push('${IMAGE:-web:1}');
+  const service = (await readRecord(api, 'service', ['shop-web'])) ?? assert.fail();
+  await collect(ops.setStackVariables(admin, { stack, setVariables: { IMAGE: 'slow' } }));
+  await until(async () => (await history())[0]?.status?.state === 'verifying');
+
+  await api.put(keyOf('demo', 'service', 'shop-web'), service);
+  await until(async () => (await history())[0]?.status?.state === 'rolled_back');
+  assert.deepEqual([await image(), (await readRecord(api, 'stack', [stack]))?.variables], ['web:1', undefined]);
+});
+
 test('a stop that only the next leader finds does not count as a deployed commit', async (t) => {
   const { api, attemptOf, git, history, lead, open, polled } = await bed(t);
   await open();

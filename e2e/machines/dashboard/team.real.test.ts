@@ -251,7 +251,9 @@ test('a wrong value takes the app down; its page says why, and a rollback repair
   await visit(admin, '/stacks/notes/deployments');
   const deployment = (number: number) => admin.getByRole('listitem', { name: `Deployment ${number}` });
   assert.match(await deployment(5).innerText(), /by admin\b.*notes-web:THEME/s);
-  await deployment(6).getByText('Rollback of notes-web, which restored notes-web:THEME').waitFor();
+  await deployment(5)
+    .getByText(/rolled back to deployment 4/)
+    .waitFor();
   await serves('/', 'dark');
   assert.equal(await get('/cgi-bin/notes'), 'notes:\nmilk\n');
   crash = { instance, fromMs, untilMs: Date.now() };
@@ -269,7 +271,7 @@ test('a viewer sees the app, is offered no change, and is refused by the API', a
   await checkAccessible(viewer);
   await checkNotOffered(viewer, '/services/notes-web', 'DATABASE_URL', 'changeService');
   await checkNotOffered(viewer, '/services/notes-web/settings', 'THEME', 'changeService');
-  await checkNotOffered(viewer, '/stacks/notes/deployments', 'Rollback of notes-web', 'rollbackStack');
+  await checkNotOffered(viewer, '/stacks/notes/deployments', 'rolled back to deployment 4', 'rollbackStack');
   await checkNotOffered(viewer, '/users', 'needs the role operator', 'inviteUser');
   await visit(viewer, '/stacks/notes/edit');
   await viewer.getByText('needs the role deployer').waitFor();

@@ -100,7 +100,7 @@ test('a stack waits for its login and continues with a digest; no other stack ru
 test('a deployment names the new image of a private tag, and stack pull runs it', async () => {
   const repository = `${passwords}/team/shop`;
   const deploy = ['stack', 'deploy', 'shop', '-f', join(cluster.dir, 'compose.yaml'), '--wait=300s'];
-  assertSays(await cluster.ctl(deploy), 0, 'shop-web unchanged');
+  assertSays(await cluster.ctl(deploy), 0, '= web unchanged');
   const digest = await pushPrivate(engine, repository, 'second');
   assertSays(
     await cluster.ctl(deploy),

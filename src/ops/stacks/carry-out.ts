@@ -271,8 +271,7 @@ async function stateUnlessReady(work: Work, leaving: readonly string[]): Promise
 
   const stored = await readServices(context);
   const changedByUser = services.find((name) => !requestsSameRevision(stored.get(name), desired.services.get(name)));
-  if (changedByUser !== undefined)
-    return { state: 'cancelled', message: `a user has changed or deleted ${changedByUser}` };
+  if (changedByUser !== undefined) return afterUserChange(work, changedByUser, stored);
   if (!failure) return held === undefined ? undefined : { state: 'paused', message: held };
 
   const { advice, ...cause } = failure;
@@ -283,6 +282,20 @@ async function stateUnlessReady(work: Work, leaving: readonly string[]): Promise
   // The user need not roll back any more.
   const remaining = advice?.replace(rollbackAdvice(deployment.stack), 'deploy a fix');
   return { state: 'rolling_back', message: 'rolling back', failure: cause, ...(remaining && { advice: remaining }) };
+}
+
+/**
+ * Returns the next state after a user has replaced the revision of a service. If that has restored the previous one,
+ * the rest of the deployment follows it back: otherwise the next edit would deploy its variables again.
+ */
+async function afterUserChange(work: Work, name: string, stored: Map<string, Service>): Promise<StatusChange> {
+  const previous = servicesIn(work.status.baseline?.services).get(name);
+  const isUndone = previous !== undefined && !previous.stopped && requestsSameRevision(stored.get(name), previous);
+  if (!isUndone || 'blockedBy' in (await checkRollback(work)))
+    return { state: 'cancelled', message: `a user has changed or deleted ${name}` };
+
+  const failure = { message: `a user has rolled back ${name}` };
+  return { state: 'rolling_back', message: 'rolling back', failure };
 }
 
 /** Gives the verdict of `serviceRows`, which also ends the waits of the CLI. */

@@ -115,7 +115,7 @@ test('a compose file is deployed after its difference is confirmed, and its stac
   await page.getByLabel('Stack').first().fill('shop');
   await page.getByLabel('Compose file').fill(composeFile);
   await page.getByRole('button', { name: 'Deploy', exact: true }).click();
-  await page.getByRole('dialog').getByText('api', { exact: true }).waitFor();
+  await page.getByRole('dialog').locator('strong:text-is("api")').waitFor();
   assert.equal(await stored('shop-api'), undefined);
   await confirm('Deploy');
   await visit('/stacks/shop');

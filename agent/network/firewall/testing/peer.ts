@@ -11,7 +11,7 @@ export interface Dial {
   port: number;
   /** Own address. */
   from?: string;
-  /** Own port, for UDP. */
+  /** Own port. */
   fromPort?: number;
   udp?: boolean;
   /** Time after which the connection counts as silent. */
@@ -41,7 +41,7 @@ let open: Socket | undefined;
 const heard = new Set<string>();
 let removals = 0;
 
-/** Listeners greet with the address that was called and the caller's, then repeat what they get. */
+/** Listeners greet with the address that was called and the caller's, then repeat what they get, or `reset`. */
 function listen({ host, port, udp }: Extract<Request, { do: 'listen' }>): Promise<string> {
   return new Promise((resolve, reject) => {
     if (udp) {
@@ -56,7 +56,7 @@ function listen({ host, port, udp }: Extract<Request, { do: 'listen' }>): Promis
     const server = createServer((socket) => {
       socket.on('error', () => undefined);
       socket.write(`${socket.localAddress} < ${socket.remoteAddress}`);
-      socket.on('data', (data) => socket.write(data));
+      socket.on('data', (data) => (String(data) === 'reset' ? socket.resetAndDestroy() : socket.write(data)));
     });
     server.once('error', reject).listen(port, host, () => resolve('listening'));
   });
@@ -82,7 +82,7 @@ function dial({ host, port, from, fromPort = 0, udp, silentMs }: Dial, keep = fa
       socket.bind(fromPort, from, send);
       return;
     }
-    const socket = connect({ host, port, ...(from !== undefined && { localAddress: from }) });
+    const socket = connect({ host, port, localPort: fromPort, ...(from !== undefined && { localAddress: from }) });
     end = () => void socket.destroy();
     socket.on('error', failed).once('data', (text) => finish(text.toString()));
     if (keep) open = socket;

@@ -4,6 +4,8 @@
 import type { Cgroup, HostService } from '#plan/core/node/firewall-rules.ts';
 import { toPort } from './syntax.ts';
 
+/** The source at the sidecar of a local caller without a service. */
+export const strangerAddress = '127.0.0.1';
 /** Bit of the packet mark for a sidecar's connections to these apps. */
 const calledMark = '0x04000000';
 
@@ -64,6 +66,6 @@ export function hostMarkRules(services: readonly HostService[], range: string): 
  */
 export function hostSourceRules(services: readonly HostService[], accepted: string): string[] {
   return services.map(
-    ({ caller }, at) => `${accepted} ct mark ${callerMark + at} snat ip to ${caller?.address ?? '127.0.0.1'}`,
+    ({ caller }, at) => `${accepted} ct mark ${callerMark + at} snat ip to ${caller?.address ?? strangerAddress}`,
   );
 }

@@ -110,7 +110,7 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
 }
 
 /** Renders the chains that mark a call to a container's address, and that check each packet of a marked call. */
-function forwardChains({ bridges, otherRanges }: LocalCallRules): string[] {
+function forwardChains({ bridges, fixedSources, otherRanges }: LocalCallRules): string[] {
   const closedPorts = Object.entries(bridges).flatMap(([bridge, { onlyPorts }]) => {
     const to = `oifname ${quoted(bridge)}`;
     const open = onlyPorts && list([probePort, ...onlyPorts].map(String));
@@ -134,6 +134,10 @@ function forwardChains({ bridges, otherRanges }: LocalCallRules): string[] {
   return [
     // Before the chains that accept all open connections, and that isolate internal bridges.
     chain('local_forward', 'filter hook forward priority -4', [
+      // A call gets its fixed source only later, so such a packet is from another network, to a published port.
+      ...fixedSources.map(
+        ({ address, targets }) => `ip saddr ${address} iifname != @bridges oifname ${list(targets.map(quoted))} drop`,
+      ),
       `${marked} goto local_check`,
       // Not all open connections: one may have begun while another program had removed this table.
       'ct direction reply accept',

@@ -6,7 +6,14 @@
 import { numberOfAddress } from '#model/core/address.ts';
 import { dnsAddressOf, dnsQueryRate, dnsQueueOf } from '#model/network/service-range.ts';
 import { closedChains } from './closed-apps.ts';
-import { hostInputRules, hostMarkRules, hostOutputRules, hostSourceRules, inCgroup } from './host-network.ts';
+import {
+  hostInputRules,
+  hostMarkRules,
+  hostOutputRules,
+  hostSourceRules,
+  inCgroup,
+  strangerAddress,
+} from './host-network.ts';
 import type { BridgeRule, ExtraPort, FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
 import { wireguardInterface } from '#model/network/wireguard.ts';
 import { closedAddresses, openPorts } from '#plan/network/firewall/cloud-metadata.ts';
@@ -24,6 +31,9 @@ export const trustedUsers = 'trusted_users';
 export const rangeChain = 'unnamed';
 /** Bit of the packet mark for local packets that may reach no private app. */
 const strangerMark = '0x08000000';
+
+const opening = 'tcp flags & (syn | ack) == syn';
+const reset = 'reject with tcp reset';
 
 /** New TCP connections of one caller to the DNS server, in a second. */
 const dnsConnectionRate = 100;
@@ -141,26 +151,50 @@ function queryLimits(caller: string, dns: string): string[] {
     `limit rate over ${perSecond}/second burst ${burst} packets drop`;
   return [
     `${caller} ip daddr ${dns} meta l4proto udp ${excess(dnsQueryRate.perSecond, dnsQueryRate.burst)}`,
-    `${caller} ip daddr ${dns} tcp flags & (syn | ack) == syn ${excess(dnsConnectionRate, dnsConnectionRate)}`,
+    `${caller} ip daddr ${dns} ${opening} ${excess(dnsConnectionRate, dnsConnectionRate)}`,
   ];
 }
 
+/** A sender on the host network. `from`: the condition for its packets. `address`: its source at the sidecar. */
+interface LocalSender {
+  from: string;
+  address: string;
+}
+
 /**
- * Renders the limits for the machine's own DNS queries. All users without a service share one.
- * Local callers have the same source address and reuse each other's ports: without a zone of its own, a query would
- * follow the tracked connection of an earlier caller, into that caller's queue.
+ * Renders the zones for the machine's own DNS queries and datagrams, and the limits for the queries. All users without
+ * a service share one of each.
+ * Local senders have the same source address and reuse each other's ports: without a zone of its own, a packet would
+ * follow the tracked connection of an earlier sender, and arrive as that sender.
  */
-function localQueryRules(known: readonly { address: string; from: string }[], dns: string): string[] {
+function localQueryRules(known: readonly LocalSender[], range: string): string[] {
+  const dns = dnsAddressOf(range);
   const zoneOf = (address: string): number => (numberOfAddress(address) % 65_535) + 1;
   return [
     'meta nfproto ipv6 accept',
-    `ip daddr != ${dns} accept`,
+    `ip daddr != ${range} accept`,
+    `ip daddr != ${dns} meta l4proto != udp accept`,
     ...known.flatMap(({ address, from }) => [
       ...queryLimits(from, dns),
       `${from} ct original zone set ${zoneOf(address)}`,
       `${from} accept`,
     ]),
     ...queryLimits('oifname "lo"', dns),
+  ];
+}
+
+/**
+ * Renders the rules that refuse a SYN which the kernel takes for a part of another sender's connection. TCP can't have
+ * zones: the last packets of a closed socket have no user.
+ */
+function reusedPortRules(known: readonly LocalSender[], range: string): string[] {
+  const tracked = `${opening} ct status confirmed ct original ip daddr ${range} tcp dport @names_ports`;
+  return [
+    ...known.flatMap(({ address, from }) => [
+      `${tracked} ${from} ct reply ip daddr ${address} accept`,
+      `${tracked} ${from} ${reset}`,
+    ]),
+    `${tracked} ct reply ip daddr != ${strangerAddress} ${reset}`,
   ];
 }
 
@@ -206,7 +240,6 @@ function impostorRules(range: string | undefined): string[] {
 
 /** Renders the conditions for TCP packets to the ports of `addressSets`. */
 const toSet = (name: string): string[] => bothFamilies((ip, v) => `${ip} daddr . tcp dport @${name}${v}`);
-const reset = 'reject with tcp reset';
 const strangers = 'strangers';
 /** A socket that is bound to the interface of a container sends past its bridge. */
 const toInterface = 'oifname "veth*" fib daddr type { broadcast, multicast }';
@@ -233,7 +266,7 @@ function guardedPorts(range: string | undefined): string[] {
  * Checks frames before the kernel joins fragments: the result has the Ethernet header of the first one, and the
  * interface of the last one.
  */
-function framesChain({ routedRange }: FirewallRules): string {
+function framesChain({ range, routedRange }: FirewallRules): string {
   const fromOutside = 'iifname != @bridges iifname != "lo" drop';
   const except = routedRange?.except.map((network) => ` ip saddr != ${network}`).join('');
   return chain('frames', 'filter hook prerouting priority -450', [
@@ -246,6 +279,26 @@ function framesChain({ routedRange }: FirewallRules): string {
     // With a container's address, a packet of a neighbour would count as part of that container's connection.
     ...bothFamilies((ip, v) => `${ip} saddr @subnets${v} ${fromOutside}`),
     ...(routedRange ? [`ip saddr ${routedRange.range}${except} ${fromOutside}`] : []),
+    // The same holds for the virtual address of a process, if the machine has `accept_local`.
+    ...(range === undefined ? [] : [`ip saddr ${range} iifname != "lo" fib daddr type local drop`]),
+    // Other networks know only the addresses of the machine. Their ICMP errors would pass as related to any call.
+    ...bothFamilies((ip, v) => `${ip} daddr @subnets${v} iifname != ${quoted(wireguardInterface)} ${fromOutside}`),
+  ]);
+}
+
+/**
+ * Renders the chain that accepts an ICMP error only from a party of its connection. The kernel relates an error to any
+ * connection that it quotes, and the other chains accept it then.
+ */
+function errorsChain(): string {
+  return chain('errors', 'filter hook prerouting priority mangle', [
+    'ct state != related accept',
+    'meta l4proto != { icmp, ipv6-icmp } accept',
+    ...['original', 'reply'].flatMap((direction) =>
+      bothFamilies((ip, v) => `iifname . ct ${direction} ${ip} saddr @sources${v} accept`),
+    ),
+    'iifname @bridges drop',
+    `iifname ${quoted(wireguardInterface)} ct original ip saddr @subnets ct reply ip saddr @subnets drop`,
   ]);
 }
 
@@ -323,6 +376,7 @@ function isolationChains(rules: FirewallRules): string[] {
     ...internalChains(rules),
     ...metadataChains(rules),
     framesChain(rules),
+    errorsChain(),
     ...uplinkChains(rules),
     sourcesChain(bridges, range),
     chain('input', 'filter hook input priority -1', [
@@ -380,7 +434,11 @@ function isolationChains(rules: FirewallRules): string[] {
     ]),
     chain('output', 'filter hook output priority -1', [
       ...impostorRules(range),
-      open,
+      // Not all packets of tracked connections: any user can take the port of a closed socket, and send datagrams or a
+      // SYN from it.
+      'ct state related accept',
+      'ct direction reply accept',
+      'ct state established tcp flags & (syn | ack) != syn accept',
       ...hostOutputRules(hostServices, sidecarUid, strangers),
       `meta skuid @${trustedUsers} accept`,
       'oifname @bridges ct status dnat accept',
@@ -418,6 +476,13 @@ function nameChains(rules: FirewallRules, range: string): string[] {
     caller ? [{ ...caller, from: inCgroup(cgroup) }] : [],
   );
   const byUser = callers.map((caller) => ({ ...caller, from: `meta skuid ${caller.uid}` }));
+  const senders = [
+    ...hostServices.map(({ caller, cgroup }) => ({
+      from: inCgroup(cgroup),
+      address: caller?.address ?? strangerAddress,
+    })),
+    ...byUser,
+  ];
   const ofService = ({ address, from, namesPort: port }: (typeof byCgroup)[number]): string[] =>
     towards(port, `${from} `, { udp: `dnat ip to ${address}`, tcp: `dnat ip to ${dnsQueueOf(address)}` });
   const ofContainers = namesPortsOf(rules).flatMap((port) => {
@@ -427,7 +492,8 @@ function nameChains(rules: FirewallRules, range: string): string[] {
   const sources = callers.map(({ uid, address }) => `${uid} : ${address}`).join(', ');
   const accepted = `oifname "lo" meta nfproto ipv4 ct original ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports`;
   return [
-    chain('local_queries', 'filter hook output priority raw', localQueryRules([...byCgroup, ...byUser], dns)),
+    chain('local_queries', 'filter hook output priority raw', localQueryRules(senders, range)),
+    chain('reused_ports', 'filter hook output priority -2', reusedPortRules(senders, range)),
     chain('names', `nat hook prerouting priority ${natPriority.byUser}`, ofContainers),
     chain('names_of_services', `nat hook output priority ${natPriority.byUser}`, byUser.flatMap(ofService)),
     chain('names_of_hosts', `nat hook output priority ${natPriority.byCgroup}`, [
@@ -448,7 +514,7 @@ function nameChains(rules: FirewallRules, range: string): string[] {
     chain('callers', `nat hook postrouting priority ${natPriority.source}`, [
       ...hostSourceRules(hostServices, accepted),
       ...(callers.length === 0 ? [] : [`${accepted} snat ip to meta skuid map { ${sources} }`]),
-      `${accepted} snat ip to 127.0.0.1`,
+      `${accepted} snat ip to ${strangerAddress}`,
     ]),
   ];
 }

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { after, afterEach, before, test } from 'node:test';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
+import { inNet } from '#e2e/harness/net.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { readRecord, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { serveMetadata } from '#e2e/machines/cloud.ts';
@@ -11,6 +12,7 @@ import { joinCommand, type Operator, personOf } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine, onAll, type Site } from '#e2e/machines/machine.ts';
 import { installPrograms, trustSsh } from '#e2e/machines/packages.ts';
+import { succeeds } from '#platform/promises.ts';
 
 const install = 'photoncloud-ctl install --cluster prod --no-ingress --allow-from 198.51.100.7/24';
 /** The store, the agent, and a port in the range of the sidecars. */
@@ -76,6 +78,23 @@ test('a stranger reaches only the controller, and a machine that joins by token 
   for (const port of closedPorts) await waitFor(`port ${port}`, () => reaches(two, one.ip, port));
   for (const port of closedPorts.slice(1)) await waitFor(`port ${port}`, () => reaches(one, two.ip, port));
   assert.deepEqual(await openToStranger(two.ip, closedPorts), [false, false, false]);
+});
+
+test('a neighbour with an address of the containers reaches no closed port, also after the rule of release 2.0.0', async () => {
+  const forged = '10.210.200.9';
+  const { ip, netns } = await site.net.addHost('neighbour', 70);
+  await inNet(netns, 'sh', '-ec', `ip address add ${forged}/32 dev lo; ip route add ${one.ip} dev eth0 src ${forged}`);
+  // As if the neighbour were the machine's router.
+  await one.must(`ip route add ${forged} via ${ip}`);
+  const reachesStore = (): Promise<boolean> =>
+    succeeds(inNet(netns, 'timeout', '2', 'bash', '-c', `: </dev/tcp/${one.ip}/2379`));
+  assert.equal(await reachesStore(), false);
+
+  await one.must('systemctl stop photoncloud-agent; ufw allow from 10.210.0.0/16 comment photoncloud');
+  await waitFor('the store, by the previous rule', reachesStore);
+  await one.must('systemctl start photoncloud-agent');
+  await waitFor('the end of that access', async () => !(await reachesStore()));
+  assert.match(await one.must('ufw show added'), /allow in on br-\+ from 10\.210\.0\.0\/16/);
 });
 
 test('on an installed machine, a flag that would have no effect is refused, and the same command can be repeated', async () => {

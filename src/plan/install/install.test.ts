@@ -164,7 +164,7 @@ test('ufw gets the rules for public ports that it lacks, and another firewall ge
   assert.deepEqual(plan({ firewall: { name: 'ufw', rules } }).find('open_firewall')?.['rules'], [
     'allow 8443/tcp',
     'allow 443/tcp',
-    'allow from 10.210.0.0/16',
+    'allow in on br-+ from 10.210.0.0/16',
   ]);
   const proxmox = plan({ firewall: { name: 'pve-firewall' } });
   assert.match(proxmox.text, /^warn: pve-firewall is active, and keeps its rules/);
@@ -185,7 +185,7 @@ test('on an existing node, ufw gets the ports of its routes and the range of its
     plan({ ...facts, node: { networkPool: '172.30.0.0/16', servesRoutes } }, allFiles);
   assert.match(
     String(repair(true).find('open_firewall')?.['rules']),
-    /,allow 80\/tcp,allow 443\/tcp,allow from 172\.30\.0\.0\/16$/,
+    /,allow 80\/tcp,allow 443\/tcp,allow in on br-\+ from 172\.30\.0\.0\/16$/,
   );
   assert.match(repair(true).text, /Caddy 2\.5\.2 is outside the tested range/);
   assert.doesNotMatch(String(repair(false).find('open_firewall')?.['rules']), /allow (80|443)\//);

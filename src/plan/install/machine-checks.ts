@@ -10,6 +10,7 @@ import { apiMismatchOf } from '#plan/apps/instances/engine-api.ts';
 import type { LxcFacts, MachineFacts } from './facts.ts';
 import { freeRange, networkPools } from './ranges.ts';
 import { isTested, type TestedProgram, testedVersions } from './tested-versions.ts';
+import { containersRule } from './ufw.ts';
 import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
 
 export type MachineChange =
@@ -321,7 +322,7 @@ function planFirewall(
   const missing = ports.filter((port) => !new RegExp(`[ ,]${port}([/, ]|$)`, 'm').test(firewall.rules));
   const hasPool = firewall.rules.includes(` ${pool}`);
   const ofMesh = isInMesh && !firewall.rules.includes(` ${wireguardPort}`) ? [`allow ${wireguardPort}/udp`] : [];
-  const rules = [...missing.map((port) => `allow ${port}/tcp`), ...ofMesh, ...(hasPool ? [] : [`allow from ${pool}`])];
+  const rules = [...missing.map((port) => `allow ${port}/tcp`), ...ofMesh, ...(hasPool ? [] : [containersRule(pool)])];
   return { changes: rules.length > 0 ? [{ change: 'open_firewall', rules }] : [] };
 }
 

@@ -44,9 +44,15 @@ test('rules for a previous address and for everyone go after the new ones, and t
     rule('10.0.0.9'),
     'allow 9102/tcp',
     'allow 8443/tcp',
-    'allow from 10.210.0.0/16',
+    'allow in on br-+ from 10.210.0.0/16',
   ].map(own);
   assert.deepEqual(plan({}, ...added), [rule('10.0.0.2'), `delete ${rule('10.0.0.9')}`, 'delete allow 9102/tcp']);
+});
+
+test('a rule that admits the addresses of containers from every network is replaced by one for bridges', () => {
+  const [open, narrow] = ['allow from 10.210.0.0/16', 'allow in on br-+ from 10.210.0.0/16'];
+  assert.deepEqual(plan({}, ...current, own(open), 'ufw allow from 10.9.0.0/16'), [narrow]);
+  assert.deepEqual(plan({}, ...current, own(open), own(narrow)), [`delete ${open}`]);
 });
 
 test('without a controller or a trusted store, no rule is deleted', () => {

@@ -17,6 +17,9 @@ export function ownUfwRules(added: string): string[] {
   return [...added.matchAll(new RegExp(`^ufw (.+) comment '${ufwComment}'$`, 'gm'))].map(([, rule = '']) => rule);
 }
 
+/** Returns the rule that admits containers. Only from bridges: a neighbour can send with the same addresses. */
+export const containersRule = (network: string): string => `allow in on br-+ from ${network}`;
+
 /**
  * Returns the addresses from which a node connects. Until a controller has verified `ip`, it may be that of any
  * machine.
@@ -43,16 +46,21 @@ export interface UfwFacts {
 
 /** Returns the arguments of each call of `ufw`, in order. `added`: the output of `ufw show added`. */
 export function planUfw(facts: UfwFacts, added: string): string[][] {
-  const desired = desiredRules(facts);
+  const own = ownUfwRules(added);
+  // Release 2.0.0 has admitted the addresses of containers from every interface.
+  const openPools = own.flatMap((rule) => /^allow from (\S+)$/.exec(rule)?.[1] ?? []);
+  const desired = [...desiredRules(facts), ...openPools.map(containersRule)];
   // ufw would replace a rule of the owner that differs only in its action or its comment.
   const present = new Set(
     [...added.matchAll(/^ufw \w+ (?:log\S* )?(.+?)(?: comment '.{0,1000}')?$/gm)].map(([, rest]) => `allow ${rest}`),
   );
   const isKnown = facts.isTrusted && facts.controllers.length > 0;
-  const stale = isKnown ? ownUfwRules(added).filter((rule) => namesClosedPort(rule) && !desired.includes(rule)) : [];
+  const stale = isKnown ? own.filter((rule) => namesClosedPort(rule) && !desired.includes(rule)) : [];
+  const replaced = openPools.filter((pool) => present.has(containersRule(pool)));
   return [
     ...desired.filter((rule) => !present.has(rule)).map((rule) => [...rule.split(' '), 'comment', ufwComment]),
     ...stale.map((rule) => ['delete', ...rule.split(' ')]),
+    ...replaced.map((pool) => ['delete', 'allow', 'from', pool]),
   ];
 }
 
@@ -95,8 +103,7 @@ function desiredRules({ apiPort, controllers, hasStore, meta, node, range, vrrpP
       ...nodes.map((source) => rule(source, hasStore ? [...ports, installPorts.storePeers] : ports)),
       ...vrrpPeers.map((source) => `allow from ${source} proto vrrp`),
       ...networks.map((source) => rule(source, ports)),
-      // Only from bridges: a network of the machine may have the same addresses.
-      ...(range === undefined ? [] : [`allow in on br-+ from ${range}`]),
+      ...(range === undefined ? [] : [containersRule(range)]),
       ...(containerMeshOf(meta) === undefined ? [] : [`allow ${wireguardPort}/udp`]),
     ]),
   ];

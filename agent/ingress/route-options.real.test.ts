@@ -465,15 +465,22 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
       [method, url, headers['x-forwarded-method'], headers['x-forwarded-uri']],
       ['GET', '/verify', 'POST', '/a?b'],
     );
-    const forged = { 'remote-user': 'admin', remote_user: 'admin', connection: 'remote-user' };
+    const forged = {
+      'remote-user': 'admin',
+      remote_user: 'admin',
+      'remote.user': 'admin',
+      'remote*user': 'admin',
+      connection: 'remote-user',
+    };
     for (const [cookie, user] of [
       ['alice', 'alice'],
       ['guest', undefined],
     ]) {
       const seen = seenIn(await ask('/a?b', { cookie, ...forged }, { body: 'order' }));
+      assert.deepEqual([seen.url, seen.body, seen.headers['remote-user']], ['/a?b', 'order', user]);
       assert.deepEqual(
-        [seen.url, seen.body, seen.headers['remote-user'], seen.headers['remote_user']],
-        ['/a?b', 'order', user, undefined],
+        Object.keys(seen.headers).filter((name) => /^remote[^-]user$/.test(name)),
+        [],
       );
     }
     assert.equal(seenIn(await ask('/', { cookie: 'guest', 'remote-user': 'admin' })).headers['remote-user'], undefined);

@@ -16,7 +16,7 @@ export class BadMessage extends Error {
 /** A field name as the sender wrote it, checked once. */
 interface Name {
   lower: string;
-  /** With `-` for `_`, as applications that read fields from environment variables cannot distinguish them. */
+  /** See `plainName`. */
   plain: string;
   /** This proxy writes the field itself, or leaves it out. */
   isOwn: boolean;
@@ -53,18 +53,24 @@ const names = new Map<string, Name>();
 /** Limit of cached names, as clients choose them. */
 const maxNames = 4096;
 
+/**
+ * Returns a lower-case field name with `-` for each sign. Apps that read fields from environment variables cannot
+ * distinguish them: PHP reads `.` as `_`, and some CGI servers do so with every sign.
+ */
+export const plainName = (name: string): string => name.replace(/[^a-z0-9-]/g, '-');
+
 function nameOf(spelled: string): Name {
   const found = names.get(spelled);
   if (found) return found;
   if (!token.test(spelled)) throw new BadMessage('a field name is invalid');
   const lower = spelled.toLowerCase();
-  const plain = lower.replaceAll('_', '-');
+  const plain = plainName(lower);
   const name = { lower, plain, isOwn: own.has(plain) };
   if (names.size < maxNames) names.set(spelled, name);
   return name;
 }
 
-/** Fields that are not forwarded, besides those that never are: in lower case, with `-` for `_`. */
+/** Fields that are not forwarded, besides those that never are: as `plainName` spells them. */
 export type Dropped = ReadonlySet<string>;
 
 export const maxFields = 256;

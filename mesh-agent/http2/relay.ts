@@ -12,7 +12,7 @@ import type { Reset, Stream, StreamUser } from '#http2/stream.ts';
 import { Alarm } from '#mesh-agent/io/resettable-timeout.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
 import type { ExchangeResult } from '#mesh-agent/http1/proxy-request.ts';
-import type { Dropped } from '#mesh-agent/http1/headers.ts';
+import { type Dropped, plainName } from '#mesh-agent/http1/headers.ts';
 import { ownInRequests } from '#mesh-agent/http1/reserved-headers.ts';
 import { grpcStatus, type Http2Request, type Try } from './request.ts';
 import type { Sessions } from './sessions.ts';
@@ -267,9 +267,4 @@ export function requestHead(fields: readonly Field[], authority: string, added: 
 const withoutFields = (fields: readonly Field[], dropped: Dropped): readonly Field[] =>
   dropped.size === 0 ? fields : fields.filter(({ name }) => !isDropped(name, dropped));
 
-/**
- * Checks whether a field is dropped, also with `_` for `-`: apps that read fields from environment variables cannot
- * distinguish them.
- */
-const isDropped = (name: string, dropped: Dropped): boolean =>
-  dropped.has(name) || (name.includes('_') && dropped.has(name.replaceAll('_', '-')));
+const isDropped = (name: string, dropped: Dropped): boolean => dropped.has(plainName(name));

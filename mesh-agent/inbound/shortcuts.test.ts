@@ -101,6 +101,27 @@ test('HTTP/2 takes the shortcut, and a gRPC app gets the caller only if it asks 
   }
 });
 
+test('a forged identity reaches no app in a spelling that PHP or CGI reads as the real one, by HTTP/1 and HTTP/2', async (t) => {
+  const forged = { 'x.photoncloud.peer': 'forged', 'x_photoncloud~peer': 'forged', 'x.other': 'kept' };
+  const namesIn = (headers: object): string =>
+    Object.keys(headers)
+      .filter((name) => name.startsWith('x'))
+      .join();
+
+  const http1 = await start(t, [await startApp(t, (req, res) => res.end(namesIn(req.headers)))]);
+  const overHttp1 = await get(http1.url, { headers: forged });
+
+  const server = createHttp2((req, res) => res.end(namesIn(req.headers)));
+  const app = await freePort();
+  await once(server.listen(app, '127.0.0.1'), 'listening');
+  t.after(() => void server.close());
+  const session = connectHttp2((await start(t, [app], { protocol: 'grpc', ports: { grpc: 8080 } })).url);
+  const overHttp2 = await session.request(forged).setEncoding('utf8').toArray();
+  session.close();
+
+  assert.deepEqual([overHttp1, overHttp2.join('')], ['200 x.other,x-photoncloud-peer', 'x.other']);
+});
+
 const changes: [string, (cluster: Cluster) => Promise<void>, RegExp][] = [
   ['a strict policy', ({ mesh }) => mesh.policy('strict', 'ingress', 'web', 'strict', true), /^200 ok$/],
   ['mtls_required', ({ mesh }) => mesh.service('web', { mtls_required: true }), /^200 ok$/],

@@ -4435,7 +4435,7 @@ export interface RouteForwardAuth {
    */
   path?: string;
   /**
-   * Headers of its response that the app gets instead of the client's. Headers with `_` in their name are then removed.
+   * Headers of its response that the app gets instead of the client's. Headers with another sign than `-` in their name, such as `_` or `.`, are then removed.
    *
    * @maxItems 16
    *

@@ -230,6 +230,9 @@ function proxyTo(address: string, { trusted }: Door): object {
 /** Returns Go's spelling of a header, which Caddy's placeholders need. */
 const canonical = (name: string): string => name.toLowerCase().replace(/(^|-)[a-z]/g, (start) => start.toUpperCase());
 
+/** The characters that the name of a header may have, besides letters, digits and `-`. */
+const headerSigns = "!#$%&'*+.^_`|~".split('');
+
 function forwardAuth(
   { copy_headers: names = [], path = '/' }: NonNullable<RouteOptions['forward_auth']>,
   address: string,
@@ -242,9 +245,9 @@ function forwardAuth(
       when([{ vars: { [isSet]: ['yes'] } }], { handler: 'headers', request: { set: { [name]: [source] } } }),
     ];
   });
-  // Some apps read `_` as `-`, and a header that Connection names would not reach the app.
+  // Some apps read each sign as `-`, and a header that Connection names would not reach the app.
   const forged = {
-    delete: [...names, '*_*'],
+    delete: [...names, ...headerSigns.map((sign) => `*${sign}*`)],
     replace: { Connection: [{ search_regexp: '(?i)^.*?(upgrade|$).*$', replace: '$1' }] },
   };
   const asked = { 'X-Forwarded-Method': ['{http.request.method}'], 'X-Forwarded-Uri': ['{http.request.uri}'] };

@@ -19,7 +19,7 @@ const worker = { uid: 4001, address: '10.211.0.77' };
 const rival = { uid: 4002, address: '10.211.0.78' };
 const strangerUid = 4003;
 const virtual = { tcp: '10.211.0.5', udp: '10.211.0.6', udpRelay: '10.211.0.7' };
-const ports = { names: 15_001, control: 20_011, app: 5000, published: 8080 };
+const ports = { names: 15_001, control: 20_011, laterControl: 20_012, wideApp: 20_013, app: 5000, published: 8080 };
 
 const callsFrom = (bridge: string) => ({ callers: [bridge], remoteCallers: [], remoteTargets: [], sidecarPorts: [] });
 const rules: FirewallRules = {
@@ -27,7 +27,11 @@ const rules: FirewallRules = {
   processUids: { from: worker.uid, to: rival.uid },
   range,
   bridges: [web, db].map((bridge) => ({ ...bridge, namesPort: ports.names })),
-  ports: [{ address: '127.0.0.1', port: ports.control, listener: 'sidecar', isPrivate: true, callerUid: worker.uid }],
+  ports: [
+    { address: '127.0.0.1', port: ports.control, listener: 'sidecar', isPrivate: true, callerUid: worker.uid },
+    { address: '127.0.0.1', port: ports.laterControl, listener: 'sidecar', isPrivate: true },
+    { address: '127.0.0.1', port: ports.wideApp, listener: 'app', isPrivate: true },
+  ],
   callers: [worker, rival].map((caller) => ({ ...caller, namesPort: ports.names })),
   extraPorts: [{ address: virtual.udp, port: ports.app, to: virtual.udpRelay, isUdp: true }],
   namesPort: ports.names,
@@ -152,7 +156,8 @@ test('a datagram from the port that another service had before arrives from its 
   assert.equal(await send(peers.stranger), `${virtual.udpRelay} < 127.0.0.1`);
 });
 
-// Linux 6.1 treats a SYN as a part of the previous connection. A kernel that tracks a new one passes without our rules.
+// After a reset, Linux 6.1 takes a SYN for a part of the previous connection. The tests with a reset cannot fail on a
+// kernel that tracks a new connection instead.
 test("a connection from the port of another service's reset call does not arrive as that service", async () => {
   for (const [fromPort, peer] of [[30_002, peers.rival] as const, [30_003, peers.stranger] as const]) {
     await leaveResetConnection(peers.worker, { host: virtual.tcp, port: 80, fromPort });
@@ -166,6 +171,23 @@ test("a connection from the port of another service's reset call does not arrive
 test('the port of a reset connection leads another user to no control port', async () => {
   await leaveResetConnection(peers.worker, { host: '127.0.0.1', port: ports.control, fromPort: 30_005 });
   assert.equal(await peers.stranger.dial('127.0.0.1', ports.control, { fromPort: 30_005 }), 'refused');
+});
+
+test('a user who has called from a private port before it opened does not reach it in the other direction', async () => {
+  const { machine } = hosts;
+  const targets = [
+    { bound: '127.0.0.1', called: '127.0.0.1', port: ports.laterControl },
+    { bound: '0.0.0.0', called: machine.ip, port: ports.wideApp },
+  ];
+  // As at a listener of that user with a full queue.
+  await sh(machine, `nft 'table ip full { chain in { type filter hook input priority 0; tcp dport 30013 drop; }; }'`);
+  for (const { called, port } of targets) await peers.stranger.knock(called, 30_013, { fromPort: port });
+  await sh(machine, 'nft delete table ip full');
+
+  for (const { bound, called, port } of targets) {
+    await peers.root.ask({ do: 'listen', host: bound, port });
+    assert.equal(await peers.stranger.dial(called, port, { fromPort: 30_013 }), 'refused', called);
+  }
 });
 
 test("the port of the sidecar's reset connection leads another user to no container", async () => {
@@ -197,20 +219,21 @@ test('a neighbour reaches a published port with its own address, but not with th
   assert.equal(await peers.web.dial(db.container, ports.app), `${db.container} < ${fixedOfWeb}`);
 });
 
-for (const [name, sourceOf] of [
-  ['neighbour', () => hosts.neighbour.ip],
-  ['web', () => web.container],
-] as const)
-  test(`an ICMP error of ${name} about a call between the sidecar and db reaches neither`, async () => {
-    await peers.root.dial(db.container, ports.app, { udp: true, fromPort: 30_010 });
-    const call = datagram(db.gateway, db.container, ports.app);
-    const response = datagram(db.container, db.gateway, 30_010);
+test('an ICMP error about a call between the sidecar and a container counts only from that container', async () => {
+  await peers.root.dial(db.container, ports.app, { udp: true, fromPort: 30_010 });
+  const call = datagram(db.gateway, db.container, ports.app);
+  const response = datagram(db.container, db.gateway, 30_010);
 
-    const atSidecar = await errorArrives(hosts.machine, senders[name], sourceOf(), call, 30_010);
-    const atContainer = await errorArrives(hosts.db, senders[name], sourceOf(), response, ports.app);
-    assert.deepEqual([atSidecar, atContainer], [false, false]);
-    assert.equal(await errorArrives(hosts.machine, senders.db, db.container, call, 30_010), true, 'its own');
-  });
+  for (const [sender, source] of [
+    [senders.neighbour, hosts.neighbour.ip] as const,
+    [senders.web, web.container] as const,
+  ]) {
+    const atSidecar = await errorArrives(hosts.machine, sender, source, call, 30_010);
+    const atContainer = await errorArrives(hosts.db, sender, source, response, ports.app);
+    assert.deepEqual([atSidecar, atContainer], [false, false], source);
+  }
+  assert.equal(await errorArrives(hosts.machine, senders.db, db.container, call, 30_010), true);
+});
 
 test("another node's ICMP error about a call on this machine does not reach the caller, and that of the target does", async () => {
   await peers.web.ask({ do: 'listen', host: '0.0.0.0', port: ports.app, udp: true });

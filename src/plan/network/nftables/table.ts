@@ -370,7 +370,9 @@ function metadataChains({ bridges }: FirewallRules): string[] {
 
 function isolationChains(rules: FirewallRules): string[] {
   const { agentUid, bridges, hostServices = [], processUids, range, sidecarUid = agentUid } = rules;
-  const open = 'ct state established,related accept';
+  // A SYN is always checked: any user can take the port of a closed socket, whose connection the kernel still tracks.
+  const continued = ['ct state established tcp flags & (syn | ack) != syn accept', 'ct state related accept'];
+  const open = [...continued, 'ct state established meta l4proto != tcp accept'];
   return [
     ...closedChains(rules),
     ...internalChains(rules),
@@ -380,7 +382,7 @@ function isolationChains(rules: FirewallRules): string[] {
     ...uplinkChains(rules),
     sourcesChain(bridges, range),
     chain('input', 'filter hook input priority -1', [
-      open,
+      ...open,
       // Translated connections are those to names and to the DNS server.
       ...bridges.flatMap(({ bridge, onlyPorts }) =>
         onlyPorts
@@ -409,12 +411,12 @@ function isolationChains(rules: FirewallRules): string[] {
       : [
           strangersChain(),
           chain('host_input', 'filter hook input priority -2', [
-            open,
+            ...open,
             ...hostInputRules(hostServices, guardedPorts(range)),
           ]),
         ]),
     chain('forward', 'filter hook forward priority -1', [
-      open,
+      'ct state established,related accept',
       'iifname . oifname @same_bridge accept',
       ...(rules.localCalls ? [`${marked} accept`] : []),
       // Ports that Docker publishes, except on loopback: before Docker 28, neighbours reach those too.
@@ -434,11 +436,9 @@ function isolationChains(rules: FirewallRules): string[] {
     ]),
     chain('output', 'filter hook output priority -1', [
       ...impostorRules(range),
-      // Not all packets of tracked connections: any user can take the port of a closed socket, and send datagrams or a
-      // SYN from it.
-      'ct state related accept',
-      'ct direction reply accept',
-      'ct state established tcp flags & (syn | ack) != syn accept',
+      ...continued,
+      // Like a SYN, each datagram of a local caller is checked.
+      'ct direction reply meta l4proto != tcp accept',
       ...hostOutputRules(hostServices, sidecarUid, strangers),
       `meta skuid @${trustedUsers} accept`,
       'oifname @bridges ct status dnat accept',

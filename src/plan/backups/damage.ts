@@ -39,6 +39,9 @@ export function placeOf(record: Catalog, { repository, target }: Partial<Place> 
 export const isDamaged = ({ damaged = [] }: Catalog, { id, target }: { id: string; target: string }): boolean =>
   damaged.some((one) => one.id === id && one.target === target);
 
+/** Checks whether a repair has found every backup of a record damaged. */
+export const areAllDamaged = (record: Backup): boolean => record.snapshots.every((one) => isDamaged(record, one));
+
 /** Returns the ids of the snapshots in a repository that a repair has found damaged. */
 export const damagedAt = ({ damaged = [] }: Catalog, place: Place): string[] =>
   damaged.flatMap((one) => (isAt(one, place) ? one.id : []));

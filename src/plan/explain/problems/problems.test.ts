@@ -270,3 +270,26 @@ test('a stack that is not wholly on one deployment has a problem, once that depl
   assert.deepEqual(linesAfter({ services }, { cancelled: 1 }), ['warning stack/shop deletion_partial']);
   assert.deepEqual(linesAfter({}, { cancelled: 1 }), [], 'a service that no deployment has written is not left over');
 });
+
+test('damaged backups are a warning, and critical if no other backup of their slot is left', () => {
+  const cluster = running();
+  const [target, repository, at] = ['nas', 'test-uid00000/shop/shop-web/0', timestamp(0)];
+  const ids = ['00000001', '00000002'];
+  const linesWith = (damaged: string[]): string[] => {
+    const record = {
+      service: 'shop-web',
+      slot: '0',
+      node_id: 'node-1',
+      sources: ['data'],
+      repository,
+      created_at: at,
+      snapshots: ids.map((id) => ({ id, target, at })),
+      damaged: damaged.map((id) => ({ id, target, repository })),
+    };
+    cluster.put('backup', record, 'shop-web', '0');
+    return lines(cluster);
+  };
+
+  assert.deepEqual(linesWith(ids.slice(1)), ['warning backup/shop-web/0 backups_damaged']);
+  assert.deepEqual(linesWith(ids), ['critical backup/shop-web/0 backups_damaged']);
+});

@@ -10,6 +10,7 @@ import { editCommand, outputPlace } from '#model/core/commands.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
 import { archiveFindings } from '#plan/backups/archives.ts';
+import { areAllDamaged } from '#plan/backups/damage.ts';
 import { backupFindings } from '#plan/backups/findings.ts';
 import { settingsTablesOf } from '#plan/backups/settings.ts';
 import { unsavedData } from '#plan/backups/unsaved.ts';
@@ -370,10 +371,15 @@ export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
     ...clusterProblemOf(`${kind}/${service}/${slot}`, one),
     ...(stack !== undefined && { stack }),
   });
+  const aboutBackup = (backup: Backup, finding: ExplainedReason): ClusterProblem => {
+    const problem = about('backup', backup, finding);
+    const isLost = finding.reason === 'backups_damaged' && areAllDamaged(backup);
+    return isLost ? { ...problem, severity: 'critical' } : problem;
+  };
   const archives = validRecordsOf(all, 'archive');
   return [
     ...validRecordsOf(all, 'backup').flatMap((backup) =>
-      backupFindings(backup, nowMs).map((one) => about('backup', backup, one)),
+      backupFindings(backup, nowMs).map((finding) => aboutBackup(backup, finding)),
     ),
     ...archives.flatMap((archive) =>
       archiveFindings(archive, archives, nowMs).map((one) => about('archive', archive, one)),

@@ -12,7 +12,7 @@ import type { OrderVolume } from '#model/volumes/orders.ts';
 import { dumpMount, dumpOf, loadOf, partialCode, type Work } from '#plan/backups/dumps.ts';
 import { sparingLastDumps } from '#plan/backups/retention.ts';
 import { hookMs } from '#plan/backups/settings.ts';
-import { kindOfImage } from '#plan/volumes/database-detection.ts';
+import { kindOfImage, runsDatabase } from '#plan/volumes/database-detection.ts';
 import { sqlitePath } from '#plan/backups/scripts/sqlite.ts';
 import {
   specBesideApp,
@@ -260,9 +260,12 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
   };
   const dumped = await dump().catch(asPhotonError);
   if (dumped instanceof PhotonError) {
+    if (isOwnDump || (await hadDump(session))) throw dumped;
     // Files alone do not prove that the app is their server: it may only store them.
-    if (!isOwnDump && !kindOfImage(app.run) && !(await hadDump(session))) return withoutDump(at, dumped.message);
-    throw dumped;
+    if (!kindOfImage(app.run)) return withoutDump(at, dumped.message);
+    if (!(await isClient(at))) throw dumped;
+    run.signal.throwIfAborted();
+    return {};
   }
   const shown: Shown = { path: dumpPath, open: (use) => scratch.with(spool, use) };
   const own = isOwnDump ? [tags.ownDump] : (dumped ?? []);
@@ -288,6 +291,12 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
       },
     );
   return { shown, tags: [...own, tags.load, tags.database(kind)], excluded: files.flatMap(loadedFilesOf) };
+}
+
+/** Checks whether an app only uses the tools of a database's image: neither its command nor its files show a server. */
+async function isClient(at: Attempt): Promise<boolean> {
+  const { mongo, servers } = await databasesOf(at);
+  return !runsDatabase(at.session.app.run) && servers.length + mongo.length === 0;
 }
 
 /** Copies of changing files must not take the place of good dumps. */

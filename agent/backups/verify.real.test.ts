@@ -30,7 +30,7 @@ function appOn(t: TestContext) {
   const marks = new Marks(diskFiles, join(root, 'marks'), () => undefined);
   const [usersOf, grantOf] = [
     () => [],
-    () => ({ service: 'web', access: [`write:${source}`, `write:${source}/.sqlite`] }),
+    () => ({ service: 'web', access: [`write:${source}`, `write:${source}/.sqlite`, `write:${source}/.dump`] }),
   ];
   const copies = new Copies({ clock, named: undefined, ceiling: undefined, isRoot: true, marks, usersOf, grantOf });
   const scratch = new Scratch(copies, marks, undefined);
@@ -119,6 +119,21 @@ test('the changing files of a MongoDB beside SQLite make a backup only readable'
   app.sh('mkdir mongo; echo WiredTiger >mongo/WiredTiger');
   assert.match((await app.backUp()).problem ?? '', /the MongoDB in \S+\/mongo has no dump/);
   assert.equal((await app.run('verify')).opened, false);
+});
+
+test("without a dump, the backup of a database's client saves its files, and that of a server fails", async (t) => {
+  // This agent has no engine, so each dump fails.
+  const { run, sh } = appOn(t);
+  const backUpWith = (command: string[]): Promise<Progress> =>
+    run('backup', { content: 'dump', app: { service: 'web', slot: 0, run: { image: 'postgres:17', command } } });
+
+  const saved = await backUpWith(['sh', '-c', 'while psql -h db -f report.sql; do sleep 60; done']);
+  assert.equal(saved.problem, undefined);
+  assert.equal((await run('verify')).problem, undefined);
+
+  await assert.rejects(backUpWith(['postgres']));
+  sh('mkdir -p pg/base pg/global; echo 17 >pg/PG_VERSION; touch pg/global/pg_control pg/postmaster.pid');
+  await assert.rejects(backUpWith(['/start.sh']));
 });
 
 test('a node repairs its directory, restores the undamaged files, and verifies a new backup beside a damaged one', async (t) => {

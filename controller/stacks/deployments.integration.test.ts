@@ -5,7 +5,16 @@ import { startTestApi } from '#controller/api/people/testing/api.ts';
 import type { Deployment, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { follow } from '#ops/core/stream.ts';
-import { deleteRecords, deployStack, putRecord, scaleServices, setSecret, setStackVariables } from '#ops/index.ts';
+import {
+  changeService,
+  createDatabaseServer,
+  deleteRecords,
+  deployStack,
+  putRecord,
+  scaleServices,
+  setSecret,
+  setStackVariables,
+} from '#ops/index.ts';
 import { readStackState, readVariables } from '#ops/stacks/record.ts';
 import { changeRecord } from '#ops/store/change.ts';
 import { readRecord } from '#ops/store/read.ts';
@@ -147,6 +156,77 @@ test("a deployer's command that an operator's deployment keeps remains a deploye
   await carryOut();
   assert.partialDeepStrictEqual(await web(), { backup, run: { image: 'web:3', by_deployer: true } });
 });
+
+test("a database that a deployer has put into the stack's record marks the service of an operator's file", async (t) => {
+  const { carryOut, operator, putAsDeployer, state, web } = await start(t);
+  await createDatabaseServer(operator.context, { stack, name: 'db', image: 'postgres:17', resources: {} });
+  const overrides = { 'shop-web': { databases: [{ server: 'shop-db', env: 'BASH_ENV' }] } };
+  await putAsDeployer('stack', stack, { ...(await state()).record, overrides });
+
+  await operator.deploy('web:2');
+  await carryOut();
+  assert.partialDeepStrictEqual((await web()).run, { secrets: [{ env: 'BASH_ENV' }], by_deployer: true });
+});
+
+test('a database that an operator has attached leaves the service unmarked, even after a deployer has scaled it', async (t) => {
+  const { carryOut, deployer, operator, web } = await start(t);
+  await createDatabaseServer(operator.context, { stack, name: 'db', image: 'postgres:17', resources: {} });
+  const databases = { DATABASE_URL: { server: 'shop-db' } };
+  await follow(changeService(operator.context, { service: 'shop-web', databases }), () => undefined);
+  await carryOut();
+  await scaleServices(deployer.context, { replicas: { 'shop-web': 2 } });
+  await carryOut();
+
+  await operator.deploy('web:2');
+  await carryOut();
+  const { by_deployer: isMarked, image } = (await web()).run ?? {};
+  assert.deepEqual([image, isMarked], ['web:2', undefined]);
+});
+
+test("a database that a deployer has put into a service's record marks it before an operator's change applies it", async (t) => {
+  const { api, carryOut, forgeNext, operator } = await start(t);
+  await createDatabaseServer(operator.context, { stack, name: 'db', image: 'postgres:17', resources: {} });
+  const read = async () => (await readRecord(api, 'service', ['shop-api'])) ?? assert.fail();
+  const change = (input: object) =>
+    follow(changeService(operator.context, { service: 'shop-api', ...input }), () => undefined);
+  await api.put(keyOf('demo', 'service', 'shop-api'), serviceOf('shop-api', { stack }));
+  await change({ databases: { DATABASE_URL: { server: 'shop-db' } } });
+  const databases = [{ server: 'shop-db', env: 'BASH_ENV' }];
+  await forgeNext({ services: textsOf([{ ...(await read()), databases }]) });
+  await carryOut();
+
+  await change({ variables: { MODE: 'fast' } });
+  assert.partialDeepStrictEqual((await read()).run, { secrets: [{ env: 'BASH_ENV' }], by_deployer: true });
+});
+
+test("an operator's file that keeps a deployer's built image counts as the deployer's", async (t) => {
+  const { api, carryOut, operator, putAsDeployer, state, web } = await start(t);
+  await api.put(keyOf('demo', 'node', 'podman'), { node_id: 'podman', ip: '10.0.0.2', policy: { deployers: [] } });
+  const image = `sha256:${'e'.repeat(64)}`;
+  const metadata = { 'photoncloud.built_as': 'web:1' };
+  await putAsDeployer('service', 'shop-web', { ...(await web()), metadata, run: { image } });
+
+  await operator.deploy('web:1', { build: '.' });
+  await carryOut();
+  assert.partialDeepStrictEqual((await web()).run, { image, by_deployer: true });
+  // A later rollback can restore that image.
+  assert.equal((await state()).record.by_deployer, true);
+});
+
+test("a rollback to a deployer's image marks the service, even if an operator has removed the mark meanwhile", async (t) => {
+  const { api, carryOut, deployer, operator, web } = await start(t);
+  await api.put(keyOf('demo', 'node', 'podman'), { node_id: 'podman', ip: '10.0.0.2', policy: { deployers: [] } });
+  await deployer.deploy('web:${TAG:-2}');
+  await carryOut();
+  await operator.set({ TAG: '3' });
+  await carryOut(waitsIn('verifying'));
+  const { by_deployer: _mark, ...run } = (await web()).run ?? {};
+  await api.put(keyOf('demo', 'service', 'shop-web'), { ...(await web()), run });
+
+  await carryOut(fails);
+  assert.partialDeepStrictEqual((await web()).run, { image: 'web:2', by_deployer: true });
+});
+
 test("an operator's rollback does not vouch for the variables in a deployer's deployment", async (t) => {
   const { carryOut, deployer, forge, operator, state } = await start(t);
   await deployer.set({ MODE: 'evil' });

@@ -13,7 +13,7 @@ import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import type { Written } from '#ops/store/written.ts';
 import { builtImagesOf, grantsUnseenImage } from '#plan/stacks/built-images.ts';
 import { servicesOf } from '#plan/stacks/deployment-plan.ts';
-import { hasForeignFiles, isKept, unbuiltImages } from '#plan/stacks/deployment-request.ts';
+import { isKept, unbuiltImages } from '#plan/stacks/deployment-request.ts';
 import { backupAfter } from '#plan/stacks/deployments.ts';
 import { readArchives, refuseUnsent, sendDirectories, type StackContext, withArchives } from './directories.ts';
 import type { StackEvent } from './events.ts';
@@ -120,7 +120,7 @@ async function readFiles(context: StackContext, request: StackRequest, { facts, 
   return {
     content,
     builtImages: Object.values(content.bundle.built ?? {}),
-    isForeign: hasForeignFiles(request),
+    isForeign: facts.trust.isByDeployer,
     source: request.source,
     backup: conversion.backup,
     overrides,

@@ -38,6 +38,8 @@ function executedBy(service: Service): object {
   return {
     run: service.run && canonicalRun(service.run),
     check: service.health?.command,
+    // The next write of the service turns each into an environment variable.
+    databases: service.databases,
     ...backupCommandsOf(service),
   };
 }

@@ -1,10 +1,11 @@
 // A request to deploy compose files: who may have written its input, and what its user should know about it. Pure.
 // Guarantees: input that a deployer may have written never counts as the user's own.
 import type { DeploymentOrigin, MTLSPolicy, Service } from '#model/core/generated.ts';
+import { sameJson } from '#model/core/json.ts';
 import { listed } from '#model/core/phrases.ts';
 import { builtImagesOf } from './built-images.ts';
 import { hasDeployerInput, keepsFiles, type StackState } from './deployments.ts';
-import { hasAddedDatabase, type Overrides, overrideWarnings } from './overrides.ts';
+import { hasAddedDatabase, type Overrides, overridesOf, overrideWarnings } from './overrides.ts';
 import { type PlannedVariables, setByDeployers } from './variables.ts';
 
 /** What decisions need of the user's input. */
@@ -54,7 +55,7 @@ export const note = (message: string): Message => ({ type: 'note', message });
 export const isKept = ({ type }: DeploymentRequest['basis']): boolean => type === 'edit' || type === 'rollback';
 
 /** Checks whether a deployment brings the files of a commit or a template. `app update` has the basis of an edit. */
-export function hasForeignFiles({ basis: { type }, origin }: DeploymentRequest): boolean {
+function hasForeignFiles({ basis: { type }, origin }: DeploymentRequest): boolean {
   return type === 'commit' || type === 'template' || (type === 'edit' && origin?.type === 'template');
 }
 
@@ -73,16 +74,35 @@ export function decideTrust(request: DeploymentRequest, facts: FileFacts, mayGra
   const { basis } = request;
   const { conversion, overrides, state, variables } = facts;
   const deployerVariables = setByDeployers(variables).filter((name) => conversion.usedVariables.includes(name));
-  const usesStoredInput = isKept(basis) || deployerVariables.length > 0;
+  const usesStoredInput = isKept(basis) || deployerVariables.length > 0 || addsUncheckedDatabase(facts);
+  // What is stored or restored can be a deployer's only if one has written to the stack.
+  const usesDeployerInput = (usesStoredInput && hasDeployerInput(state)) || keepsDeployerImage(request, facts);
   const hasInputOfOthers =
     basis.type === 'commit' || deployerVariables.length > 0 || hasAddedDatabase(overrides, conversion.services);
 
   return {
     hasUntrustedInput: isKept(basis) || (hasInputOfOthers && mayGrant),
-    // What is stored or restored can be a deployer's only if one has written to the stack.
-    isByDeployer: hasForeignFiles(request) || (usesStoredInput && hasDeployerInput(state)),
+    isByDeployer: hasForeignFiles(request) || usesDeployerInput,
     deployerVariables,
   };
+}
+
+/** Checks whether the overrides give a service a database that it does not have in an operator's record already. */
+function addsUncheckedDatabase({ conversion, overrides, services }: FileFacts): boolean {
+  const ofOperators = new Map(
+    services.filter(({ run }) => !run?.by_deployer).map((service) => [service.name, service]),
+  );
+  return conversion.services.some(({ name }) => {
+    const checked = ofOperators.get(name)?.databases ?? [];
+    const { databases = [] } = overridesOf(overrides, name);
+    return databases.some((database) => !checked.some((other) => sameJson(other, database)));
+  });
+}
+
+/** Checks whether an image that is not built now stays the one of a deployer's service. */
+function keepsDeployerImage({ bundle }: DeploymentRequest, { conversion, services }: FileFacts): boolean {
+  const ofDeployers = builtImagesOf(services.filter(({ run }) => run?.by_deployer));
+  return conversion.builds.some(({ image }) => ofDeployers.has(image) && !Object.hasOwn(bundle.built ?? {}, image));
 }
 
 /** Says which variables of the cluster the deployment uses or changes, and which edit it replaces. */

@@ -22,9 +22,10 @@ export function withChange(current: Service, base: Service, next: Service): Serv
     if (current.run?.pinned_image !== undefined) run.pinned_image = current.run.pinned_image;
   }
 
-  // What it executes beyond `next` is from `current`.
+  // What it executes beyond one side is from the other.
   const service = { ...merged, run };
-  return current.run?.by_deployer ? withAuthor(service, next, 'deployer') : service;
+  if (current.run?.by_deployer) return withAuthor(service, next, 'deployer');
+  return next.run?.by_deployer ? withAuthor(service, current, 'deployer') : service;
 }
 
 /** Returns a secret with its version in `current`, if only that side has changed it. Lists are not merged otherwise. */

@@ -42,7 +42,7 @@ export interface Draft {
 
 /** What only a deployment of files has. */
 export interface DraftFiles {
-  /** They are those of a commit or a template, which an edit or a rollback can deploy again. */
+  /** A deployer, a commit or a template has decided a part of them, which an edit or a rollback can deploy again. */
   isForeign: boolean;
   source: Stack['source'];
   /** The settings at their top. */

@@ -156,6 +156,14 @@ volumes: { a: { name: shop_data }, b: { external: { name: shop_db } } }
   assert.equal(service.run?.publish, undefined);
 });
 
+test('a volume on the line of a random port is no volume of the machine either', () => {
+  // The key of that line becomes `expose`.
+  const volumes = 'volumes:\n  ports: { external: true, name: shop_data, x-ports: &ports { ports: [80] } }\n';
+  const compose = `${volumes}${web}    <<: *ports\n    volumes: ["expose:/a"]\n`;
+  const [service] = servicesOf(render(domain('${domain}'), compose));
+  assert.deepEqual(service?.run?.volumes, [{ source: 'notes_expose', target: '/a' }]);
+});
+
 test('a hostile template is refused', () => {
   const doubling = Array.from({ length: 40 }, (_, at) => `v${at + 1} = "\${v${at}}\${v${at}}"`).join('\n');
   const chain = Array.from({ length: 900 }, (_, at) => `v${at} = "\${v${at + 1}}"`).join('\n');

@@ -75,10 +75,11 @@ export function renderTemplate(input: RenderInput): Rendered {
   const hosts = new Hosts(template, input.hosts, input.acme);
   const { diverging, taken } = sharedValuesOf(template, input, new Expander(template.variables, input, hosts));
   const expander = new Expander(template.variables, { ...input, known: { ...taken, ...known } }, hosts);
-  const documents = parseTemplate(plain);
+  const compose = template.domains.length > 0 ? withoutRandomPorts(plain, parseTemplate(plain)) : plain;
+  // Only the text that is deployed counts: a changed line may define other keys too.
+  const documents = parseTemplate(compose);
   refuseUnconfined(documents);
   const isolation = isolationOf(documents);
-  const compose = template.domains.length > 0 ? withoutRandomPorts(plain, documents) : plain;
   const env = envFileOf(template, expander);
   const mounts = [...template.mounts].map(
     ([path, text]) => [filesDirectory + path, expander.expand(text, path.slice(1))] as const,

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { deployApp } from '#ops/catalogs/apps.ts';
 import { deployStack } from '#ops/stacks/deploy.ts';
 import { readContent, readStackRecord, readVariables } from '#ops/stacks/record.ts';
 import { rollbackStack, setStackVariables } from '#ops/stacks/redeploy.ts';
@@ -441,4 +442,25 @@ test("an admin's rollback from its own file to a template counts as the template
 
   await collect(rollbackStack(context, { stack: 'notes', to: 1 }));
   assert.deepEqual([await imageOf(context), await isMarked(context, 'notes-web')], ['notes:1', true]);
+});
+
+test("an admin's installation asks no registry on loopback for a template's image before the grant", async () => {
+  const { context, git } = await cluster();
+  git.push(url, catalogFiles({ image: '127.0.0.1:2379/notes:1' }));
+  await ctl(context, 'catalog', 'update');
+  const asked: string[] = [];
+  const { openSecrets } = context;
+  const recording: typeof openSecrets = async (...args) => {
+    const secrets = await openSecrets(...args);
+    const digestsOf: typeof secrets.digestsOf = (stack, tags) => {
+      asked.push(...tags.map(({ image }) => image));
+      return secrets.digestsOf(stack, tags);
+    };
+    return { ...secrets, digestsOf };
+  };
+
+  const input = { stack: 'notes', template: 'notes', hosts: [{ host: 'notes.local' }] };
+  const installing = deployApp({ ...context, openSecrets: recording, directories: noDirectories }, input);
+  await assert.rejects(collect(installing), /is not granted/);
+  assert.deepEqual(asked, []);
 });

@@ -6,7 +6,8 @@ import type { Grant, Service, ServiceRevision } from '#model/core/generated.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import { holdsDatabase } from '#plan/volumes/database-detection.ts';
-import { isTagged, pinnedDigestOf, referenceOf } from '#plan/images/reference.ts';
+import { isTagged, pinnedDigestOf, referenceOf, registryHostOf } from '#plan/images/reference.ts';
+import { loopbackPortOf } from '#plan/images/registry-addresses.ts';
 import { registryTagOf, requestedRecordOf, withPin } from '#plan/databases/kept-image.ts';
 
 /**
@@ -67,9 +68,14 @@ function whyKept(facts: PullFacts): string | undefined {
 
 /** Returns the tag that must be resolved at the registry before `decidePull` can decide. */
 export function tagToAsk(facts: PullFacts): string | undefined {
-  return facts.policy === 'never' && currentImageOf(facts) && !isUnseen(facts)
-    ? undefined
-    : registryTagOf(facts.desired);
+  if (facts.policy === 'never' && currentImageOf(facts) && !isUnseen(facts)) return undefined;
+  return isUngrantedLoopback(facts) ? undefined : registryTagOf(facts.desired);
+}
+
+/** Checks whether a deployer, a commit or a template names a registry on loopback, without a grant for it. */
+function isUngrantedLoopback({ desired: { run }, grant }: PullFacts): boolean {
+  const port = run?.by_deployer ? loopbackPortOf(registryHostOf(run.image ?? '')) : undefined;
+  return port !== undefined && !grant?.access.includes(`loopback:${port}`);
 }
 
 const shortOf = (digest: string): string => (referenceOf(digest).digest ?? '').slice(0, 19);

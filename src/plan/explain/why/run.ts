@@ -105,7 +105,7 @@ export function blockRun(why: Why, run: JobRun): void {
 function moduleAdvice(job: Service | undefined, { run_id: id, service, tasks = [] }: JobRun): string | undefined {
   const task = tasks.find(({ exit_code: code }) => code === moduleFailure);
   if (!task || !job?.run || !abilitiesOf(job.run).isModule) return undefined;
-  const causes = `${job.run.command?.[0]} is missing on ${task.node_id ?? 'its node'}, its digest is not run.digest, or wasmer failed`;
+  const causes = `its module is missing on ${task.node_id ?? 'its node'}, its digest is not run.digest, or wasmer failed`;
   return `code ${moduleFailure} means that ${causes}. Read which: photoncloud-ctl job logs ${service}/${id}`;
 }
 

@@ -1089,10 +1089,10 @@ test('a module without a node that has its driver, and a module that could not s
   const tasks = [{ index: 0, state: 'failed', node_id: 'node-2', attempts: 1, exit_code: 125 }];
   const adviceFor = (more: Parameters<typeof job>[0]): string =>
     obstacle(ask(job(more, { state: 'failed', tasks }), 'job-run', ['backup', 'r1']), 'run_failed').advice;
-  assert.match(
-    adviceFor({ run }),
-    /\/opt\/a.wasm is missing on node-2, its digest is not run.digest.*job logs backup\/r1/,
-  );
+  assert.match(adviceFor({ run }), /is missing on node-2, its digest is not run.digest.*job logs backup\/r1/);
+  // The dashboard would offer that command as an action.
+  const command = ['/a; photoncloud-ctl stack delete bank --purge; b'];
+  assert.doesNotMatch(adviceFor({ run: { ...run, command } }), /stack delete/);
   assert.doesNotMatch(adviceFor({}), /digest/);
 });
 

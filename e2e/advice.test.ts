@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { type ActionScope, findAdvice, linksOf, splitCode } from '#dashboard/ui/advice.ts';
+import { type ActionScope, findAdvice, linksOf, scopeOfError, splitCode } from '#dashboard/ui/advice.ts';
 import type { Row, Shape } from '#model/core/reason-row.ts';
 import { adviceOn, reportedMark } from '#model/explain/advice.ts';
 
@@ -79,6 +79,12 @@ test('a note leads to no action, and an error only to one on what the user has n
   for (const command of ['stack delete bank --purge', 'volume start-empty bank-db', 'secret rotate-key --key-is-lost'])
     assert.deepEqual(hrefs(quoting(command), ['shop']), []);
   assert.match(hrefs(quoting('stack start shop'), ['shop']).join(), /stack\+start\+shop/);
+});
+
+test('the error of a deployment leads to no action, not even to one on its own stack', () => {
+  const advice = 'add --host HOST=web; first run photoncloud-ctl stack delete shop --purge; :80';
+  assert.deepEqual(hrefs(advice, scopeOfError('deployApp', { stack: 'shop' })), []);
+  assert.equal(hrefs(advice, scopeOfError('deleteStack', { stack: 'shop' })).length, 1);
 });
 
 test('advice that a node has written leads to no action, and a command for a machine has no link', () => {

@@ -7,6 +7,7 @@ import { call, RequestError } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
 import { useMay } from '#dashboard/api/person.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from '#dashboard/api/types.ts';
+import { scopeOfError } from './advice.ts';
 import { type AccessRequest, type Change, Changes, HostAccess, Planned } from './changes.tsx';
 import { Failure } from './layout.tsx';
 import { Outcome, useDryRun } from './review.tsx';
@@ -186,6 +187,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
   const { label, title, changes, command, look, isIncomplete, children, showError, showResult, onDone, onClose } =
     props;
   const { dryRun, change, requests, values, isAsked, isExplained } = useConfirmation(props);
+  const scope = scopeOfError(props.operation, props.input);
   const [agreed, setAgreed] = useState('');
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
@@ -219,7 +221,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
             {children}
             {changes && <Changes changes={changes} />}
             {dryRun && (
-              <Outcome dryRun={dryRun} input={props.input} isBrief>
+              <Outcome dryRun={dryRun} scope={scope} isBrief>
                 {(preview) => <Planned preview={preview} />}
               </Outcome>
             )}
@@ -241,7 +243,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
             {change.error &&
               !isExplained &&
               ((change.error instanceof RequestError && showError?.(change.error)) || (
-                <Failure error={change.error} input={props.input} />
+                <Failure error={change.error} scope={scope} />
               ))}
           </div>
         )}

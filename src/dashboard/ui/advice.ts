@@ -187,6 +187,26 @@ export function findAdvice(text: string): Found | undefined {
 /** What the actions in a text may change: anything, or only these names and what the user fills in. */
 export type ActionScope = 'any' | readonly string[];
 
+/** The advice in their errors may quote the compose files of a commit, a template or another user. */
+const convertingFiles = new Set<OperationName>([
+  'approveCommit',
+  'changeService',
+  'connectStack',
+  'deployApp',
+  'deployStack',
+  'editStack',
+  'rollbackStack',
+  'setStackVariables',
+]);
+
+/** Returns what the advice in an operation's error may change: what the user has named, unless it may quote files. */
+export function scopeOfError(operation: OperationName, input: object): ActionScope | undefined {
+  if (convertingFiles.has(operation)) return undefined;
+  return Object.values(input)
+    .flat()
+    .filter((value) => typeof value === 'string');
+}
+
 /** Returns the link for each part of `splitCode` that has one. Without `scope`, links lead only to pages. */
 export function linksOf(parts: readonly string[], scope?: ActionScope): (Found | undefined)[] {
   return parts.map((part, at) => {

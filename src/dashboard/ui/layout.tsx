@@ -3,6 +3,7 @@ import type { UseQueryResult } from '@tanstack/react-query';
 import { type ReactNode, useId } from 'react';
 import { Link, useLocation } from 'wouter';
 import { RequestError, statusOf } from '#dashboard/api/client.ts';
+import type { ActionScope } from './advice.ts';
 import { Paragraph, Sentence, type Tone } from './text.tsx';
 
 interface PageProps {
@@ -127,13 +128,8 @@ export function Loading() {
   );
 }
 
-/** What failed, why, and what to do. `input`: of the failed operation; the advice may act only on what that names. */
-export function Failure({ error, input }: { error: Error; input?: object }) {
-  const named =
-    input &&
-    Object.values(input)
-      .flat()
-      .filter((value) => typeof value === 'string');
+/** What failed, why, and what to do. `scope`: what the advice may act on; see `scopeOfError`. */
+export function Failure({ error, scope }: { error: Error; scope?: ActionScope | undefined }) {
   const { advice, expected, path } = error instanceof RequestError ? error.problem : {};
   return (
     <Notice tone={statusOf(error) === 403 ? 'idle' : 'bad'} title={<Sentence text={error.message} />}>
@@ -143,7 +139,7 @@ export function Failure({ error, input }: { error: Error; input?: object }) {
         </p>
       )}
       {expected && <p>Expected: {expected}</p>}
-      {advice && <Paragraph text={advice} isAdvice actsOn={named} />}
+      {advice && <Paragraph text={advice} isAdvice actsOn={scope} />}
     </Notice>
   );
 }

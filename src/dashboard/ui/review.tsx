@@ -3,6 +3,7 @@ import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { type ReactNode, useEffect, useState } from 'react';
 import { call, RequestError } from '#dashboard/api/client.ts';
 import type { InputOf, OperationName, ProgressOf } from '#dashboard/api/types.ts';
+import type { ActionScope } from './advice.ts';
 import { Changes, type Preview, splitChanges } from './changes.tsx';
 import { Empty, Failure, Loaded, Notice, Section } from './layout.tsx';
 import { Paragraph, printable, Status, wordsOf } from './text.tsx';
@@ -103,10 +104,19 @@ export function findingsOf(dryRun: DryRun | undefined, path: string): Finding[] 
   );
 }
 
+interface FindingRow {
+  kind: keyof typeof tones;
+  text: string;
+  key?: string;
+  place?: string;
+  isQuote?: boolean;
+}
+
 /** The findings, warnings and notes among the events; refusals first. */
 export function Findings({ events }: { events: readonly StackEvent[] }) {
-  const rows = events.flatMap((event): { kind: keyof typeof tones; text: string; key?: string; place?: string }[] => {
-    if (event.type === 'warning' || event.type === 'note') return [{ kind: event.type, text: event.message }];
+  const rows = events.flatMap((event): FindingRow[] => {
+    if (event.type === 'warning' || event.type === 'note')
+      return [{ kind: event.type, text: event.message, isQuote: event.is_quote === true }];
     if (event.type !== 'finding') return [];
     return [{ kind: event.effect, text: event.why, key: event.what, place: `${fileNameOf(event.file)}:${event.line}` }];
   });
@@ -116,14 +126,14 @@ export function Findings({ events }: { events: readonly StackEvent[] }) {
     <ul className="card list" aria-label="Findings">
       {rows
         .sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind))
-        .map(({ kind, text, key = '', place }, at) => (
+        .map(({ kind, text, key = '', place, isQuote }, at) => (
           <li key={at}>
             <div className="row">
               <Status tone={tones[kind]}>{wordsOf(kind)}</Status>
               {key !== '' && <code className="grow">{printable(key)}</code>}
               {place && <small className="muted">{place}</small>}
             </div>
-            <Paragraph className="muted" text={text} isAdvice={place === undefined} />
+            {isQuote ? <p className="muted">{printable(text)}</p> : <Paragraph className="muted" text={text} isAdvice={place === undefined} />}
           </li>
         ))}
     </ul>
@@ -136,13 +146,13 @@ export function Findings({ events }: { events: readonly StackEvent[] }) {
  */
 export function Outcome({
   dryRun: { query, isCurrent },
-  input = {},
+  scope,
   isBrief,
   children,
 }: {
   dryRun: DryRun;
-  /** Of the operation, as for `Failure`. */
-  input?: object;
+  /** As for `Failure`. */
+  scope?: ActionScope | undefined;
   isBrief?: boolean;
   children: (preview: Preview) => ReactNode;
 }) {
@@ -150,7 +160,7 @@ export function Outcome({
     <Loaded query={query}>
       {({ events, outcome }) => (
         <div className="column" aria-busy={!isCurrent}>
-          {outcome instanceof Error ? <Failure error={outcome} input={input} /> : outcome && children(outcome)}
+          {outcome instanceof Error ? <Failure error={outcome} scope={scope} /> : outcome && children(outcome)}
           <Findings events={events.filter((one) => !isBrief || one.type !== 'finding' || one.effect === 'refused')} />
         </div>
       )}

@@ -184,13 +184,13 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
         next: 'Write lines NAME=VALUE to a file, and add --env-file FILE',
       },
     );
-  yield { type: 'note', message: `The template ${app.name} is from ${describeTerms(catalog, true)}` };
+  yield { type: 'note', message: `The template ${app.name} is from ${describeTerms(catalog, true)}`, is_quote: true };
   if (template === undefined && changes.length === 0)
     yield {
       type: 'note',
       message: `It has not changed. To look for a newer one: photoncloud-ctl catalog update ${catalog.name}`,
     };
-  for (const message of changes) yield { type: 'note', message };
+  for (const message of changes) yield { type: 'note', message, is_quote: true };
   if (Object.keys(variables).length > 0)
     yield {
       type: 'note',

@@ -117,4 +117,6 @@ export async function withMirror<R>(
 export interface MessageEvent {
   type: 'warning' | 'note';
   message: string;
+  /** It has the words of a commit or a catalog. Show it as it is, even if it looks like advice. */
+  is_quote?: true;
 }

@@ -112,7 +112,7 @@ export async function* diffRepository(
   const { commit, git, repository } = yield* openSource(context, input, true);
   const variables = { ...(await readVariables(context, await readStackRecord(context, stack))), ...setVariables };
   const { builds, bundle, subject } = await readCommit(repository, git, commit, variables);
-  yield { type: 'note', message: `The latest commit is ${shortCommit(commit)}: ${subject}` };
+  yield { type: 'note', message: `The latest commit is ${shortCommit(commit)}: ${subject}`, is_quote: true };
   const built = Object.fromEntries(builds.map(({ image }) => [image, unbuiltImage]));
   const deployment = {
     stack,

@@ -143,7 +143,10 @@ test('after a boot, an app waits for the union and for each of its disks', async
   await says('shop-web', /\/mnt\/union, which is not mounted/);
   await worker.must(`mount /mnt/disk1; ${mountUnion}`);
   await says('shop-web', /the pool bulk needs \/mnt\/disk2, which is not mounted/);
-  assert.match((await cluster.admin.ctl(['status'])).stdout, /the pool bulk of node-2 is not mounted/);
+  // The report of the node is independent of those of its instances.
+  await waitFor('the condition of the pool', async () =>
+    (await cluster.admin.ctl(['status'])).stdout.includes('the pool bulk of node-2 is not mounted'),
+  );
   assert.equal(await containerOf(worker, 'shop-web'), '');
   await worker.must('mount /mnt/disk2');
   assert.equal(await inside(worker, 'shop-web', 'ls /www | wc -l'), '41\n');

@@ -110,6 +110,7 @@ export function observeService(
     revisions: tables.revisions.get(service.name),
     isBroken: (of) => tables.invalid.has(context.key('revision', service.name, of)),
     running: revisionsOf(running),
+    countRunning: (of) => running.filter(({ record }) => record.revision === of).length,
     mayHaveOld: found.broken.length > 0 || desired.some(({ record }) => (record.revision ?? revision) !== revision),
     heldUpUntilMs: room > overlap ? 0 : drainedByMs(found),
     nowMs,

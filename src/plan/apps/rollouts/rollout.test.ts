@@ -278,3 +278,32 @@ test('a revision that waits for an old instance to end reports it, and its deadl
   cluster.settle();
   assert.deepEqual(imagesOf(cluster), ['app:3']);
 });
+
+test('if a new image with a database has replaced one of two replicas and fails, the old image does not start', () => {
+  const cluster = clusterOf(2);
+  const since = '2026-01-01T00:00:00.000Z';
+  const status = { stack: 'shop', number: 1, uid: 'uid00001', started_at: since, since, uses_data: ['shop-web'] };
+  cluster.put('stack', { stack: 'shop', deployment: 1 }, 'shop');
+  cluster.put('deployment-status', { ...status, state: 'failed' }, 'shop', '1');
+
+  const update = { order: 'stop-first', deadline_s: 60 } as const;
+  const deploy = (image: string): void =>
+    cluster.put('service', serviceOf('shop-web', { stack: 'shop', replicas: 2, run: { image }, update }));
+  const assigned = () => cluster.assignments('shop-web').filter(({ desired }) => desired === 'running');
+  const images = () => assigned().map(({ run }) => run?.image);
+  const failing = () => assigned().find(({ run }) => run?.image === 'bad');
+  cluster.becomesReady = ({ instance_id: id }) => id !== failing()?.instance_id;
+  deploy('app:1');
+  cluster.settle();
+
+  deploy('bad');
+  pass(cluster, 120);
+  assert.equal(cluster.status('shop-web')?.rollout?.state, 'failed');
+  assert.deepEqual(images().sort(), ['app:1', 'bad']);
+
+  const lostNode = failing()?.node_id ?? '';
+  cluster.die(lostNode);
+  pass(cluster, 120);
+  assert.notEqual(failing()?.node_id, lostNode);
+  assert.deepEqual(images().sort(), ['app:1', 'bad']);
+});

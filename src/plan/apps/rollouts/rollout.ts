@@ -57,6 +57,8 @@ export interface RolloutInput {
   isBroken: (revision: string) => boolean;
   /** Revisions of the instances that are not ending, most frequent first. */
   running: readonly string[];
+  /** Counts the instances of a revision that are not ending. */
+  countRunning: (revision: string) => number;
   /** Whether an instance of another revision may be running, even one whose record is missing or unreadable. */
   mayHaveOld: boolean;
   /** Until when draining instances may delay the first instance of a new revision, by the wall clock. */
@@ -111,12 +113,19 @@ function hasChangedData(input: RolloutInput): boolean {
   return input.isFollowed === true || hasReplacedImageOnData(input, input.revision);
 }
 
-/** An old instance that still runs beside the new ones has not been replaced, unless the slots have volumes. */
-function hasReplacedImageOnData({ revisions, running, status, usesData }: RolloutInput, revision: string): boolean {
-  const previous = revisions?.get(status?.record.rollout?.from_revision ?? '')?.record;
+/** Old instances that all still run beside the new ones have not been replaced, unless the slots have volumes. */
+function hasReplacedImageOnData(input: RolloutInput, revision: string): boolean {
+  const { replicas, revisions, running, status, usesData } = input;
+  const rollout = status?.record.rollout;
+  const previous = revisions?.get(rollout?.from_revision ?? '')?.record;
   const next = revisions?.get(revision)?.record;
   if (!usesData || !previous || !next || !hasOtherImage(previous, next)) return false;
-  return !running.includes(previous.revision) || (running.includes(revision) && !!next.spec.run.volumes?.length);
+  if (!running.includes(previous.revision)) return true;
+  if (running.includes(revision) && next.spec.run.volumes?.length) return true;
+
+  // The new instances of a failed rollout may have been lost since.
+  const mayHaveRun = running.includes(revision) || rollout?.state === 'failed';
+  return mayHaveRun && input.countRunning(previous.revision) < replicas;
 }
 
 // ---------------------------------------------------------------- request of the operator

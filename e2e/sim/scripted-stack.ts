@@ -1,10 +1,12 @@
-// A cluster with one node, on which a test runs commands for a stack while programs are killed at chosen writes.
+// A cluster on which a test runs commands for a stack while programs are killed at chosen writes.
 // Guarantees: checks the laws of the records and of the data whenever time passes.
 import { type App, type Command, deploy, runCommand, stack, userName } from '#e2e/sim/world/deployer.ts';
 import { History } from '#e2e/sim/world/history.ts';
+import { Machines } from '#e2e/sim/world/machines.ts';
 import type { Kill } from '#e2e/sim/world/mortal.ts';
 import { Operator } from '#e2e/sim/world/operator.ts';
 import { clusterId, World } from '#e2e/sim/world/world.ts';
+import type { DeploymentStatus } from '#model/core/generated.ts';
 import { keyOf, parseKey } from '#model/core/keys.ts';
 import { hasOutcome, stateName } from '#model/stacks/deployments.ts';
 import { isCancelled } from '#plan/stacks/deployment-steps.ts';
@@ -33,15 +35,26 @@ const maxWaitMs = 30 * 60_000;
 const stayMs = 5000;
 
 export class ScriptedStack {
-  readonly world = new World(1, [{ id: 'node-1', machine: 'machine-a', roles: ['worker', 'ingress'] }]);
-  readonly history = new History(this.world.clock);
+  readonly world: World;
+  readonly history: History;
   readonly writes: Record<Victim, number> = { writer: 0, leader: 0 };
-  readonly #laws = new Laws(this.world, this.history, new Set());
-  readonly #data = new DataLaws(this);
+  readonly #laws: Laws;
+  readonly #data: DataLaws;
   readonly #killer: Killer;
   #installed = 0;
+  #onRevision: (() => void) | undefined;
 
-  constructor(killer: Killer) {
+  /** `workers`: the names of the nodes for the apps. By default, the ingress node runs them. */
+  constructor(killer: Killer, workers: readonly string[] = []) {
+    const ingress = {
+      id: 'node-1',
+      machine: 'machine-a',
+      roles: workers.length > 0 ? ['ingress'] : ['worker', 'ingress'],
+    };
+    this.world = new World(1, [ingress, ...workers.map((id) => ({ id, machine: id, roles: ['worker'] }))]);
+    this.history = new History(this.world.clock);
+    this.#laws = new Laws(this.world, this.history, new Set());
+    this.#data = new DataLaws(this);
     this.#killer = killer;
   }
 
@@ -51,6 +64,7 @@ export class ScriptedStack {
     history.follow(world.store, (revision, events) => {
       this.#laws.onRevision(revision, events);
       this.#data.onRevision(events);
+      this.#onRevision?.();
     });
     await new Operator(world, history).installCluster();
     world.startAll();
@@ -79,6 +93,17 @@ export class ScriptedStack {
       );
       if (!isUnderWay) await this.#until(() => unsettled(this));
     }
+  }
+
+  /** Turns off the node of a service's first instance, when the controller next writes this state of a deployment. */
+  loseNodeIn(state: DeploymentStatus['state'], service: string): void {
+    const { history, world } = this;
+    const { machine } = world.node(history.instancesOf(service)[0]?.record.node_id ?? '');
+    this.#onRevision = () => {
+      if (deploymentsOf(this)[0]?.status?.state !== state) return;
+      this.#onRevision = undefined;
+      new Machines(world).powerOff(machine);
+    };
   }
 
   async wait(ms: number): Promise<void> {

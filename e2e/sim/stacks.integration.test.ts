@@ -223,3 +223,46 @@ story(
   },
   { outcomes: ['cancelled'], running: {} },
 );
+
+const beforeFailure = ['preparing', 'rolling_out', 'verifying'] as const;
+const afterFailure = ['rolling_back', 'verifying_rollback'] as const;
+const rolledBack: Ending = { outcomes: ['rolled back'], running: { 'shop-web': 1 } };
+const nodeLosses = [
+  [
+    'a working image succeeds',
+    'slow',
+    { data: 'database' },
+    beforeFailure,
+    { outcomes: ['succeeded'], running: { 'shop-web': 2 } },
+  ],
+  ['a crashing image without data rolls back', 'crashes', {}, [...beforeFailure, ...afterFailure], rolledBack],
+  [
+    'a crashing image with a database stays',
+    'crashes',
+    { data: 'database' },
+    beforeFailure,
+    { outcomes: ['failed'], running: {}, hasProblem: true },
+  ],
+  [
+    'an image that could not reach its volume rolls back',
+    'slow',
+    { data: 'volume' },
+    ['preparing'],
+    { ...rolledBack, running: {}, hasProblem: true },
+  ],
+] as const;
+
+for (const [result, quality, fields, states, ending] of nodeLosses)
+  for (const state of states)
+    test(`if the node of the old instance is lost in the state ${state}, ${result}`, async (t) => {
+      const shop = new ScriptedStack(() => undefined, ['node-2', 'node-3']);
+      const { images } = shop.world;
+      t.after(() => shop.world.close());
+      await shop.install({ web: { image: images.publish(), ...fields } });
+
+      shop.loseNodeIn(state, 'shop-web');
+      await shop.run(deploy({ web: { image: images.publish(quality), ...fields } }));
+      await shop.wait(rolloutDeadlineMs);
+      assert.ok(shop.world.nodes.some(({ off }) => off));
+      assert.deepEqual(await shop.settle(), ending);
+    });

@@ -8,6 +8,7 @@ import type { DeploymentStatus, JobRun, Service, ServiceInstance, ServiceRevisio
 import { sameJson } from '#model/core/json.ts';
 import type { KeptDeployment } from '#model/stacks/deployments.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
+import { hasReason } from '#plan/apps/instances/instance-views.ts';
 import { hasOtherImage, revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { requestedRecordOf } from '#plan/databases/kept-image.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
@@ -79,8 +80,9 @@ export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): 
     const old = new Set(Object.hasOwn(instances, service.name) ? instances[service.name] : []);
     const running = facts.instances.filter((one) => one.service === service.name && desiredOf(one) === 'running');
     const serving = running.filter((one) => old.has(one.instance_id));
-    // An added replica has its own volume, and so need not wait until an old instance has stopped.
-    const hasNewWriter = dataVolumes(service.run).length > 0 && running.length > serving.length;
+    // An added replica has its own volume, and the successor of a lost instance has no old one beside it.
+    const isAlone = dataVolumes(service.run).length > 0 || serving.some((one) => hasReason(one, 'node_lost'));
+    const hasNewWriter = isAlone && running.length > serving.length;
     if (!replacesImage(service, facts)) continue;
     if (old.size === 0 || serving.length < old.size || hasNewWriter)
       return { blockedBy: `the new image of ${service.name} may have changed its data`, isForData: true };

@@ -20,7 +20,13 @@ import { isPlaceable } from '#plan/nodes/node-health.ts';
 import { type InstanceSpec, revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { dependencyWait, upgradeWait } from '#plan/apps/services/dependencies.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
-import { exists, type InstanceView, servicePartsOf, type ServiceParts } from '#plan/apps/instances/instance-views.ts';
+import {
+  exists,
+  hasReason,
+  type InstanceView,
+  servicePartsOf,
+  type ServiceParts,
+} from '#plan/apps/instances/instance-views.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import { imageOfRevision, loginWait, type RevisionImage } from '#plan/apps/rollouts/revision-image.ts';
 import { decideRollout } from '#plan/apps/rollouts/rollout.ts';
@@ -111,6 +117,7 @@ export function observeService(
     isBroken: (of) => tables.invalid.has(context.key('revision', service.name, of)),
     running: revisionsOf(running),
     countRunning: (of) => running.filter(({ record }) => record.revision === of).length,
+    hasLost: (of) => running.some(({ record }) => record.revision === of && hasReason(record, 'node_lost')),
     mayHaveOld: found.broken.length > 0 || desired.some(({ record }) => (record.revision ?? revision) !== revision),
     heldUpUntilMs: room > overlap ? 0 : drainedByMs(found),
     nowMs,

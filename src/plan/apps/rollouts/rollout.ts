@@ -59,6 +59,8 @@ export interface RolloutInput {
   running: readonly string[];
   /** Counts the instances of a revision that are not ending. */
   countRunning: (revision: string) => number;
+  /** Checks whether one of those is on a lost node. */
+  hasLost: (revision: string) => boolean;
   /** Whether an instance of another revision may be running, even one whose record is missing or unreadable. */
   mayHaveOld: boolean;
   /** Until when draining instances may delay the first instance of a new revision, by the wall clock. */
@@ -121,7 +123,7 @@ function hasReplacedImageOnData(input: RolloutInput, revision: string): boolean 
   const next = revisions?.get(revision)?.record;
   if (!usesData || !previous || !next || !hasOtherImage(previous, next)) return false;
   if (!running.includes(previous.revision)) return true;
-  if (running.includes(revision) && next.spec.run.volumes?.length) return true;
+  if (running.includes(revision) && (next.spec.run.volumes?.length || input.hasLost(previous.revision))) return true;
 
   // The new instances of a failed rollout may have been lost since.
   const mayHaveRun = running.includes(revision) || rollout?.state === 'failed';

@@ -194,3 +194,37 @@ test('a deployment that has not begun fails if a secret is rotated, and succeeds
   await carryOut();
   assert.partialDeepStrictEqual((await web()).run, { image: 'web:2', secrets: rotated.run?.secrets });
 });
+
+test('a deployment that has not begun fails if a user changes its service, and succeeds if it is repeated', async (t) => {
+  for (const change of [{ stopped: true }, { replicas: 5 }, { run: { image: 'web:3' } }]) {
+    const { carryOut, operator, state, web } = await start(t);
+    await operator.deploy('web:2');
+    await changeRecord(operator.context, 'service', ['shop-web'], (service) => ({ ...service, ...change }));
+    const changed = await web();
+    await carryOut();
+    assert.deepEqual(await web(), changed);
+    assert.equal((await state()).history[0]?.status?.failure?.message, 'a user has changed shop-web meanwhile');
+
+    await operator.deploy('web:2');
+    await carryOut();
+    assert.equal((await web()).run?.image, 'web:2');
+  }
+});
+
+test('a queued deployment replaces what the previous one writes or restores, but not what a user changes', async (t) => {
+  for (const [step, isStopped] of [
+    ['rolling_out', false],
+    ['rolling_back', false],
+    ['verifying', true],
+  ] as const) {
+    const { carryOut, operator, web } = await start(t);
+    await operator.deploy('web:2');
+    await carryOut((next) => waitsIn(step)(next) ?? fails(next));
+    await operator.deploy('web:3');
+    if (isStopped)
+      await changeRecord(operator.context, 'service', ['shop-web'], (service) => ({ ...service, stopped: true }));
+
+    await carryOut();
+    assert.equal((await web()).run?.image, isStopped ? 'web:2' : 'web:3');
+  }
+});

@@ -5,11 +5,12 @@ import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { rollbackAdvice } from '#model/core/commands.ts';
 import { age } from '#model/core/duration.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { DeploymentStatus, Secret, Service, Stack } from '#model/core/generated.ts';
+import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
+import type { Kind } from '#model/core/kinds.ts';
 import { listed } from '#model/core/phrases.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { type KeptDeployment, maxStepMs, type StatusChange } from '#model/stacks/deployments.ts';
+import { type KeptDeployment, maxStepMs, type StatusChange, withStatuses } from '#model/stacks/deployments.ts';
 import { compute } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { follow } from '#ops/core/stream.ts';
@@ -28,6 +29,7 @@ import {
   jobsToRun,
   outdatedRuns,
   outdatedSecret,
+  outdatedService,
   type StackRecords,
   verifyLimitMs,
 } from '#plan/stacks/deployment-steps.ts';
@@ -157,16 +159,17 @@ async function forWrites({ context, deployment, guards }: Step, more: readonly G
 // ---------------------------------------------------------------- forward
 
 /** Notes what the deployment will change. If nodes must pull images first, `prepareDeployments` continues. */
-async function begin(deployment: KeptDeployment, given: StackRecords, { context, history }: StepInput) {
-  const secret = outdatedSecret(given.services.values(), await readChangedSecrets(context, deployment));
-  if (secret !== undefined && !deployment.is_written) {
-    const failure = { message: `a user has changed the secret ${secret} meanwhile` };
-    return { state: 'rolling_back', failure, advice: 'deploy again' } as const;
-  }
-
+async function begin(deployment: KeptDeployment, given: StackRecords, input: StepInput) {
+  const { context, history } = input;
   // A deployer may have written the deployment by hand, and the nodes pull before any write is checked.
   const isChecked = !isDeployer(context.person) || deployment.is_written;
   const desired = isChecked ? given : { ...given, services: await checkServices(context, deployment, given.services) };
+
+  const changed = deployment.is_written ? undefined : await findLaterChange({ ...input, deployment }, desired);
+  if (changed !== undefined) {
+    const failure = { message: `a user has changed ${changed} meanwhile` };
+    return { state: 'rolling_back', failure, advice: 'deploy again' } as const;
+  }
 
   const [services, policies, grants, instances, nodes] = await Promise.all([
     readServices(context),
@@ -181,13 +184,23 @@ async function begin(deployment: KeptDeployment, given: StackRecords, { context,
   );
 }
 
-/** Returns the secrets of the stack that have changed since a deployment was stored. */
-async function readChangedSecrets(context: SecretsContext, { number, stack }: KeptDeployment): Promise<Secret[]> {
-  const [own, secrets] = await Promise.all([
-    readValid(context, 'deployment', [stack, String(number)]),
-    readEntries(context, 'secret', [stack]),
+/** Names a secret or a service that a user has changed since a deployment was stored, and that it would replace. */
+async function findLaterChange({ context, deployment, history }: Step, desired: StackRecords) {
+  const { number, stack } = deployment;
+  const own = await readValid(context, 'deployment', [stack, String(number)]);
+  const readLater = async <K extends Kind>(kind: K, ids?: string[]) =>
+    (await readEntries(context, kind, ids)).flatMap((entry) =>
+      entry.modRevision > own.modRevision ? [entry.record] : [],
+    );
+  const [secrets, services, statuses] = await Promise.all([
+    readLater('secret', [stack]),
+    readLater('service'),
+    readLater('deployment-status', [stack]),
   ]);
-  return secrets.filter(({ modRevision }) => modRevision > own.modRevision).map(({ record }) => record);
+
+  const secret = outdatedSecret(desired.services.values(), secrets);
+  if (secret !== undefined) return `the secret ${secret}`;
+  return outdatedService(desired, services, withStatuses(history, statuses));
 }
 
 /** Writes the records that differ, and starts the jobs. */

@@ -29,8 +29,8 @@ import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { isOver } from '#plan/jobs/progress.ts';
 import { awaitedOf } from './deploy.ts';
 import { pullsBefore } from './deployment-pulls.ts';
-import { termsDigest } from './deployment-records.ts';
-import { sameService } from './drift.ts';
+import { servicesIn, termsDigest } from './deployment-records.ts';
+import { requestsSameRevision, sameService } from './drift.ts';
 
 const longestVerifyMs = 7 * 86_400_000;
 
@@ -113,6 +113,25 @@ export function outdatedSecret(services: Iterable<Service>, changed: readonly Se
   const isOutdated = ({ name, versions: [current] }: Secret): boolean =>
     uses.some((use) => use.name === name && use.version !== current?.version);
   return changed.find((secret) => !isOfDeployment(secret.name) && isOutdated(secret))?.name;
+}
+
+/**
+ * Returns the name of a service in which this deployment would replace a user's later change. `changed`: the services
+ * that were written since it was stored. `history`: with only the statuses that were written since.
+ */
+export function outdatedService(
+  desired: StackRecords,
+  changed: readonly Service[],
+  history: readonly KeptDeployment[],
+): string | undefined {
+  const mayHaveWritten = ({ services, status }: KeptDeployment, stored: Service): boolean => {
+    if (!status?.applied) return status?.state === 'rolled_back';
+    return status.partial === true || requestsSameRevision(stored, servicesIn(services).get(stored.name));
+  };
+  return changed.find((stored) => {
+    const service = desired.services.get(stored.name);
+    return service && !sameService(stored, service) && !history.some((earlier) => mayHaveWritten(earlier, stored));
+  })?.name;
 }
 
 /** Returns the first status of a deployment: what it changes, what it waits for, and which images it needs first. */

@@ -297,3 +297,15 @@ test('a domain that another service has is refused before any write, in a stack 
   );
   assert.equal((await record())?.deployment, 1);
 });
+
+test('a rollback to a deployment during which a service was stopped starts that service', async (t) => {
+  const { context, deploy, service, stack } = await stackProject(t);
+  await deploy(files(1, 'deploy: { replicas: 2 }'));
+  await expect(stack(['stop']), 0);
+  await expect(run(context, ['env', 'set', 'shop-web', 'A'], { input: '1' }), 0);
+  await deploy(files(2, 'deploy: { replicas: 2 }'));
+
+  await expect(stack(['rollback']), 0, /rolls back to deployment 2/);
+  const { replicas, stopped } = await service();
+  assert.deepEqual([replicas, stopped], [2, undefined]);
+});

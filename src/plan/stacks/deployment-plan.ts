@@ -1,7 +1,6 @@
 // Plans a deployment: which drift it keeps, what it deletes, which jobs it needs, and what it says about that. Pure.
 // Guarantees: changes no record that belongs to another stack, or to none. An edit keeps what users have changed in the
 // services; any other deployment of files replaces that, and names it.
-import { replicasOf } from '#model/apps/defaults.ts';
 import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Deployment, JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
@@ -191,13 +190,13 @@ function planDrift({ basis, origin }: DeploymentRequest, { changes, services, st
   return { withDrift, conversions, warnings };
 }
 
-/** Returns, by service, the number of replicas that a deployment had instead of that of its files. */
+/** Returns, by service, the number of replicas that a deployment had instead of that of its files. A stop is no scaling. */
 function scaledReplicas(deployment: Deployment | undefined): Map<string, number> {
   const deployed = servicesIn(deployment?.services);
   const scaled = new Map<string, number>();
   for (const [name, converted] of servicesIn(deployment?.converted)) {
-    const replicas = replicasOf(deployed.get(name) ?? converted);
-    if (replicas !== replicasOf(converted)) scaled.set(name, replicas);
+    const { replicas = 1 } = deployed.get(name) ?? converted;
+    if (replicas !== (converted.replicas ?? 1)) scaled.set(name, replicas);
   }
   return scaled;
 }

@@ -309,3 +309,19 @@ test('a rollback to a deployment during which a service was stopped starts that 
   const { replicas, stopped } = await service();
   assert.deepEqual([replicas, stopped], [2, undefined]);
 });
+
+test('an edit that deploys an undone variable again says so, even if it keeps other drift', async (t) => {
+  const { context, deploy, service, stack } = await stackProject(t);
+  const set = (name: string, variable: string) => run(context, ['env', 'set', name, variable], { input: 'new' });
+  await deploy(files());
+  const before = await service();
+  await expect(set('shop-web', 'MODE'), 0);
+  await putAs(context, keyOf('demo', 'service', 'shop-web'), { ...before, replicas: 5 });
+
+  assert.doesNotMatch(await expect(set('shop-worker', 'A'), 0), /This replaces/);
+  assert.deepEqual((await service()).run, before.run);
+
+  await expect(set('shop-web', 'A'), 0, /This replaces what was changed in shop-web since deployment 3: run.env\n/);
+  await expect(stack(['env', 'web']), 0, /MODE=new/);
+  assert.equal((await service()).replicas, 5);
+});

@@ -171,14 +171,14 @@ function planDrift({ basis, origin }: DeploymentRequest, { changes, services, st
     const drift = drifts.get(service.name);
     if (!drift) continue;
 
-    const merged = withChange(drift.running, drift.converted, service);
-    if (basis.type === 'edit' && !sameService(merged, service)) {
-      withDrift.set(service.name, merged);
+    const written = basis.type === 'edit' ? withChange(drift.running, drift.converted, service) : service;
+    if (!sameService(written, service)) {
+      withDrift.set(service.name, written);
       conversions.push(service);
-      continue;
     }
 
-    const differing = driftedFields({ ...drift, converted: service });
+    const withAllDrift = withChange(service, drift.converted, drift.running);
+    const differing = driftedFields({ converted: written, running: withAllDrift });
     const replaced = driftedFields(drift).filter((field) => differing.includes(field));
     if (replaced.length > 0)
       warnings.push(

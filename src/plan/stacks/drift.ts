@@ -80,9 +80,15 @@ const keptFields = ['restart', 'promoted', 'returned_to'];
 /** Returns the fields that a user has changed, such as `replicas` or `run.image`. */
 export function driftedFields({ converted, running }: Drift): string[] {
   const [before, after] = [converted, running].map((one) => withoutDefaults('service', one)) as [Service, Service];
-  const ofRun = changedFields(before.run ?? {}, after.run ?? {}).filter((name) => name !== 'by_deployer');
+  const ofRun = changedFields(fieldsOfRun(before), fieldsOfRun(after)).filter((name) => name !== 'by_deployer');
   const others = changedFields(before, after).filter((name) => name !== 'run' && !keptFields.includes(name));
   return [...others, ...ofRun.map((name) => `run.${name}`)];
+}
+
+/** Returns the fields of `run` as the user knows them: the secret with the environment variables counts as `env`. */
+function fieldsOfRun({ run: { env, secrets = [], ...run } = {} }: Service): object {
+  const variables = secrets.filter((use) => use.variables);
+  return { ...run, env: [env ?? {}, variables], secrets: secrets.filter((use) => !use.variables) };
 }
 
 function changedFields(before: object, after: object): string[] {

@@ -165,12 +165,6 @@ async function begin(deployment: KeptDeployment, given: StackRecords, input: Ste
   const isChecked = !isDeployer(context.person) || deployment.is_written;
   const desired = isChecked ? given : { ...given, services: await checkServices(context, deployment, given.services) };
 
-  const changed = deployment.is_written ? undefined : await findLaterChange({ ...input, deployment }, desired);
-  if (changed !== undefined) {
-    const failure = { message: `a user has changed ${changed} meanwhile` };
-    return { state: 'rolling_back', failure, advice: 'deploy again' } as const;
-  }
-
   const [services, policies, grants, instances, nodes] = await Promise.all([
     readServices(context),
     readRecords(context, 'policy'),
@@ -178,6 +172,14 @@ async function begin(deployment: KeptDeployment, given: StackRecords, input: Ste
     readRecords(context, 'instance'),
     readRecords(context, 'node'),
   ]);
+
+  // After these reads, so that no change of a user gets into the baseline unseen.
+  const changed = deployment.is_written ? undefined : await findLaterChange({ ...input, deployment }, desired);
+  if (changed !== undefined) {
+    const failure = { message: `a user has changed ${changed} meanwhile` };
+    return { state: 'rolling_back', failure, advice: 'deploy again' } as const;
+  }
+
   const byId = new Map(policies.map((policy) => [policy.policy_id, policy]));
   return compute(context, () =>
     beginDeployment(deployment, desired, { services, policies: byId, grants, instances, nodes, history }),

@@ -4,6 +4,7 @@ import { text } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { relayPath } from '#api/agent-protocol.ts';
 import { debugPath } from '#api/debug-protocol.ts';
+import { pushPath } from '#api/image-protocol.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { changeRecord } from '#ops/store/change.ts';
@@ -109,4 +110,22 @@ test('an operator of one stack gets no shell on Podman before its policy allows 
     return (await text(response)).includes('policy.deployers');
   };
   assert.deepEqual(await Promise.all(['n0', 'n1', 'n2'].map(isDenied)), [true, false, false]);
+});
+
+test('a deployer pushes no image to Podman before its policy allows one of their stacks', async (t) => {
+  const { api } = await start(t, [podman, docker, { deployers: ['other'] }, { deployers: ['shop'] }]);
+  const findRefusing = async (roles: Parameters<typeof api.token>[0], name: string, stack?: string) => {
+    const headers = await api.token(roles, name);
+    const path = pushPath({ id: `sha256:${'a'.repeat(64)}`, name: 'app:1', sizes: [1, 1], stack });
+    const refusing: string[] = [];
+    for (const node of ['n0', 'n1', 'n2', 'n3']) {
+      const response = await api.send(relayPath(node, path), { headers });
+      if ((await text(response)).includes('policy.deployers')) refusing.push(node);
+    }
+    return refusing;
+  };
+
+  assert.deepEqual(await findRefusing([{ role: 'deployer', stack: 'shop' }], 'dana'), ['n0', 'n2']);
+  assert.deepEqual(await findRefusing([{ role: 'deployer', stack: 'shop' }], 'dirk', 'shop'), ['n0', 'n2']);
+  assert.deepEqual(await findRefusing([{ role: 'operator' }], 'otto'), []);
 });

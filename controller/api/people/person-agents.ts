@@ -34,7 +34,7 @@ import type { Agents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type AgentCall, limitingStackOf, whyForbidden } from '#plan/access/authorize.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
-import { isDeployer } from '#plan/access/person.ts';
+import { isDeployer, mayPushImages } from '#plan/access/person.ts';
 import { allowsDeployers } from '#plan/grants/node-policy.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import type { AgentRelay } from './relay.ts';
@@ -112,8 +112,11 @@ async function identityFor(
   const hasGrant =
     (asked === 'debug' || asked === 'tunnel') && (await store.get(keyOf(clusterId, 'grant', service))).kv !== undefined;
   const refusesDeployers = asked === 'debug' && isDeployer(person) && (await readRefusal(access, service, node));
+  // Without a node, an operation has chosen the nodes by their policies.
+  const target = asked === 'push' && node !== undefined ? await readRecord(access, 'node', [node]) : undefined;
+  const refusesImages = !mayPushImages(person, target?.policy?.deployers);
   const refusal = await owners.decide(person, (facts) =>
-    whyForbidden(person, { type: 'agent', ...call, hasGrant, refusesDeployers }, facts),
+    whyForbidden(person, { type: 'agent', ...call, hasGrant, refusesDeployers, refusesImages }, facts),
   );
   // Agents know no roles: they check only their node's policy.
   if (refusal === undefined) return relay.identityOf(person.name, signal);

@@ -9,7 +9,8 @@ import type { OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { stream, type WarningEvent } from '#ops/core/stream.ts';
-import { ruleAgainstPushes } from '#plan/grants/node-policy.ts';
+import { mayPushImages } from '#plan/access/person.ts';
+import { allowsDeployers, ruleAgainstPushes } from '#plan/grants/node-policy.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
 import { lacksArchitecture } from '#model/nodes/architecture.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
@@ -75,9 +76,9 @@ export async function* pushImage(
     });
   const image = await context.findImage(name);
   const all = [...nodes.values()].map(({ record }) => record);
-  const chosen = all.filter((node) =>
-    named.length > 0 ? named.includes(node.node_id) : canRun(node, image) && takesPushes(node),
-  );
+  const accepts = (node: Node): boolean =>
+    canRun(node, image) && takesPushes(node) && mayPushImages(context.person, node.policy?.deployers);
+  const chosen = all.filter((node) => (named.length > 0 ? named.includes(node.node_id) : accepts(node)));
   if (chosen.length === 0) throw noNode(image, `no node${ofArch(image)} accepts pushed images`);
   return yield* transfer(
     context,
@@ -101,7 +102,7 @@ function ofArch({ arch }: LocalImage): string {
 
 function noNode({ name }: LocalImage, problem: string): PhotonError {
   return new PhotonError('unsupported', `could not send ${name}: ${problem}; nothing was written`, {
-    next: 'A node needs Docker, no policy.registries and no policy.signed_by, and must match the placement. Otherwise use a registry',
+    next: 'A node needs Docker, no policy.registries and no policy.signed_by, and must match the placement. For a deployer, its policy.deployers must allow the stack. Otherwise use a registry',
   });
 }
 
@@ -174,8 +175,9 @@ export async function* sendBuiltImages(
     const homeless = users.find((service) => !able.some((node) => mayRun(node, service)));
     if (homeless) throw noNode(image, `no node${ofArch(image)} may run ${homeless.name} with a pushed image`);
     const chosen = able.filter((node) => users.some((service) => mayRun(node, service)));
+    const maySpare = (node: Node): boolean => takesPushes(node) && allowsDeployers(node.policy?.deployers, stack);
     const others = running.filter(
-      (node) => able.includes(node) && takesPushes(node) && ![...holders, ...chosen].includes(node),
+      (node) => able.includes(node) && maySpare(node) && ![...holders, ...chosen].includes(node),
     );
     if (holders.length === 1) spares.push(...others.map((node) => ({ image, node, isAlive: true })));
     transfers.push(...chosen.map((node) => ({ image, node, isAlive: liveness.has(node.node_id) })));

@@ -61,6 +61,7 @@ test('before a deployment a second node has the built image, for its stack only,
   const others: Record<string, Partial<Node>> = {
     arm: { arch: 'arm64' },
     barred: { policy: { registries: ['docker.io'] } },
+    podman: { policy: { deployers: ['other'] } },
     spare: {},
     third: {},
   };

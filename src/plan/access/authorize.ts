@@ -60,6 +60,8 @@ export interface AgentCall {
   hasGrant?: boolean;
   /** `policy.deployers` of the node lacks the service's stack, and the call would run a command there. */
   refusesDeployers?: boolean;
+  /** `policy.deployers` of the node lacks the user's stacks, and its engine would unpack the user's image. */
+  refusesImages?: boolean;
 }
 
 export type Request =
@@ -251,6 +253,8 @@ function writeRefusal(
 
 function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): string | undefined {
   const { hasGrant = true, instance, isFiltered, service, volume } = call;
+  if (call.refusesImages) return 'policy.deployers of the node lacks your stacks, so it accepts no image from you';
+
   const role = agentFunctions[call.function];
   const isOfStack = call.stack !== undefined;
   if (isOfStack && (service === undefined || !hasRole(person, role, call.stack)))

@@ -34,6 +34,12 @@ export function isDeployer(person: Person | undefined): boolean {
   return person !== undefined && !hasRole(person, 'operator');
 }
 
+/** Checks whether a node's engine may unpack a user's images. `allowed`: the node's `policy.deployers`. */
+export function mayPushImages(person: Person | undefined, allowed: readonly string[] | undefined): boolean {
+  if (!person || !allowed || !isDeployer(person)) return true;
+  return allowed.some((stack) => stack === '*' || hasRole(person, 'deployer', stack));
+}
+
 /** Returns the stacks for which the user has a binding with at least this role. */
 export function stacksWith({ roles }: Person, needed: PersonRole): string[] {
   return roles.flatMap(({ role, stack }) =>

@@ -297,3 +297,31 @@ test('a domain that another service has is refused before any write, in a stack 
   );
   assert.equal((await record())?.deployment, 1);
 });
+
+test('a rollback to a deployment during which a service was stopped starts that service', async (t) => {
+  const { context, deploy, service, stack } = await stackProject(t);
+  await deploy(files(1, 'deploy: { replicas: 2 }'));
+  await expect(stack(['stop']), 0);
+  await expect(run(context, ['env', 'set', 'shop-web', 'A'], { input: '1' }), 0);
+  await deploy(files(2, 'deploy: { replicas: 2 }'));
+
+  await expect(stack(['rollback']), 0, /rolls back to deployment 2/);
+  const { replicas, stopped } = await service();
+  assert.deepEqual([replicas, stopped], [2, undefined]);
+});
+
+test('an edit that deploys an undone variable again says so, even if it keeps other drift', async (t) => {
+  const { context, deploy, service, stack } = await stackProject(t);
+  const set = (name: string, variable: string) => run(context, ['env', 'set', name, variable], { input: 'new' });
+  await deploy(files());
+  const before = await service();
+  await expect(set('shop-web', 'MODE'), 0);
+  await putAs(context, keyOf('demo', 'service', 'shop-web'), { ...before, replicas: 5 });
+
+  assert.doesNotMatch(await expect(set('shop-worker', 'A'), 0), /This replaces/);
+  assert.deepEqual((await service()).run, before.run);
+
+  await expect(set('shop-web', 'A'), 0, /This replaces what was changed in shop-web since deployment 3: run.env\n/);
+  await expect(stack(['env', 'web']), 0, /MODE=new/);
+  assert.equal((await service()).replicas, 5);
+});

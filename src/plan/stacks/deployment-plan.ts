@@ -1,7 +1,6 @@
 // Plans a deployment: which drift it keeps, what it deletes, which jobs it needs, and what it says about that. Pure.
 // Guarantees: changes no record that belongs to another stack, or to none. An edit keeps what users have changed in the
 // services; any other deployment of files replaces that, and names it.
-import { replicasOf } from '#model/apps/defaults.ts';
 import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Deployment, JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
@@ -172,14 +171,14 @@ function planDrift({ basis, origin }: DeploymentRequest, { changes, services, st
     const drift = drifts.get(service.name);
     if (!drift) continue;
 
-    const merged = withChange(drift.running, drift.converted, service);
-    if (basis.type === 'edit' && !sameService(merged, service)) {
-      withDrift.set(service.name, merged);
+    const written = basis.type === 'edit' ? withChange(drift.running, drift.converted, service) : service;
+    if (!sameService(written, service)) {
+      withDrift.set(service.name, written);
       conversions.push(service);
-      continue;
     }
 
-    const differing = driftedFields({ ...drift, converted: service });
+    const withAllDrift = withChange(service, drift.converted, drift.running);
+    const differing = driftedFields({ converted: written, running: withAllDrift });
     const replaced = driftedFields(drift).filter((field) => differing.includes(field));
     if (replaced.length > 0)
       warnings.push(
@@ -191,13 +190,13 @@ function planDrift({ basis, origin }: DeploymentRequest, { changes, services, st
   return { withDrift, conversions, warnings };
 }
 
-/** Returns, by service, the number of replicas that a deployment had instead of that of its files. */
+/** Returns, by service, the number of replicas that a deployment had instead of that of its files. A stop is no scaling. */
 function scaledReplicas(deployment: Deployment | undefined): Map<string, number> {
   const deployed = servicesIn(deployment?.services);
   const scaled = new Map<string, number>();
   for (const [name, converted] of servicesIn(deployment?.converted)) {
-    const replicas = replicasOf(deployed.get(name) ?? converted);
-    if (replicas !== replicasOf(converted)) scaled.set(name, replicas);
+    const { replicas = 1 } = deployed.get(name) ?? converted;
+    if (replicas !== (converted.replicas ?? 1)) scaled.set(name, replicas);
   }
   return scaled;
 }

@@ -80,7 +80,7 @@ test('a stranger reaches only the controller, and a machine that joins by token 
   assert.deepEqual(await openToStranger(two.ip, closedPorts), [false, false, false]);
 });
 
-test('a neighbour with an address of the containers reaches no closed port, also after the rule of release 2.0.0', async () => {
+test('a neighbour with an address of the containers reaches no closed port, even after the rule of release 2.0.0', async () => {
   const forged = '10.210.200.9';
   const { ip, netns } = await site.net.addHost('neighbour', 70);
   await inNet(netns, 'sh', '-ec', `ip address add ${forged}/32 dev lo; ip route add ${one.ip} dev eth0 src ${forged}`);

@@ -281,13 +281,15 @@ describe('a confined container', () => {
       ip netns exec far nft 'table inet seen { chain in { type filter hook prerouting priority raw; icmp type destination-unreachable counter; }; }'
       nft 'table inet quiet { chain output { type filter hook output priority 0; ip daddr ${flow.source} drop; }; }'
       ip netns exec far node -e "const s = require('dgram').createSocket('udp4'); s.bind(5555, () => s.send('x', ${flow.port}, '${flow.target}', () => s.close()))"`);
-    for (const service of ['closed', 'thief']) {
+    const sendError = async (service: string): Promise<void> => {
       const { IPAddress: source, link } = await networkOf(service);
       await machine.must(`docker exec ${idOf(service)} frames ${refusalFrame(link, source, flow, 5555)}`);
-    }
+    };
+    for (const service of ['closed', 'thief']) await sendError(service);
+    await withoutTable(() => sendError('thief'));
     const arrived = async () =>
       /packets ([1-9]\d*)/.exec(await machine.must('ip netns exec far nft list table inet seen'))?.[1];
-    assert.equal(await waitFor('the error of the other container', arrived), '1');
+    assert.equal(await waitFor('the error without the rules', arrived), '1');
   });
 
   test('over IPv6, it reaches no container that the cluster did not start', async () => {

@@ -281,8 +281,6 @@ function framesChain({ range, routedRange }: FirewallRules): string {
     ...(routedRange ? [`ip saddr ${routedRange.range}${except} ${fromOutside}`] : []),
     // The same holds for the virtual address of a process, if the machine has `accept_local`.
     ...(range === undefined ? [] : [`ip saddr ${range} iifname != "lo" fib daddr type local drop`]),
-    // Other networks know only the addresses of the machine. Their ICMP errors would pass as related to any call.
-    ...bothFamilies((ip, v) => `${ip} daddr @subnets${v} iifname != ${quoted(wireguardInterface)} ${fromOutside}`),
   ]);
 }
 
@@ -291,6 +289,7 @@ function framesChain({ range, routedRange }: FirewallRules): string {
  * connection that it quotes, and the other chains accept it then.
  */
 function errorsChain(): string {
+  const tunnel = quoted(wireguardInterface);
   return chain('errors', 'filter hook prerouting priority mangle', [
     'ct state != related accept',
     'meta l4proto != { icmp, ipv6-icmp } accept',
@@ -298,7 +297,9 @@ function errorsChain(): string {
       bothFamilies((ip, v) => `iifname . ct ${direction} ${ip} saddr @sources${v} accept`),
     ),
     'iifname @bridges drop',
-    `iifname ${quoted(wireguardInterface)} ct original ip saddr @subnets ct reply ip saddr @subnets drop`,
+    `iifname ${tunnel} ct original ip saddr @subnets ct reply ip saddr @subnets drop`,
+    // Other networks know a container only by an address of the machine.
+    ...bothFamilies((ip, v) => `${ip} daddr @subnets${v} iifname != { "lo", ${tunnel} } drop`),
   ]);
 }
 
@@ -346,7 +347,7 @@ function toLocalBridge(uplinks: readonly string[] = []): string {
 function internalChains({ bridges, localCalls }: FirewallRules): string[] {
   const internal = bridges.flatMap(({ bridge, isInternal }) => (isInternal ? [quoted(bridge)] : []));
   const rules = [
-    // Not `related`: an ICMP error about any connection of the machine could carry data.
+    // Not `related`: an ICMP error could carry data.
     'ct state established accept',
     ...(localCalls ? [`${marked} accept`] : []),
     ...internal.map((name) => `iifname ${name} oifname != ${name} reject`),

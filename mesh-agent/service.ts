@@ -145,12 +145,14 @@ export class MeshService {
     });
     const stackNames = (): StackNames | Promise<StackNames> => this.#currentNames() ?? this.#loadedNames();
     const stackOf = (target: string): string | undefined => ports.discovery.watched(target)?.stack;
-    const outboundOf = (client: Client): Outbound =>
-      new Outbound({ ...shared, stackNames, stackOf, client, calls: this.#calls, accessLog: this.#accessLog });
-    this.#outbound = outboundOf(this.#client);
+    const outboundOf = (clientFor: (target: string) => Client): Outbound =>
+      new Outbound({ ...shared, stackNames, stackOf, clientFor, calls: this.#calls, accessLog: this.#accessLog });
+    this.#outbound = outboundOf((target) =>
+      config.name === reservedService ? ports.clients.of(config.name, stackOf(target)) : this.#client,
+    );
     this.#streams = new Streams({
       ...shared,
-      outboundFor: (route) => outboundOf(ports.clients.of(`${config.name} ${route}`)),
+      outboundFor: (route) => outboundOf(() => ports.clients.of(`${config.name} ${route}`)),
     });
     this.#subscription = ports.discovery.onChange((service) => this.#discovered(service));
   }
@@ -584,6 +586,7 @@ export class MeshService {
     const inbound = new Inbound({
       ...this.#ports,
       service,
+      stack: () => discovery.watched(service)?.stack,
       called,
       clusterId: cluster.cluster_id,
       instance,

@@ -38,7 +38,8 @@ export class OpenConnections {
 
   /** Returns the caller by its verified identity, or else by its address. */
   clientOf(connection: Connection | undefined): Client {
-    return this.#context.clients.of(connection?.spiffeId ?? senderOf(connection?.tcp.remoteAddress ?? ''));
+    const { clients, stack } = this.#context;
+    return clients.of(connection?.spiffeId ?? senderOf(connection?.tcp.remoteAddress ?? ''), stack());
   }
 
   /** Adds a connection. At the limit, resets the oldest one that is not admitted, which may be the new one. */

@@ -23,6 +23,7 @@ export interface PolicyResult {
 /** What a mesh port gets from its service. */
 export interface InboundOptions extends BasePorts {
   service: string;
+  stack: () => string | undefined;
   /** The service with its port, as callers name it. */
   called: string;
   /** Whether requests are parsed, so that the app gets the caller's identity. */

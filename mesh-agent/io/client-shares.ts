@@ -1,6 +1,8 @@
 // What each client of this sidecar uses: a service of this machine, or a caller elsewhere.
 // Guarantees: a client that leaves messages unread gets slower first; then its new calls are refused; at last it loses
 // the connection with the most unread bytes. Other clients are not affected.
+// The routes, and a caller elsewhere, are one client for each stack that they call: an app that hangs keeps its
+// callers' connections open.
 import type { Duplex } from 'node:stream';
 import type { Clock } from '#platform/ports.ts';
 import { Backlog } from '#http2/backlog.ts';
@@ -79,7 +81,9 @@ export class Clients {
     this.#backlog = new Backlog(maxUnreadBytes, clock);
   }
 
-  of(name: string): Client {
+  /** Returns the client of a caller; with `calledStack`, the one for its calls to that stack. */
+  of(caller: string, calledStack?: string): Client {
+    const name = calledStack === undefined ? caller : `${caller} to ${calledStack}`;
     const found = this.#byName.get(name);
     if (found) return found;
     if (this.#byName.size >= maxRemembered)

@@ -50,7 +50,7 @@ export const defaultLimits = {
   drainMs: 15_000,
   /** Open connections to one instance; above `clientConnections`, so that one caller cannot take them all. */
   maxInbound: 6144,
-  /** Open connections and calls of one client, in this process: a service of this machine, or a caller elsewhere. */
+  /** Open connections and calls of one client (client-shares.ts), in this process. */
   clientConnections: 4096,
   clientCalls: 8192,
   /**

@@ -1,6 +1,7 @@
 // Holds the requests of routes while the only instance of their service is replaced.
-// Guarantees: an outage holds requests for `holdMs` at most, however often its instances change. Held requests use at
-// most half of the connections that all routes share. A request whose client has left ends, and is never sent.
+// Guarantees: an outage holds requests for `holdMs` at most, however often its instances change. The held requests
+// of a stack use at most half of the connections of its routes, and none of another stack's. A request whose client has
+// left ends, and is never sent.
 import type { Clock } from '#platform/ports.ts';
 import type { Target } from '#mesh-agent/discovery/discovery.ts';
 import { CallFailure } from '#mesh-agent/io/call-failure.ts';
@@ -21,7 +22,8 @@ export class Holds {
   readonly #options: HoldsOptions;
   /** By target: when its outage held the first request; monotonic. */
   readonly #outages = new Map<string, number>();
-  #count = 0;
+  /** The number of held requests, by the stack of their target. */
+  readonly #counts = new Map<string | undefined, number>();
 
   constructor(options: HoldsOptions) {
     this.#options = options;
@@ -43,13 +45,15 @@ export class Holds {
    * are held, or if the client has left.
    */
   async hold(name: string, waitedMs: number, hasLeft: () => boolean): Promise<void> {
-    const { clock, limits, waiting } = this.#options;
-    if (!waiting.hasRoom(name) || this.#count >= limits.clientConnections / 2)
+    const { clock, limits, targetOf, waiting } = this.#options;
+    const stack = targetOf(name)?.stack;
+    const count = this.#counts.get(stack) ?? 0;
+    if (!waiting.hasRoom(name) || count >= limits.clientConnections / 2)
       throw new CallFailure('no_endpoint', `no instance of ${name} is ready, and too many requests wait`);
 
     const startedAt = clock.monotonic();
     if (!this.#outages.has(name)) this.#outages.set(name, startedAt);
-    this.#count++;
+    this.#counts.set(stack, count + 1);
     try {
       while (!hasLeft()) {
         const leftMs = this.leftMs(name, waitedMs + clock.monotonic() - startedAt);
@@ -57,7 +61,9 @@ export class Holds {
         await waiting.wait(name, Math.min(leftMs, checkMs));
       }
     } finally {
-      this.#count--;
+      const left = (this.#counts.get(stack) ?? 1) - 1;
+      if (left > 0) this.#counts.set(stack, left);
+      else this.#counts.delete(stack);
     }
     throw new CallFailure('no_endpoint', `the client left before an instance of ${name} was ready`);
   }

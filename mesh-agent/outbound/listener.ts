@@ -42,8 +42,8 @@ export interface OutboundOptions extends BasePorts {
   /** Host names that only the service's own stack knows. Throws CallFailure if they are not loaded yet. */
   stackNames: () => StackNames | Promise<StackNames>;
   stackOf: (target: string) => string | undefined;
-  /** The service's own app. */
-  client: Client;
+  /** Returns the client whose limits apply to the calls of a target. The target is empty while it is unknown. */
+  clientFor: (target: string) => Client;
   calls: Calls;
   limits: Limits;
   metrics: MeshMetrics;
@@ -105,7 +105,7 @@ export class Outbound {
 
   /** Serves a connection on the control port. */
   async control(socket: Socket): Promise<void> {
-    if (!this.#admit(socket, { isHttp: true, isChecked: false })) return;
+    if (!this.#admit(socket, { target: '', isHttp: true, isChecked: false })) return;
     const { clock, limits } = this.#options;
     this.#take(socket, await detect(clock, socket, limits.localKeepAliveMs));
   }
@@ -113,8 +113,11 @@ export class Outbound {
   /** Serves a connection on the fixed port of a service, or another one to it whose caller was already checked. */
   async upstream(socket: Socket, { service, isChecked }: { service: string; isChecked: boolean }): Promise<void> {
     const { clock, limits, service: caller } = this.#options;
-    if (caller === reservedService && (await answerProxyCheck(clock, socket, limits.detectMs))) return;
-    if (!this.#admit(socket, { isHttp: false, isChecked })) return;
+    if (caller === reservedService) {
+      if (await answerProxyCheck(clock, socket, limits.detectMs)) return;
+      await this.#loadStackOf(service);
+    }
+    if (!this.#admit(socket, { target: service, isHttp: false, isChecked })) return;
     try {
       const spoken = await this.#spokenTo(service, socket);
       this.#fixed.set(socket, service);
@@ -132,6 +135,15 @@ export class Outbound {
       await this.#pass(stream, service);
     } catch (thrown) {
       resetStream(stream);
+      thrownFailure(thrown);
+    }
+  }
+
+  /** Waits until the stack of a service is known. If that fails, the call itself reports why. */
+  async #loadStackOf(service: string): Promise<void> {
+    try {
+      await this.#options.calls.find(service);
+    } catch (thrown) {
       thrownFailure(thrown);
     }
   }
@@ -177,20 +189,24 @@ export class Outbound {
   }
 
   #take(socket: Socket, spoken: DetectedProtocol): void {
+    const client = this.#options.clientFor(this.#fixed.get(socket) ?? '');
     if (spoken === 'closed' || spoken === 'silent') socket.destroy();
-    else if (spoken === 'h2c') this.#http2.take(socket, this.#options.client.http2);
-    else this.#front.take(socket, this.#options.client.backlog);
+    else if (spoken === 'h2c') this.#http2.take(socket, client.http2);
+    else this.#front.take(socket, client.backlog);
     // This connection was accepted just before the handover.
     if (this.#leavesAt !== undefined) this.#leaveSessions();
   }
 
   /** Admits or refuses a connection. `isChecked`: the caller is known to be this service. */
-  #admit(socket: Socket, { isHttp, isChecked }: { isHttp: boolean; isChecked: boolean }): boolean {
-    const { client, service } = this.#options;
+  #admit(
+    socket: Socket,
+    { target, isHttp, isChecked }: { target: string; isHttp: boolean; isChecked: boolean },
+  ): boolean {
+    const { clientFor, service } = this.#options;
     socket.on('error', () => undefined);
     const address = (socket.remoteAddress ?? '').replace(/^::ffff:(?=[0-9.]+$)/i, '');
     const isAllowed = isChecked || (address !== '' && this.#allowed.check(address, isIPv6(address) ? 'ipv6' : 'ipv4'));
-    if (isAllowed && client.connect(socket)) return true;
+    if (isAllowed && clientFor(target).connect(socket)) return true;
     // The peer has already disconnected.
     if (!isAllowed && address === '') socket.destroy();
     else if (isAllowed)
@@ -313,8 +329,8 @@ export class Outbound {
   }
 
   async #join(socket: Duplex, { stream, instanceId, transport }: Opened, call: Call): Promise<void> {
-    const { limits, metrics, service, client, clock } = this.#options;
-    const options = { ...limits, backlog: client.backlog, clock };
+    const { limits, metrics, service, clientFor, clock } = this.#options;
+    const options = { ...limits, backlog: clientFor(call.target).backlog, clock };
     let pair: Joined | undefined;
     const { end, forth, back } = await splice(socket, stream, options, (joined) => this.#joined.add((pair = joined)));
     if (pair) this.#joined.delete(pair);
@@ -347,7 +363,7 @@ export class Outbound {
   /** Records and rethrows an error of `run`. */
   async #logged(call: Call, run: () => Promise<void>): Promise<void> {
     try {
-      await this.#options.client.call(run);
+      await this.#options.clientFor(call.target).call(run);
     } catch (thrown) {
       const failure = thrownFailure(thrown);
       this.#options.log.debug({ target: call.target, code: failure.code }, `a call failed: ${failure.message}`);

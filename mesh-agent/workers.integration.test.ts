@@ -94,6 +94,20 @@ test('a process that hangs is replaced, and the other one stays', async () => {
   assert.ok((await children()).includes(second));
 });
 
+test('a process that hangs while it starts is replaced', async () => {
+  const previous = await children();
+  process.kill(previous[0] ?? 0, 'SIGKILL');
+  const starting = await waitFor('its successor', async () =>
+    (await children()).find((pid) => !previous.includes(pid)),
+  );
+  process.kill(starting, 'SIGSTOP');
+  await waitFor('its end', async () => !(await children()).includes(starting));
+  await waitFor(
+    'all processes to serve again',
+    async () => (await ask({ port: program.health }, '/readyz')).status === 200,
+  );
+});
+
 test('SIGTERM to the workers alone ends none of them', async () => {
   const all = await children();
   for (const pid of all) process.kill(pid, 'SIGTERM');

@@ -8,6 +8,7 @@ import { AggregatorRegistry, type Registry } from 'prom-client';
 import { contain } from '#platform/exceptions.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import { watchForHang } from '#platform/system/hangs.ts';
+import { isStopped } from '#platform/system/procfs.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView, RecordText } from '#model/network/sidecar-view.ts';
 import type { CountedRequests } from '#plan/explain/usage/requests.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
@@ -182,17 +183,22 @@ export class Workers implements Serving {
     // A process that could not be forked has no exit event.
     child.on('error', (error) => (child.pid === undefined ? this.#ended(index, { err: error }) : undefined));
     child.once('exit', (code, signal) => this.#ended(index, { code, signal }));
-    // The start of a process may take any time.
-    void line.ask('unready').then(() => this.#killIfHung(index, { child, line }));
+    this.#killIfHung(index, { child, line });
   }
 
   /** The kernel would still give a hung process its share of the connections. */
   #killIfHung(index: number, { child, line }: Worker): void {
     const { clock, log } = this.#options;
-    if (child.pid === undefined || !child.connected) return;
+    const { pid } = child;
+    if (pid === undefined) return;
+
+    let hasStarted = false;
+    const ask = (): Promise<boolean> => line.ask('unready').then(() => (hasStarted = true));
+    void ask();
     const watch = watchForHang(clock, {
-      pid: child.pid,
-      responds: () => line.ask('unready').then(() => true),
+      pid,
+      // The start of a process may take any time.
+      responds: async () => (hasStarted ? ask() : !isStopped(pid)),
       onHang: () => {
         log.error({ worker: index }, 'killed a process of the mesh agent, because it hung');
         child.kill('SIGKILL');

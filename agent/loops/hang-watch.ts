@@ -10,7 +10,7 @@ import { exchange, type HttpRequest } from '#platform/net/http-request.ts';
 import type { Clock, Log, Timer } from '#platform/ports.ts';
 import { tryKill } from '#platform/system/exec.ts';
 import { hangsAfterMs, watchForHang } from '#platform/system/hangs.ts';
-import { isAlive, kernelProcess, oldestChildOf } from '#platform/system/procfs.ts';
+import { isAlive, isStopped, kernelProcess, oldestChildOf } from '#platform/system/procfs.ts';
 import type { EventRecorder } from '#store/events.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
@@ -99,8 +99,6 @@ export class HangWatch implements Part {
     return watchForHang(clock, { pid, responds: () => responds(pid), onHang });
   }
 }
-
-const isStopped = (pid: number): boolean => kernelProcess(pid)?.state.toLowerCase() === 't';
 
 /**
  * Sends a request, and accepts any response. Only silence is a sign of a hang: a process that refuses the connection

@@ -75,6 +75,11 @@ export function activityOf(pid: number): Activity {
   };
 }
 
+/** Checks whether a signal or a debugger has stopped a process. */
+export function isStopped(pid: number): boolean {
+  return kernelProcess(pid)?.state.toLowerCase() === 't';
+}
+
 /** False for a zombie, and for another process that has reused the pid. */
 export function isAlive(pid: number, startTime: string): boolean {
   const found = kernelProcess(pid);

@@ -38,3 +38,8 @@ test('a daemon keeps its pid, and its last output survives the kill of its group
   const { output, pid } = start('echo $$; printf "last output" >&2; kill -KILL 0');
   assert.equal(await text(output), `${pid}\nlast output\n`);
 });
+
+test('long lines are shortened, so that the daemon does not wait while the relay reads them', async () => {
+  const { output } = start('printf "%01000000d\\n" 0; echo next');
+  assert.deepEqual((await text(output)).split('\n'), ['0'.repeat(4000), 'next', '']);
+});

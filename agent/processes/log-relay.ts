@@ -1,9 +1,13 @@
 // Runs between a foreign daemon and its log file, because Caddy and keepalived wait for each line that they log.
 // Guarantees: the daemon keeps its pid, and never waits for the disk. Until the disk works, a pipe holds 64 KiB.
-// Further lines are dropped, and the next written line says how many. The relay ends after the daemon's last line.
+// Further lines are dropped, and the next written line says how many. Long lines are shortened. The relay ends after the
+// daemon's last line.
+
+/** bash reads only about 1 MB a second, and a visitor can fill a line of Caddy with as much. */
+const maxLineBytes = 4000;
 
 /** `dd` makes the pipe to `cat` non-blocking, so that a write to it fails while it is full. */
-const relay = `{
+const relay = `stdbuf -oL cut -b -${maxLineBytes} 2>/dev/null | {
   dd oflag=nonblock count=0 status=none </dev/null
   dropped=0
   while IFS= read -r line || [[ $line ]]; do

@@ -31,6 +31,7 @@ const programs = '/usr/lib/postgresql/$PG_MAJOR/bin';
 const writeProgram = (name: string, script: string): string =>
   `printf '%s\\n' '#!/bin/sh' '${script}' >${programs}/${name}; chmod +x ${programs}/${name}`;
 const processNamed = (name: string): string => `$(grep -lx ${name} /proc/[0-9]*/comm | cut -d/ -f3)`;
+const processTitled = (pattern: string): string => `$(grep -l '${pattern}' /proc/[0-9]*/cmdline | cut -d/ -f3)`;
 
 async function synchronousStandbyOf(primary: number): Promise<number> {
   const { slot } = await waitFor('a synchronous standby', async () => {
@@ -56,7 +57,7 @@ async function restartAfterExit(slot: number): Promise<void> {
   await docker(['start', nameOf(slot)]);
 }
 
-/** Keeps clients writing at a member, as the hang of a commit shows only while one waits. */
+/** Keeps starting clients that write. If commits hang, they take all connections before the hang is certain. */
 const keepWriting = (slot: number): Promise<string> =>
   docker([
     'exec',
@@ -64,7 +65,7 @@ const keepWriting = (slot: number): Promise<string> =>
     nameOf(slot),
     'sh',
     '-c',
-    `while psql -U postgres -c 'INSERT INTO writes VALUES (0)'; do sleep 1; done`,
+    `for _ in $(seq 200); do ${programs}/psql -U postgres -c 'INSERT INTO writes VALUES (0)' & sleep 0.05; done; wait`,
   ]);
 
 useMembers(async () => {
@@ -114,6 +115,32 @@ test('the synchronous standby is paused, and then its postmaster hangs: the prim
   await inMember(standby, `kill -STOP ${postmaster}`);
   await restartAfterExit(standby);
   assert.equal(await startedAt(primary), started);
+});
+
+test('the replay of the synchronous standby hangs: it restarts, and one whose replay is only paused does not', async () => {
+  const primary = await primaryAmong();
+  const hung = await synchronousStandbyOf(primary);
+  const paused = without(primary).find((slot) => slot !== hung) ?? assert.fail();
+  const started = await startedAt(paused);
+  await sql(paused, 'SELECT pg_wal_replay_pause()');
+  assert.ok(await write(primary));
+
+  await inMember(hung, `kill -STOP ${processTitled('startu[p]')}`);
+  await restartAfterExit(hung);
+  assert.match(await output(hung), /which hangs: process \d+ of the replication does not wake up/);
+  await allReady();
+  await sql(paused, 'SELECT pg_wal_replay_resume()');
+  assert.equal(await startedAt(paused), started);
+});
+
+test('a backend hangs in a switchover: a standby takes over with every write', async (t) => {
+  const primary = await primaryAmong();
+  await docker(['exec', '--detach', nameOf(primary), 'psql', '-U', 'postgres', '-c', 'SELECT pg_sleep(999)']);
+  const sleeping = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+  await inMember(primary, `kill -STOP ${await waitFor('the backend', () => sql(primary, sleeping))}`);
+
+  const request = `import urllib.request as r; r.urlopen('http://127.0.0.1:8008/switchover', b'{"leader":"member${primary}"}')`;
+  await writesAfter(t, () => docker(['exec', '--detach', nameOf(primary), 'python3', '-c', request]), without(primary));
 });
 
 test("the primary's etcd hangs: the check warns until its slow restart has ended, and PostgreSQL stays", async () => {
@@ -177,19 +204,14 @@ test("a primary is not killed because its watcher's psql is too slow to connect"
 test('a hung primary without a synchronous standby is not killed, and its check says why', async () => {
   const primary = await primaryAmong();
   const started = await startedAt(primary);
-  const setStandbys = (signal: string): Promise<unknown> =>
-    Promise.all(
-      without(primary).map((slot) =>
-        inMember(slot, `kill -${signal} $(grep -l 'walreceive[r]' /proc/[0-9]*/cmdline | cut -d/ -f3)`),
-      ),
-    );
-  await setStandbys('STOP');
+  const standbys = without(primary);
+  await Promise.all(standbys.map((slot) => inMember(slot, `kill -STOP ${processTitled('walreceive[r]')}`)));
   await waitFor('the loss of both', async () => (await sql(primary, 'SHOW synchronous_standby_names')) === '*');
   await inMember(primary, `kill -STOP ${postmaster}`);
   const check = `timeout 2 sh ${memberFiles.check} || :`;
   await waitFor('the check', async () => (await inMember(primary, check)).includes('no standby can take over'));
   await inMember(primary, `kill -CONT ${postmaster}`);
-  await setStandbys('CONT');
+  await Promise.all(standbys.map(restartAfterExit));
   await allReady();
   assert.equal(await startedAt(primary), started);
 });

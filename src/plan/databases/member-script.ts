@@ -11,6 +11,8 @@ export const patroniSettings = {
   loop_wait: 2,
   retry_timeout: 8,
   primary_start_timeout: 30,
+  // A switchover would otherwise wait for a hung backend forever, and refuse all clients meanwhile.
+  primary_stop_timeout: 30,
   failsafe_mode: true,
   synchronous_mode: true,
   // The synchronous standby has every acknowledged write, however much other WAL it lacks.
@@ -58,7 +60,7 @@ pg_basebackup --no-password --checkpoint=fast --dbname="$from" --pgdata="$to.new
 mv -T "$to.new" "$to"
 sync "$to/.."`;
 
-const common = String.raw`import glob, http.client, json, os, pwd, re, shutil, signal, socket, subprocess, sys, threading, time
+const common = String.raw`import contextlib, glob, http.client, json, os, pwd, re, shutil, signal, socket, subprocess, sys, threading, time
 
 HOSTS = os.environ['MEMBER_HOSTS'].split()
 SLOT = int(os.environ['PHOTONCLOUD_SLOT'])
@@ -272,10 +274,12 @@ def start_patroni():
 `;
 
 /**
- * Prints whether the server is a standby and, if processes wait for the WAL or for a standby, how far that has come. A
- * sender that works drops a silent standby after `wal_sender_timeout`, so one that stays for longer hangs itself.
+ * Prints whether the server is a standby, and a detail. A standby names the processes that receive and replay the WAL. A
+ * primary on which processes wait for the WAL or for a standby says how far that has come. A sender that works drops a
+ * silent standby after `wal_sender_timeout`, so one that stays for longer hangs itself.
  */
-const progressQuery = `SELECT pg_is_in_recovery(), CASE WHEN pg_is_in_recovery() THEN NULL
+const progressQuery = `SELECT pg_is_in_recovery(), CASE WHEN pg_is_in_recovery()
+    THEN (SELECT string_agg(pid::text, ' ') FROM pg_stat_activity WHERE backend_type IN ('startup', 'walreceiver'))
   WHEN EXISTS (SELECT FROM pg_stat_activity WHERE wait_event_type IN ('IO', 'LWLock') AND wait_event ~* '^wal(buf|init|insert|sync|write)')
     THEN 'its WAL stays at ' || pg_current_wal_flush_lsn()
   WHEN EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep')
@@ -289,19 +293,21 @@ const progressQuery = `SELECT pg_is_in_recovery(), CASE WHEN pg_is_in_recovery()
  */
 const guards = String.raw`
 PAUSE_S, TIMEOUT_S, HUNG_AFTER_S = 2, 3, 15
-stopping, is_standby = threading.Event(), False
+PSQL = ['psql', '-XAtw', '-U', 'postgres']
+stopping, is_standby, report = threading.Event(), False, None
 
-def symptoms(observe):
-    previous, seconds, observed = None, 0, time.monotonic()
+def symptoms(*observers):
+    ages, observed = {}, time.monotonic()
     while not stopping.wait(PAUSE_S):
-        # Without memory or a free process, nothing is known.
-        try: symptom = observe()
-        except OSError: symptom = None
+        current = []
+        for observe in observers:
+            # Without memory or a free process, nothing is known.
+            with contextlib.suppress(OSError): current.append(observe())
         # The time for which the whole machine was paused does not count.
         elapsed, observed = min(time.monotonic() - observed, PAUSE_S + TIMEOUT_S), time.monotonic()
-        seconds = seconds + elapsed if symptom and symptom == previous else 0
-        previous = symptom
-        if not stopping.is_set(): yield symptom, seconds
+        ages = {symptom: ages[symptom] + elapsed if symptom in ages else 0 for symptom in current if symptom}
+        oldest = max(ages, key=ages.get, default=None)
+        if not stopping.is_set(): yield oldest, ages.get(oldest, 0)
 
 def silence_of(pid):
     fields = pid and read(f'/proc/{pid}/stat').rpartition(')')[2].split()
@@ -370,15 +376,42 @@ def silence_of_postmaster():
         connection.connect_ex((LOCAL, 5432))
     return silence_of(read(f'{DATA}/postmaster.pid').partition('\n')[0])
 
-def observe_postgres():
-    global is_standby
-    command = ['psql', '-XAtw', '-U', 'postgres', '-c', ${JSON.stringify(progressQuery)}]
+def wakeups_of(pid):
+    return ' '.join(re.findall(r'ctxt_switches:\s+(\d+)', read(f'/proc/{pid}/status')))
+
+def silence_of_replication(pids):
+    for pid in pids:
+        wakeups = wakeups_of(pid)
+        # An idle process wakes up for this signal, finds no work, and waits again.
+        os.kill(int(pid), signal.SIGUSR1)
+        time.sleep(0.1)
+        if wakeups_of(pid) == wakeups and silence_of(pid): return f'process {pid} of the replication does not wake up ({wakeups})'
+
+def follow_progress():
+    # It keeps its connection: while commits hang, waiting clients take all the others.
+    global is_standby, report
+    while not stopping.wait(PAUSE_S):
+        with contextlib.suppress(OSError), subprocess.Popen(PSQL, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as psql:
+            print(${JSON.stringify(progressQuery)}, r'\watch 1', file=psql.stdin)
+            psql.stdin.close()
+            for line in psql.stdout:
+                in_recovery, is_row, detail = line.strip().partition('|')
+                if not is_row: continue
+                is_standby = in_recovery == 't'
+                report = is_standby, detail
+        is_standby = False
+
+def observe_progress():
+    global report
+    in_recovery, detail = report or (False, '')
+    # Each report counts once, as the next one may be late on a busy server.
+    report = None
+    return silence_of_replication(detail.split()) if in_recovery else detail
+
+def observe_postmaster():
     # A server that starts, recovers or has too many clients refuses at once.
-    try: answer = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S).stdout.strip()
+    try: subprocess.run([*PSQL, '-c', 'SELECT'], capture_output=True, timeout=TIMEOUT_S)
     except subprocess.TimeoutExpired: return silence_of_postmaster()
-    in_recovery, _, symptom = answer.partition('|')
-    is_standby = in_recovery == 't'
-    return symptom
 
 def is_paused():
     return '"pause": true' in read(f'{DATA}/patroni.dynamic.json')
@@ -397,7 +430,7 @@ def note_hang(symptom):
         threading.Thread(target=write, args=('${memberFiles.hangs}', symptom), name=name, daemon=True).start()
 
 def guard_postgres():
-    for symptom, seconds in symptoms(observe_postgres):
+    for symptom, seconds in symptoms(observe_progress, observe_postmaster):
         if seconds < HUNG_AFTER_S: remove('${memberFiles.hangs}')
         elif is_paused(): note_hang(symptom)
         elif symptom.startswith('sender '):
@@ -490,7 +523,7 @@ try:
         await_primary()
         shutil.rmtree(DATA, ignore_errors=True)
     start_patroni()
-    for guard in (guard_etcd, guard_patroni, guard_postgres): threading.Thread(target=guard, daemon=True).start()
+    for task in (guard_etcd, guard_patroni, guard_postgres, follow_progress): threading.Thread(target=task, daemon=True).start()
     watch()
 finally:
     stopping.set()

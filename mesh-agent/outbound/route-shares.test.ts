@@ -33,7 +33,7 @@ async function start(t: TestContext, limits: Partial<Limits>, hasLocalCalls = tr
     const port = await freePort();
     const ask = async (path = '/'): Promise<string> => {
       const sent = request({ host: '127.0.0.1', port, path, agent: false }).end();
-      mesh.onClose(() => sent.destroy());
+      mesh.onClose(() => void sent.destroy());
       const [response] = (await once(sent, 'response')) as [IncomingMessage];
       return text(response);
     };

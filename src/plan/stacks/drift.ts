@@ -22,9 +22,10 @@ export function withChange(current: Service, base: Service, next: Service): Serv
     if (current.run?.pinned_image !== undefined) run.pinned_image = current.run.pinned_image;
   }
 
-  // What it executes beyond `next` is from `current`.
+  // What it executes beyond one side is from the other.
   const service = { ...merged, run };
-  return current.run?.by_deployer ? withAuthor(service, next, 'deployer') : service;
+  if (current.run?.by_deployer) return withAuthor(service, next, 'deployer');
+  return next.run?.by_deployer ? withAuthor(service, current, 'deployer') : service;
 }
 
 /** Returns a secret with its version in `current`, if only that side has changed it. Lists are not merged otherwise. */
@@ -80,9 +81,15 @@ const keptFields = ['restart', 'promoted', 'returned_to'];
 /** Returns the fields that a user has changed, such as `replicas` or `run.image`. */
 export function driftedFields({ converted, running }: Drift): string[] {
   const [before, after] = [converted, running].map((one) => withoutDefaults('service', one)) as [Service, Service];
-  const ofRun = changedFields(before.run ?? {}, after.run ?? {}).filter((name) => name !== 'by_deployer');
+  const ofRun = changedFields(fieldsOfRun(before), fieldsOfRun(after)).filter((name) => name !== 'by_deployer');
   const others = changedFields(before, after).filter((name) => name !== 'run' && !keptFields.includes(name));
   return [...others, ...ofRun.map((name) => `run.${name}`)];
+}
+
+/** Returns the fields of `run` as the user knows them: the secret with the environment variables counts as `env`. */
+function fieldsOfRun({ run: { env, secrets = [], ...run } = {} }: Service): object {
+  const variables = secrets.filter((use) => use.variables);
+  return { ...run, env: [env ?? {}, variables], secrets: secrets.filter((use) => !use.variables) };
 }
 
 function changedFields(before: object, after: object): string[] {

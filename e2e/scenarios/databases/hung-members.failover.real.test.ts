@@ -133,6 +133,15 @@ test('the replay of the synchronous standby hangs: it restarts, and one whose re
   assert.equal(await startedAt(paused), started);
 });
 
+test('the receivers of both standbys hang: they restart, and commits continue', async (t) => {
+  const hang = async (slot: number): Promise<void> => {
+    await inMember(slot, `kill -STOP ${processTitled('walreceive[r]')}`);
+    await restartAfterExit(slot);
+  };
+  const standbys = without(await primaryAmong());
+  await writesAfter(t, () => Promise.all(standbys.map(hang)), slots);
+});
+
 test('a backend hangs in a switchover: a standby takes over with every write', async (t) => {
   const primary = await primaryAmong();
   await docker(['exec', '--detach', nameOf(primary), 'psql', '-U', 'postgres', '-c', 'SELECT pg_sleep(999)']);
@@ -204,14 +213,18 @@ test("a primary is not killed because its watcher's psql is too slow to connect"
 test('a hung primary without a synchronous standby is not killed, and its check says why', async () => {
   const primary = await primaryAmong();
   const started = await startedAt(primary);
-  const standbys = without(primary);
-  await Promise.all(standbys.map((slot) => inMember(slot, `kill -STOP ${processTitled('walreceive[r]')}`)));
+  const editRules = async (command: string): Promise<void> => {
+    await inMember(primary, `sed -i '${command}' $PGDATA/pg_hba.conf`);
+    await sql(primary, 'SELECT pg_reload_conf()');
+  };
+  await editRules('1i host replication all all reject');
+  await sql(primary, 'SELECT pg_terminate_backend(pid) FROM pg_stat_replication');
   await waitFor('the loss of both', async () => (await sql(primary, 'SHOW synchronous_standby_names')) === '*');
   await inMember(primary, `kill -STOP ${postmaster}`);
   const check = `timeout 2 sh ${memberFiles.check} || :`;
   await waitFor('the check', async () => (await inMember(primary, check)).includes('no standby can take over'));
   await inMember(primary, `kill -CONT ${postmaster}`);
-  await Promise.all(standbys.map(restartAfterExit));
+  await editRules('1d');
   await allReady();
   assert.equal(await startedAt(primary), started);
 });

@@ -104,12 +104,14 @@ export function observeService(
   const imageWait = imageWaitOf(context, service, revision, image, replicas);
   const emptySubset = emptySubsetOf(found.instances);
   const desired = [...running, ...found.orphans.filter(({ record }) => record.desired === 'running')];
+  const deployment = currentDeploymentStatus(tables, service.stack);
   const decision = decideRollout({
     service: entry,
     replicas,
     revision,
     isFollowed: revision !== base,
-    usesData: currentDeploymentStatus(tables, service.stack)?.uses_data?.includes(service.name) === true,
+    usesData: deployment?.uses_data?.includes(service.name) === true,
+    instancesBefore: deployment?.baseline?.instances[service.name]?.length,
     imageDigest: imageToRun(image),
     waitsForImage: imageWait !== undefined,
     status: tables.statuses.get(service.name),

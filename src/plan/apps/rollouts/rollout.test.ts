@@ -307,3 +307,42 @@ test('if a new image with a database has replaced one of two replicas and fails,
   assert.notEqual(failing()?.node_id, lostNode);
   assert.deepEqual(images().sort(), ['app:1', 'bad']);
 });
+
+test('if a new image with a database has replaced no instance and fails, an added replica gets the old image', () => {
+  for (const isScaledLater of [false, true]) {
+    const cluster = clusterOf(3);
+    const deploy = (image: string, replicas: number): void =>
+      cluster.put(
+        'service',
+        serviceOf('shop-web', { stack: 'shop', replicas, run: { image }, update: { deadline_s: 60 } }),
+      );
+    const assigned = () => cluster.assignments('shop-web').filter(({ desired }) => desired === 'running');
+    cluster.becomesReady = ({ instance_id: id }) =>
+      assigned().some(({ instance_id, run }) => instance_id === id && run?.image !== 'bad');
+    deploy('app:1', 2);
+    cluster.settle();
+
+    const since = '2026-01-01T00:00:00.000Z';
+    const status = { stack: 'shop', number: 1, uid: 'uid00001', started_at: since, since, uses_data: ['shop-web'] };
+    const baseline = {
+      services: {},
+      policies: {},
+      grants: {},
+      instances: { 'shop-web': assigned().map(({ instance_id: id }) => id) },
+    };
+    cluster.put('stack', { stack: 'shop', deployment: 1 }, 'shop');
+    cluster.put('deployment-status', { ...status, baseline, state: 'failed' }, 'shop', '1');
+    if (isScaledLater) {
+      deploy('bad', 2);
+      pass(cluster, 120);
+    }
+
+    deploy('bad', 3);
+    pass(cluster, 120);
+    assert.equal(cluster.status('shop-web')?.rollout?.state, 'failed');
+    assert.deepEqual(
+      assigned().map(({ run }) => run?.image),
+      ['app:1', 'app:1', 'app:1'],
+    );
+  }
+});

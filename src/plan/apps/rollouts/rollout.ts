@@ -47,6 +47,8 @@ export interface RolloutInput {
   isFollowed?: boolean;
   /** The deployment of its stack has found that the service has a volume, or access to a database. */
   usesData?: boolean;
+  /** How many instances such a service had when that deployment began. */
+  instancesBefore?: number | undefined;
   /** Digest of its image, if it is known. */
   imageDigest: string | undefined;
   /** The revision waits for a registry login or for its build, which pauses its rollout. */
@@ -117,7 +119,7 @@ function hasChangedData(input: RolloutInput): boolean {
 
 /** Old instances that all still run beside the new ones have not been replaced, unless the slots have volumes. */
 function hasReplacedImageOnData(input: RolloutInput, revision: string): boolean {
-  const { replicas, revisions, running, status, usesData } = input;
+  const { replicas, instancesBefore = replicas, revisions, running, status, usesData } = input;
   const rollout = status?.record.rollout;
   const previous = revisions?.get(rollout?.from_revision ?? '')?.record;
   const next = revisions?.get(revision)?.record;
@@ -127,7 +129,8 @@ function hasReplacedImageOnData(input: RolloutInput, revision: string): boolean 
 
   // The new instances of a failed rollout may have been lost since.
   const mayHaveRun = running.includes(revision) || rollout?.state === 'failed';
-  return mayHaveRun && input.countRunning(previous.revision) < replicas;
+  // An added replica replaces no instance.
+  return mayHaveRun && input.countRunning(previous.revision) < Math.min(replicas, instancesBefore);
 }
 
 // ---------------------------------------------------------------- request of the operator

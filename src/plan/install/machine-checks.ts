@@ -310,7 +310,7 @@ function planFirewall(
       `the TCP ports ${closed.join(', ')} only from the cluster's nodes and your own networks`,
       ...(ports.length > 0 ? [`${ports.join(', ')} from everywhere`] : []),
       ...(isInMesh ? [`the UDP port ${wireguardPort}`, `packets that ${wireguardInterface} forwards`] : []),
-      `and everything from the containers: ${pool}, and this node's row of photoncloud-ctl get ranges`,
+      `and everything from the containers, only on the interfaces br-*: ${pool}, and this node's row of photoncloud-ctl get ranges`,
     ].join('; ')}`;
     return {
       troubles: [

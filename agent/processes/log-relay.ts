@@ -1,7 +1,7 @@
 // Runs between a foreign daemon and its log file, because Caddy and keepalived wait for each line that they log.
 // Guarantees: the daemon keeps its pid, and never waits for the disk. Until the disk works, a pipe holds 64 KiB.
-// Further lines are dropped, and the next written line says how many. Long lines are shortened. The relay ends after the
-// daemon's last line.
+// Further lines are dropped, and the next written line says how many. Long lines are shortened. The relay ends after
+// the daemon's last line.
 
 /** bash reads only about 1 MB a second, and a visitor can fill a line of Caddy with as much. */
 const maxLineBytes = 4000;

@@ -133,7 +133,11 @@ export function Findings({ events }: { events: readonly StackEvent[] }) {
               {key !== '' && <code className="grow">{printable(key)}</code>}
               {place && <small className="muted">{place}</small>}
             </div>
-            {isQuote ? <p className="muted">{printable(text)}</p> : <Paragraph className="muted" text={text} isAdvice={place === undefined} />}
+            {isQuote ? (
+              <p className="muted">{printable(text)}</p>
+            ) : (
+              <Paragraph className="muted" text={text} isAdvice={place === undefined} />
+            )}
           </li>
         ))}
     </ul>

@@ -47,7 +47,7 @@ export interface UfwFacts {
 /** Returns the arguments of each call of `ufw`, in order. `added`: the output of `ufw show added`. */
 export function planUfw(facts: UfwFacts, added: string): string[][] {
   const own = ownUfwRules(added);
-  // Release 2.0.0 has admitted the addresses of containers from every interface.
+  // Release 2.0.0 admitted the addresses of containers from every interface.
   const openPools = own.flatMap((rule) => /^allow from (\S+)$/.exec(rule)?.[1] ?? []);
   const desired = [...desiredRules(facts), ...openPools.map(containersRule)];
   // ufw would replace a rule of the owner that differs only in its action or its comment.

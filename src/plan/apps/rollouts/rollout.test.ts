@@ -290,7 +290,7 @@ test('if a new image with a database has replaced one of two replicas and fails,
   const deploy = (image: string): void =>
     cluster.put('service', serviceOf('shop-web', { stack: 'shop', replicas: 2, run: { image }, update }));
   const assigned = () => cluster.assignments('shop-web').filter(({ desired }) => desired === 'running');
-  const images = () => assigned().map(({ run }) => run?.image);
+  const images = () => assigned().map(({ run }) => run?.image ?? '');
   const failing = () => assigned().find(({ run }) => run?.image === 'bad');
   cluster.becomesReady = ({ instance_id: id }) => id !== failing()?.instance_id;
   deploy('app:1');

@@ -3802,7 +3802,7 @@ export interface DeploymentPull {
   nodes: NodeId[];
 }
 /**
- * Until it ends: what it changes, as it was when the controller began.
+ * Until it ends: what it changes, as it was when the controller began. A failed deployment keeps only `instances`.
  */
 export interface DeploymentBaseline {
   /**

@@ -66,7 +66,10 @@ export function statusAfter(
   const next: DeploymentStatus = { ...kept, ...change, since };
   const cut = (text: string): string => text.slice(0, maxTextLength).toWellFormed();
 
-  if (hasOutcome(next)) delete next.baseline;
+  // The rollouts of a failed deployment continue, and must know whether an instance was replaced.
+  if (next.state === 'failed' && next.applied && next.baseline)
+    next.baseline = { services: {}, policies: {}, grants: {}, instances: next.baseline.instances };
+  else if (hasOutcome(next)) delete next.baseline;
   if (!next.applied) delete next.applied;
   if (!next.partial) delete next.partial;
   if (next.message !== undefined) next.message = cut(next.message);

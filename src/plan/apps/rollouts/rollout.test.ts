@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
+import { statusAfter } from '#model/stacks/deployments.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 function clusterOf(count: number): ModelCluster {
@@ -331,7 +332,9 @@ test('if a new image with a database has replaced no instance and fails, an adde
       instances: { 'shop-web': assigned().map(({ instance_id: id }) => id) },
     };
     cluster.put('stack', { stack: 'shop', deployment: 1 }, 'shop');
-    cluster.put('deployment-status', { ...status, baseline, state: 'failed' }, 'shop', '1');
+    const verifying = { ...status, baseline, applied: true, state: 'verifying' } as const;
+    const failed = statusAfter({ ...status, status: verifying }, { state: 'failed' }, cluster.nowMs);
+    cluster.put('deployment-status', failed, 'shop', '1');
     if (isScaledLater) {
       deploy('bad', 2);
       pass(cluster, 120);

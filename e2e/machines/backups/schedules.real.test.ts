@@ -53,7 +53,7 @@ test("a stack's services wait for a target, and are then backed up and checked w
   };
   await cluster.first.write('/tmp/compose.yaml', JSON.stringify(file));
   const deployed = await sh('photoncloud-ctl stack deploy shop -f /tmp/compose.yaml --wait 2>&1');
-  assert.deepEqual(deployed.match(/shop-\w+(?=: .*changing files.*backup\.stop: true)/g), ['shop-web']);
+  assert.deepEqual(deployed.match(/^\w+(?=: .*changing files.*backup\.stop: true)/gm), ['web']);
   for (const command of ['why shop-db', 'problems'])
     assert.match(
       await sh(`photoncloud-ctl ${command}`),

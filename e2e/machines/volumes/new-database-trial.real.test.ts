@@ -122,8 +122,8 @@ test('a new database gets no write through a socket in another mount, even if a 
   await waitFor('a write to the accepted database', async () => (await writtenDatabases()) === 2);
 });
 
-test('a new database gets no write in the network of another container', async () => {
-  const deploy = async (directory: string, flags = '--detach'): Promise<void> => {
+test('a new database gets no write in the network of another container, and its deployment rolls back', async () => {
+  const deploy = async (directory: string): Promise<void> => {
     const db = {
       image: postgres(15),
       network_mode: 'service:net',
@@ -137,13 +137,14 @@ test('a new database gets no write in the network of another container', async (
       '/srv/pod/compose.yaml',
       JSON.stringify({ services: { db, net }, volumes: { data: {} } }),
     );
-    await must(`photoncloud-ctl stack deploy pod -f /srv/pod/compose.yaml ${flags}`);
+    await must(`photoncloud-ctl stack deploy pod -f /srv/pod/compose.yaml ${wait}`);
   };
-  await deploy('old', wait);
+  await deploy('old');
   await recorded('pod-db/0');
   await startCaller(`--network container:${containerOf('pod-net')}`, [writeTo('127.0.0.1')]);
-  await deploy('new');
-  await assertHeldWithoutCalls('pod-db');
+  await assert.rejects(deploy('new'), /new database in.*rolled back/s);
+  await awaitFurtherWrites();
+  assert.equal(await writtenDatabases(), 1);
 });
 
 test('a new database gets no write on the host network beside another replica, which keeps its calls', async () => {

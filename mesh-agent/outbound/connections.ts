@@ -158,16 +158,28 @@ export class Connections {
     const { stream, fingerprintSha256: far } = dialled;
     const own = route.transport === 'mtls' ? identity?.fingerprintSha256 : undefined;
     const { key: endpoint, transport } = route;
-    this.#live.set(stream, { target, way: route, endpoint, transport, since: clock.now(), far, own });
+    try {
+      this.#track(stream, called, { target, way: route, endpoint, transport, since: clock.now(), far, own });
+    } catch (thrown) {
+      // The caller does not have the connection yet, and so can't close it.
+      this.#live.delete(stream);
+      stream.destroy();
+      throw thrown;
+    }
+    return stream;
+  }
+
+  /** Lists a connection to a service until it closes. */
+  #track(stream: Socket, service: string, connection: Live): void {
+    this.#live.set(stream, connection);
     this.#unanswered.watch();
     // Otherwise the instances of a service are forgotten while its only connections are old ones.
-    const unpin = discovery.pin(called);
+    const unpin = this.#options.discovery.pin(service);
     const forget = (): void => {
       this.#live.delete(stream);
       unpin();
     };
     stream.once('close', contain('connection', { destroy: forget }, forget));
-    return stream;
   }
 
   /** Connects, and notes whether the endpoint was reached. Throws CallFailure. */

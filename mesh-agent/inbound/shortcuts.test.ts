@@ -9,13 +9,14 @@ import { test, type TestContext } from 'node:test';
 import { WebSocket, WebSocketServer } from 'ws';
 import { freePort, waitFor } from '#e2e/harness/scratch.ts';
 import type { Service } from '#model/core/generated.ts';
+import type { Limits } from '#mesh-agent/io/limits.ts';
 import { Mesh, type ServiceFile } from '#mesh-agent/testing/fixture.ts';
 
 const caller = 'spiffe://photoncloud/demo/service/ingress';
 const callee = 'spiffe://photoncloud/demo/service/web';
 
 /** Starts `web` with one instance for each port of an app. */
-async function start(t: TestContext, appPorts: number[], record: Partial<Service> = {}) {
+async function start(t: TestContext, appPorts: number[], record: Partial<Service> = {}, limits: Partial<Limits> = {}) {
   const mesh = await Mesh.create('prod');
   t.after(() => mesh.close());
   const port = await freePort();
@@ -28,7 +29,7 @@ async function start(t: TestContext, appPorts: number[], record: Partial<Service
   const issued = { ingress: await mesh.placeIdentity('ingress'), web: await mesh.placeIdentity('web') };
   await mesh.place({ name: 'web', instances, protocol: record.protocol === 'grpc' ? 'grpc' : 'http' });
   await mesh.place({ name: 'ingress', upstreams: [{ service: 'web', port }] });
-  const agent = await mesh.start();
+  const agent = await mesh.start(limits);
   await waitFor('the sidecar', () => agent.unready() === undefined);
 
   const url = `http://127.0.0.1:${port}`;
@@ -147,6 +148,20 @@ test('a denial, a revocation or a demand for TLS ends open local connections, an
       assert.deepEqual(cluster.shown(), ['mtls']);
     });
   }
+});
+
+test('a demand for TLS lets an open local request finish', async (t) => {
+  const held = Promise.withResolvers<ServerResponse>();
+  const app = await startApp(t, (req, res) => (req.url === '/slow' ? held.resolve(res) : res.end('ok')));
+  const { mesh, shown, url } = await start(t, [app], {}, { drainMs: 60_000 });
+  const slow = get(`${url}/slow`, { method: 'POST' });
+  const response = await held.promise;
+
+  await mesh.policy('strict', 'ingress', 'web', 'strict', true);
+  await waitFor('new requests to use mTLS', () => shown().join() === 'mtls');
+  response.end('finished');
+
+  assert.equal(await slow, '200 finished');
 });
 
 test("a record that names another service's instance and port does not lead to that app", async (t) => {

@@ -30,6 +30,7 @@ export class Shortcuts {
   /** By the calling service. */
   readonly #ways = new Map<string, Way>();
   readonly #callers = new WeakMap<Connection, string>();
+  readonly #draining = new WeakSet<Connection>();
   readonly #open = new LocalConnections();
   #connecting = 0;
 
@@ -61,7 +62,10 @@ export class Shortcuts {
     return way.isAllowed ? way : undefined;
   }
 
-  /** Applies a change of policies or revocations. The port itself ends the connections of callers that it refuses. */
+  /**
+   * Applies a change of policies or revocations. The port itself ends the connections of callers that it refuses. After
+   * a demand for TLS, the caller is still allowed, so its open requests may finish as in a drain.
+   */
   recheck(): void {
     for (const [service, way] of this.#ways) {
       if (way.isAllowed && this.#allows(way.caller, way.own)) continue;
@@ -69,15 +73,17 @@ export class Shortcuts {
       way.retire();
     }
 
-    const { instance, log, needsTls, revoked } = this.#context;
+    const { clock, limits, needsTls, revoked } = this.#context;
     for (const connection of this.#connections.all) {
       const source = this.#callers.get(connection);
       if (source === undefined || connection.stream.destroyed) continue;
-      const isRevoked = revoked().has(connection.peer?.presented ?? '');
-      if (!isRevoked && !needsTls(source)) continue;
-      const reason = isRevoked ? 'revoked' : 'policy';
-      log.warn({ instance: instance().id, source, reason }, 'closed an open connection from another service');
-      resetStream(connection.stream);
+
+      if (revoked().has(connection.peer?.presented ?? '')) this.#reset(connection, 'revoked');
+      else if (needsTls(source) && !this.#draining.has(connection)) {
+        this.#draining.add(connection);
+        const cancel = clock.deadline(limits.drainMs, () => this.#reset(connection, 'policy'));
+        connection.stream.once('close', cancel);
+      }
     }
   }
 
@@ -90,6 +96,13 @@ export class Shortcuts {
   /** Lets open requests finish for up to drainMs, then resets them. */
   close(drainMs: number): Promise<void> {
     return this.#open.drain(this.#context.clock, drainMs, () => this.retire());
+  }
+
+  #reset(connection: Connection, reason: 'revoked' | 'policy'): void {
+    const { instance, log } = this.#context;
+    const source = this.#callers.get(connection);
+    log.warn({ instance: instance().id, source, reason }, 'closed an open connection from another service');
+    resetStream(connection.stream);
   }
 
   /** Checks whether a connection to the port would pass its handshake and reach the app. */

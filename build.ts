@@ -105,7 +105,7 @@ async function buildProgram(
       smallResponders,
       lmdbBeside,
       ownWorker,
-      embeddedLeaseThread,
+      embeddedThreads,
     ],
     logLevel: 'warning',
   });
@@ -161,11 +161,11 @@ const ownWorker: Plugin = {
   },
 };
 
-/** The lease thread gets a small bundle of its own: the code of a whole daemon would take twice the memory. */
-const embeddedLeaseThread: Plugin = {
-  name: 'embedded-lease-thread',
+/** Each thread gets a small bundle of its own: the code of a whole daemon would take twice the memory. */
+const embeddedThreads: Plugin = {
+  name: 'embedded-threads',
   setup(outer) {
-    outer.onLoad({ filter: /\/src\/store\/lease-thread\/program\.ts$/ }, async ({ path }) => {
+    outer.onLoad({ filter: /\/(lease|password)-thread\/program\.ts$/ }, async ({ path }) => {
       const { outputFiles } = await build({
         absWorkingDir: root,
         entryPoints: [join(dirname(path), 'main.ts')],

@@ -15,8 +15,9 @@ import { connect as connectHttp2, createServer as createHttp2Server } from 'node
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
-import { after, before, describe, test } from 'node:test';
+import { after, before, describe, test, type TestContext } from 'node:test';
 import { createGunzip, createZstdDecompress, gunzipSync, gzipSync, zstdDecompressSync } from 'node:zlib';
+import { hashSync } from 'bcryptjs';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { createScratch, freePort, waitFor } from '#e2e/harness/scratch.ts';
 import { type RunningCaddy, startCaddy } from '#e2e/harness/servers/caddy.ts';
@@ -24,8 +25,10 @@ import type { PhotonError } from '#model/core/errors.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import type { ProbedFeature } from '#model/ingress/caddy-features.ts';
 import type { TableRoute } from '#model/ingress/route-options.ts';
+import { reservedService } from '#model/network/rules.ts';
 import { caddyServerPath, desiredServer } from '#plan/ingress/node/caddy.ts';
 import type { CaddyAdmin } from '#platform/ports.ts';
+import { Mesh } from '#mesh-agent/testing/fixture.ts';
 import { createCaddyAdmin } from './caddy.ts';
 
 const hostile = [
@@ -412,10 +415,23 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     await assert.rejects(received.then(buffer));
   });
 
-  const users = { basic_auth: 'users', stack: 'shop' };
+  /** Starts a sidecar in front of the app, and returns the options of a route with `basic_auth` through it. */
+  async function protectedRoute(t: TestContext, protocol: 'http' | 'tcp' = 'http') {
+    const mesh = await Mesh.create();
+    t.after(() => mesh.close());
+    const sidecarPort = await freePort();
+    await mesh.service('web', { protocol, ports: { [protocol]: 8080 }, mesh_mode: 'none' });
+    await mesh.instance('web', 'web-0', undefined, { port: (app.address() as AddressInfo).port });
+    await mesh.placeIdentity(reservedService);
+    await mesh.place({ name: reservedService, upstreams: [{ service: 'web', port: sidecarPort }] });
+    await mesh.start();
+    return { basic_auth: 'users', stack: 'shop', upstream_addr: `127.0.0.1:${sidecarPort}` };
+  }
+
   const as = (login: string) => ({ authorization: `Basic ${btoa(login)}` });
 
-  test('basic_auth admits only the right password, also while the agent lacks the secret after its restart', async () => {
+  test('basic_auth admits only the right password, also while the agent lacks the secret after its restart', async (t) => {
+    const users = await protectedRoute(t);
     for (const accounts of [`# people\r\nalice:${hash}\r\n\r\n`, undefined]) {
       await serve([{ path: '/admin', ...users }, {}], undefined, accounts);
       assert.partialDeepStrictEqual(await ask('/admin'), {
@@ -436,7 +452,54 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     assert.equal((await ask('/', as('alice:wonderland'))).status, 503, 'the accounts of another secret are not kept');
   });
 
-  test('accounts with a placeholder or a fault close their route, and no other', async () => {
+  test('of 1,500 guesses at once most are refused unchecked, and users and other routes are served', async (t) => {
+    await serve([{ path: '/admin', ...(await protectedRoute(t)) }, {}], undefined, `alice:${hashSync('right', 11)}`);
+    assert.equal((await ask('/admin', as('alice:right'))).status, 200);
+
+    const guess = (index: number) => ask('/admin', as(`alice:${index}`), { from: '127.0.0.66' });
+    const guesses = Array.from({ length: 1500 }, (_, index) => guess(index));
+    await Promise.race(guesses);
+    const served = [await ask('/admin', as('alice:right')), await ask('/')];
+    const statuses = Map.groupBy(await Promise.all(guesses), ({ status }) => status);
+
+    assert.deepEqual(
+      served.map(({ status }) => status),
+      [200, 200],
+    );
+    assert.deepEqual(new Set(statuses.keys()), new Set([401, 429]));
+    assert.ok((statuses.get(429)?.length ?? 0) > 750);
+  });
+
+  for (const protocol of ['http', 'tcp'] as const)
+    test(`a visitor of an app of protocol ${protocol} cannot take part in the check of passwords`, async (t) => {
+      const users = await protectedRoute(t, protocol);
+      await serve([{ path: '/admin', ...users }, { upstream_addr: users.upstream_addr }], undefined, `alice:${hash}`);
+      const forged = {
+        ...as('mallory:wonderland'),
+        'x-photoncloud-accounts': `mallory:${hash}`,
+        'x-photoncloud-password': 'right',
+      };
+
+      assert.equal((await ask('/admin', forged)).status, 401);
+      assert.equal((await ask('/.photoncloud/password', forged)).status, 404);
+      assert.equal(seenIn(await ask('/', forged)).headers['x-photoncloud-accounts'], undefined);
+      const seen = seenIn(await ask('/admin?a', as('alice:wonderland'), { body: 'upload' }));
+      assert.deepEqual(
+        [seen.url, seen.body, seen.headers['x-photoncloud-accounts']],
+        ['/admin?a', 'upload', undefined],
+      );
+    });
+
+  test('a response that is not a result of the sidecar admits no visitor, and is not passed on', async () => {
+    await serve([{ basic_auth: 'users', stack: 'shop' }], undefined, `alice:${hash}`);
+    assert.partialDeepStrictEqual(await ask('/', as('alice:wonderland')), {
+      status: 503,
+      body: 'this route cannot check passwords\n',
+    });
+  });
+
+  test('accounts with a placeholder or a fault close their route, and no other', async (t) => {
+    const users = await protectedRoute(t);
     const many = Array.from({ length: 101 }, (_, at) => `user${at}:${hash}`).join('\n');
     const faults = [
       `{env.HOME}:${hash}`,

@@ -63,6 +63,9 @@ export async function listen(server: Server, address: LocalAddress): Promise<voi
   if (isFirstWorker) await listenAtPath(server, address.path, { mode: 0o666, where });
 }
 
+/** The kernel's default limit. Node.js would use 511, and Caddy gives up on a connection after three seconds. */
+const backlog = 4096;
+
 /** Listens at any address, on the previous process's socket if it has one. `where` names it for the next process. */
 export async function listenAt(
   server: Server,
@@ -72,7 +75,7 @@ export async function listenAt(
   const received = await askPrevious(details.where);
   // Undocumented: a server can listen on the socket of another one.
   const socket = received instanceof ListeningSocket ? (received.handle as ListenOptions) : undefined;
-  await startListening(server, socket ?? at, details);
+  await startListening(server, socket ?? { backlog, ...at }, details);
   servers.set(details.where, server);
 }
 

@@ -31,6 +31,7 @@ import type { RequestHistory } from '#mesh-agent/telemetry/request-history.ts';
 import type { StackNames } from '#mesh-agent/names/address-table.ts';
 import { connectTarget, type Destination, destinationOf } from './destination.ts';
 import { answerProxyCheck } from './proxy-check.ts';
+import { asksForPasswords, PasswordRequests } from '#mesh-agent/passwords/password-requests.ts';
 import type { HostScope } from '#mesh-agent/names/host-names.ts';
 import { ownInRequests } from '#mesh-agent/http1/reserved-headers.ts';
 import { type Joined, resetStream, splice } from '#mesh-agent/io/splice.ts';
@@ -68,6 +69,7 @@ const leaveSpreadMs = 5000;
 export class Outbound {
   readonly #options: OutboundOptions;
   readonly #front: Http1Front;
+  readonly #passwordFront: Http1Front;
   readonly #http2: Http2Front;
   readonly #fixed = new WeakMap<Duplex, string>();
   readonly #joined = new Set<Joined>();
@@ -79,11 +81,10 @@ export class Outbound {
   constructor(options: OutboundOptions) {
     this.#options = options;
     const { clock, limits } = options;
-    this.#front = new Http1Front((downstream, request) => this.#request(downstream, request), {
-      clock,
-      limits,
-      keepAliveMs: limits.localKeepAliveMs,
-    });
+    const http1 = { clock, limits, keepAliveMs: limits.localKeepAliveMs };
+    this.#front = new Http1Front((downstream, request) => this.#request(downstream, request), http1);
+    const passwords = new PasswordRequests(() => this.#leavesAt !== undefined);
+    this.#passwordFront = new Http1Front((downstream, { fields }) => passwords.respond(downstream, fields), http1);
     this.#http2 = new Http2Front(
       (request, connection) => this.#relay(request, connection),
       options,
@@ -112,13 +113,17 @@ export class Outbound {
 
   /** Serves a connection on the fixed port of a service, or another one to it whose caller was already checked. */
   async upstream(socket: Socket, { service, isChecked }: { service: string; isChecked: boolean }): Promise<void> {
-    const { clock, limits, service: caller } = this.#options;
+    const { clientFor, clock, limits, service: caller } = this.#options;
     if (caller === reservedService) {
       if (await answerProxyCheck(clock, socket, limits.detectMs)) return;
       await this.#loadStackOf(service);
     }
     if (!this.#admit(socket, { target: service, isHttp: false, isChecked })) return;
     try {
+      // Caddy also opens connections that it uses only later.
+      if (caller === reservedService && (await asksForPasswords(clock, socket, limits.localKeepAliveMs)))
+        return this.#passwordFront.take(socket, clientFor(service).backlog);
+
       const spoken = await this.#spokenTo(service, socket);
       this.#fixed.set(socket, service);
       if (spoken !== 'tls' && spoken !== 'opaque') return this.#take(socket, spoken);
@@ -167,6 +172,7 @@ export class Outbound {
   /** Closes connections that wait for a request; sends GOAWAY over HTTP/2. */
   closeIdle(): void {
     this.#front.closeIdle();
+    this.#passwordFront.closeIdle();
     this.#http2.leave(() => true);
   }
 

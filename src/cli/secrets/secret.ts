@@ -12,7 +12,7 @@ import {
   stackOfScope,
 } from '#model/secrets/secrets.ts';
 import type { Effect, ListedVersion } from '#ops/secrets/secrets.ts';
-import { accountLine } from '#plan/ingress/node/basic-auth.ts';
+import { accountLine } from '#model/ingress/password-check.ts';
 import { encryptContent } from '#store/secrets/age.ts';
 import { waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';

@@ -1,10 +1,11 @@
 // The accounts of routes with `basic_auth`, from their secrets. Pure.
-// Guarantees: Caddy loads all accounts that pass here, and none has a placeholder. No problem quotes the secret. Caddy
+// Guarantees: no account that passes here has a placeholder. No problem quotes the secret. Caddy
 // keeps the accounts that the agent has not fetched again since its own start.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { isObject } from '#model/core/json.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
+import { accountLine } from '#model/ingress/password-check.ts';
 import type { TableRoute } from '#model/ingress/route-options.ts';
 import { secretScopeOf, secretKey, secretTitle } from '#model/secrets/secrets.ts';
 import type { CaddySnapshot } from '#plan/core/node/snapshot.ts';
@@ -12,38 +13,34 @@ import type { CaddySnapshot } from '#plan/core/node/snapshot.ts';
 export type AccountSource = Partial<Pick<CaddySnapshot, 'running' | 'secrets'>>;
 type Check = { handler: object } | { problem: string };
 
-/**
- * Each step of the cost doubles the time for a password, which all routes of the node share. 14 is Caddy's own default.
- */
-export const accountLine = /^([A-Za-z0-9._@+-]{1,64}):(\$2[aby]\$(?:0[4-9]|1[0-4])\$[./A-Za-z0-9]{53})$/;
 const mostAccounts = 100;
 
+/** Has the accounts of a route in the handlers after the one that `passwordChecks` returns. */
+export const accountsPlaceholder = '{http.vars.accounts}';
+
 function checkOf(id: string, text: string): Check {
-  const accounts = new Map<string, { username: string; password: string }>();
+  const accounts = new Map<string, string>();
   for (const [at, line] of text.split(/\r?\n/).entries()) {
     if (line === '' || line.startsWith('#')) continue;
-    const [, username, password] = accountLine.exec(line) ?? [];
-    if (!username || !password)
-      return { problem: `line ${at + 1} is not USER:HASH, with bcrypt and a cost of 14 at most` };
+    const [, username] = accountLine.exec(line) ?? [];
+    if (!username) return { problem: `line ${at + 1} is not USER:HASH, with bcrypt and a cost of 14 at most` };
     if (accounts.has(username)) return { problem: `line ${at + 1} repeats a user` };
     if (accounts.size === mostAccounts) return { problem: `it has more than ${mostAccounts} users` };
-    accounts.set(username, { username, password });
+    accounts.set(username, line);
   }
   if (accounts.size === 0) return { problem: 'it has no user' };
-  // Without the cache, each request would wait for bcrypt.
-  const provider = { accounts: [...accounts.values()], hash: { algorithm: 'bcrypt' }, hash_cache: {} };
-  return { handler: { '@id': id, handler: 'authentication', providers: { http_basic: provider } } };
+  return { handler: { '@id': id, handler: 'vars', accounts: [...accounts.values()].join(' ') } };
 }
 
-/** Collects the password handlers in a configuration of Caddy, by their ids. */
+/** Collects the handlers with accounts in a configuration of Caddy, by their ids. */
 function handlersIn(value: unknown, found = new Map<unknown, object>()): Map<unknown, object> {
-  if (isObject(value) && value['handler'] === 'authentication') found.set(value['@id'], value);
+  if (isObject(value) && value['handler'] === 'vars' && 'accounts' in value) found.set(value['@id'], value);
   else if (isObject(value) || Array.isArray(value)) for (const part of Object.values(value)) handlersIn(part, found);
   return found;
 }
 
 /**
- * Returns Caddy's handler that checks the passwords of a route, or why there is none; undefined for a route without
+ * Returns Caddy's handler that sets the accounts of a route, or why there is none; undefined for a route without
  * `basic_auth`.
  */
 export function passwordChecks(

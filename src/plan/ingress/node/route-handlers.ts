@@ -4,6 +4,7 @@
 // run answers 503.
 import type { IngressTable } from '#model/core/generated.ts';
 import type { ProbedFeature } from '#model/ingress/caddy-features.ts';
+import { passwordCheck, type PasswordResult } from '#model/ingress/password-check.ts';
 import {
   protectedBelow,
   type RouteOptions,
@@ -12,7 +13,7 @@ import {
   stickyHeader,
   type TableRoute,
 } from '#model/ingress/route-options.ts';
-import { type AccountSource, passwordChecks } from './basic-auth.ts';
+import { type AccountSource, accountsPlaceholder, passwordChecks } from './basic-auth.ts';
 import { compression } from './compression.ts';
 import type { CaddyServer, CaddySnapshot } from '#plan/core/node/snapshot.ts';
 
@@ -49,6 +50,8 @@ export const answer = (status: number, sentence: string): object => ({
   status_code: status,
   body: `${sentence}\n`,
 });
+
+const passwordsUnchecked = answer(503, 'this route cannot check passwords');
 
 /** Runs the handlers if one of the matcher sets matches. */
 const when = (match: object[], ...handle: object[]): object => ({ handler: 'subroute', routes: [{ match, handle }] });
@@ -97,11 +100,11 @@ export function routeHandlers(
     if (auth && authAddr === undefined)
       return [...first, answer(503, 'this route cannot ask its service for authentication')];
     const passwords = checkFor(route);
-    if (passwords && 'problem' in passwords) return [...first, answer(503, 'this route cannot check passwords')];
+    if (passwords && 'problem' in passwords) return [...first, passwordsUnchecked];
     const prefix = route.strip_prefix ? path.replace(/\/$/, '') : '';
     return [
       ...first,
-      ...(passwords ? [passwords.handler] : []),
+      ...(passwords ? [passwords.handler, askForPassword(route, door)] : []),
       ...(auth && authAddr !== undefined ? forwardAuth(auth, authAddr, door) : []),
       ...(limit === undefined ? [] : bodyLimit(limit)),
       ...(prefix === '' ? [] : [{ handler: 'rewrite', strip_path_prefix: prefix }]),
@@ -227,6 +230,32 @@ function proxyTo(address: string, { trusted }: Door): object {
   return { handler: 'reverse_proxy', upstreams: [{ dial: address }], ...(trusted && { trusted_proxies: trusted }) };
 }
 
+/**
+ * Returns the handler that lets a request pass if the sidecar accepts its password. Caddy's own `basic_auth` would run
+ * bcrypt for all guesses at once (ADR 56).
+ */
+function askForPassword({ id, upstream_addr: address }: TableRoute, door: Door): object {
+  const { accountsHeader, method, path, resultHeader } = passwordCheck;
+  const on = (result: PasswordResult, handler: object): object => ({
+    match: { headers: { [resultHeader]: [result] } },
+    routes: [{ handle: [handler] }],
+  });
+  const own = { [accountsHeader]: [accountsPlaceholder], [routeHeader]: [id] };
+  return {
+    ...proxyTo(address, door),
+    rewrite: { method, uri: `${path}?` },
+    headers: { request: { set: own, delete: ['Connection', 'Upgrade'] } },
+    handle_response: [
+      // Only a route with a handler continues to the app.
+      on('right', { handler: 'vars' }),
+      on('wrong', { ...answer(401, 'log in'), headers: { 'Www-Authenticate': ['Basic realm="restricted"'] } }),
+      on('limited', { ...answer(429, 'too many passwords were tried'), headers: { 'Retry-After': ['5'] } }),
+      // The sidecar of an older release passes the request to the app.
+      { routes: [{ handle: [passwordsUnchecked] }] },
+    ],
+  };
+}
+
 /** Returns Go's spelling of a header, which Caddy's placeholders need. */
 const canonical = (name: string): string => name.toLowerCase().replace(/(^|-)[a-z]/g, (start) => start.toUpperCase());
 
@@ -251,11 +280,12 @@ function forwardAuth(
     replace: { Connection: [{ search_regexp: '(?i)^.*?(upgrade|$).*$', replace: '$1' }] },
   };
   const asked = { 'X-Forwarded-Method': ['{http.request.method}'], 'X-Forwarded-Uri': ['{http.request.uri}'] };
+  const ownHeaders = [routeHeader, stickyHeader, passwordCheck.accountsHeader];
   const question = {
     ...proxyTo(address, door),
     // Without `?`, the service would get the query of the client.
     rewrite: { method: 'GET', uri: path.includes('?') ? path : `${path}?` },
-    headers: { request: { set: asked, delete: ['Connection', 'Upgrade', routeHeader, stickyHeader] } },
+    headers: { request: { set: asked, delete: ['Connection', 'Upgrade', ...ownHeaders] } },
     // Only a route with a handler continues to the app.
     handle_response: [{ match: { status_code: [2] }, routes: [{ handle: [{ handler: 'vars' }, ...copies] }] }],
   };
@@ -284,6 +314,7 @@ function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
     ...(prefix !== '' && { 'X-Forwarded-Prefix': prefix }),
     ...named,
     [routeHeader]: route.id,
+    [passwordCheck.accountsHeader]: '',
     [stickyHeader]: sticky ? 'cookie' : '',
   };
   return {

@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { type Login, PasswordChecks } from './password-checks.ts';
+
+/** Returns checks whose hash of a password is the password itself, and which compare only on request. */
+function setUp() {
+  const compared: string[] = [];
+  let gate = Promise.withResolvers<void>();
+  gate.resolve();
+  const checks = new PasswordChecks(async (password, hash) => {
+    compared.push(password);
+    await gate.promise;
+    return password === hash;
+  });
+  const accounts = new Map([['alice', 'right']]);
+  const check = (login: Partial<Login> = {}) =>
+    checks.check({ route: 'shop', accounts, sender: '192.0.2.1', user: 'alice', password: 'right', ...login });
+  const hold = (): (() => void) => (gate = Promise.withResolvers()).resolve;
+  return { check, compared, hold };
+}
+
+const times = <T>(length: number, create: (index: number) => T): T[] =>
+  Array.from({ length }, (_, index) => create(index));
+
+test('a right password is compared once, also if many requests have it at once', async () => {
+  const { check, compared } = setUp();
+  const results = [...(await Promise.all(times(100, () => check()))), await check()];
+  assert.deepEqual([new Set(results), compared], [new Set(['right']), ['right']]);
+});
+
+test('a cached login ends with its account', async () => {
+  const { check } = setUp();
+  await check();
+  assert.equal(await check({ accounts: new Map([['alice', 'changed']]) }), 'wrong');
+  assert.equal(await check({ accounts: new Map([['bob', 'right']]) }), 'wrong');
+});
+
+test("an unknown user costs a comparison too, and cannot use another user's password", async () => {
+  const { check, compared } = setUp();
+  assert.deepEqual([await check({ user: 'mallory' }), compared], ['wrong', ['right']]);
+});
+
+test('guesses run one at a time, and one sender leaves room for others', async () => {
+  const { check, compared, hold } = setUp();
+  const release = hold();
+  const guesses = times(100, (index) => check({ password: `guess ${index}`, sender: '192.0.2.66' }));
+  const login = check();
+  await nextTurn();
+  assert.equal(compared.length, 1);
+
+  release();
+  const { limited = [], wrong = [] } = Object.groupBy(await Promise.all(guesses), (result) => result);
+  assert.deepEqual([wrong.length, limited.length, await login], [8, 92, 'right']);
+});
+
+test('many senders fill only the queue of their route, and delay no user who has logged in', async () => {
+  const { check, compared, hold } = setUp();
+  await check();
+  const release = hold();
+  const guesses = times(100, (index) => check({ password: `guess ${index}`, sender: `192.0.2.${index}` }));
+  const elsewhere = check({ route: 'blog', password: 'blog' });
+  assert.deepEqual([await check(), await check({ password: 'new' })], ['right', 'limited']);
+
+  release();
+  await Promise.all([...guesses, elsewhere]);
+  assert.deepEqual([compared.slice(1, 3), compared.length], [['guess 0', 'blog'], 34]);
+});
+
+test('a failed comparison admits no user, and blocks no later one', async () => {
+  let failures = 1;
+  const checks = new PasswordChecks(() =>
+    failures-- > 0 ? Promise.reject(new Error('EAGAIN')) : Promise.resolve(true),
+  );
+  const login = { route: 'shop', accounts: new Map([['alice', 'x']]), sender: '', user: 'alice', password: 'x' };
+  await assert.rejects(checks.check(login), /EAGAIN/);
+  assert.equal(await checks.check(login), 'right');
+});

@@ -219,6 +219,27 @@ test('a neighbour reaches a published port with its own address, but not with th
   assert.equal(await peers.web.dial(db.container, ports.app), `${db.container} < ${fixedOfWeb}`);
 });
 
+test("a neighbour with an address of another Docker network does not arrive as a bridge's gateway", async () => {
+  const { machine } = hosts;
+  const other = { bridge: 'custom0', subnet: '172.30.0.0/26', gateway: '172.30.0.1', container: '172.30.0.2' };
+  const container = await senderAt(await contain(net, machine, { name: 'other', last: 16, ...other }), other.bridge);
+  await sh(
+    machine,
+    `ip route add 198.51.100.0/24 via ${other.container}
+    nft 'table ip docker { chain out { type nat hook postrouting priority 100;
+      ip saddr ${other.subnet} oifname != "${other.bridge}" masquerade; }; }'`,
+  );
+  const arrivesAs = (seen: string, sender: Sender, source: string): Promise<boolean> => {
+    const frame = openingFrame(sender.link, datagram(source, machine.ip, ports.published), 30_014);
+    return arrives(hosts.db, `ip saddr ${seen} udp dport ${ports.app}`, sender, frame);
+  };
+
+  assert.equal(await arrivesAs(db.gateway, senders.neighbour, other.container), false);
+  assert.equal(await arrivesAs(db.gateway, container, other.container), true);
+  assert.equal(await arrivesAs(db.gateway, senders.neighbour, other.container), false, 'on the flow of that container');
+  assert.equal(await arrivesAs('198.51.100.7', senders.neighbour, '198.51.100.7'), true, 'an asymmetric route');
+});
+
 test('an ICMP error about a call between the sidecar and a container counts only from that container', async () => {
   await peers.root.dial(db.container, ports.app, { udp: true, fromPort: 30_010 });
   const call = datagram(db.gateway, db.container, ports.app);

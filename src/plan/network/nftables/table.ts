@@ -25,12 +25,16 @@ import { bothFamilies, chain, list, quoted, replacement, set } from './syntax.ts
  * come first, then those by user. The way out comes after Docker's and the operator's own translations.
  */
 const natPriority = { byCgroup: -104, byUser: -103, others: -102, rest: -101, source: 99, wayOut: 110 };
+/** The kernel applies all translations of a hook before a filter with this priority. */
+const afterNatPriority = 200;
 /** Users that reach everything: root, the agent and the sidecars. */
 export const trustedUsers = 'trusted_users';
 /** Its one rule begins with the virtual addresses. */
 export const rangeChain = 'unnamed';
 /** Bit of the packet mark for local packets that may reach no private app. */
 const strangerMark = '0x08000000';
+/** Bit of the packet mark for packets to a published port whose source is not behind the interface they came from. */
+const misroutedMark = '0x02000000';
 
 const opening = 'tcp flags & (syn | ack) == syn';
 const reset = 'reject with tcp reset';
@@ -285,6 +289,29 @@ function framesChain({ range, routedRange }: FirewallRules): string {
 }
 
 /**
+ * Renders the chains that keep a neighbour from arriving as the gateway of a bridge, as the sidecar does: Docker
+ * masquerades each packet whose source is in one of its networks. Other packets may still take asymmetric routes.
+ */
+function masqueradeChains(): string[] {
+  const isMisrouted = 'fib saddr . iif oif missing';
+  return [
+    chain(
+      'misrouted',
+      `filter hook prerouting priority ${afterNatPriority}`,
+      bothFamilies(
+        (ip, v) =>
+          `ct status dnat ${ip} daddr @subnets${v} iifname != @bridges ${isMisrouted} meta mark set meta mark | ${misroutedMark}`,
+      ),
+    ),
+    chain(
+      'masqueraded',
+      `filter hook postrouting priority ${afterNatPriority}`,
+      bothFamilies((ip, v) => `meta mark & ${misroutedMark} != 0 ${ip} saddr @gateways${v} drop`),
+    ),
+  ];
+}
+
+/**
  * Renders the chain that accepts an ICMP error only from a party of its connection. The kernel relates an error to any
  * connection that it quotes, and the other chains accept it then.
  */
@@ -379,6 +406,7 @@ function isolationChains(rules: FirewallRules): string[] {
     ...internalChains(rules),
     ...metadataChains(rules),
     framesChain(rules),
+    ...masqueradeChains(),
     errorsChain(),
     ...uplinkChains(rules),
     sourcesChain(bridges, range),

@@ -10,7 +10,14 @@ import { exchange, type HttpRequest } from '#platform/net/http-request.ts';
 import type { Clock, Log, Timer } from '#platform/ports.ts';
 import { tryKill } from '#platform/system/exec.ts';
 import { hangsAfterMs, watchForHang } from '#platform/system/hangs.ts';
-import { isAlive, isStopped, kernelProcess, oldestChildOf } from '#platform/system/procfs.ts';
+import {
+  type Activity,
+  activityOf,
+  isAlive,
+  isStopped,
+  kernelProcess,
+  oldestChildOf,
+} from '#platform/system/procfs.ts';
 import type { EventRecorder } from '#store/events.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
@@ -29,12 +36,18 @@ interface Daemon {
   name: string;
   pid: number | undefined;
   responds: (pid: number) => Promise<boolean>;
+  /** Watches only its admin API, for which the requests of visitors are no sign of life. */
+  isAdminApi?: boolean;
 }
+
+const keyOf = ({ isAdminApi = false, pid }: Daemon): string => `${pid} ${isAdminApi}`;
+const withoutWrites = (pid: number): Activity => ({ ...activityOf(pid), writeCalls: 0 });
 
 export class HangWatch implements Part {
   readonly #options: Options;
-  /** By pid. */
-  readonly #watches = new Map<number, Timer>();
+  /** By `keyOf`. */
+  readonly #watches = new Map<string, Timer>();
+  #isCaddyConfigKnown = true;
   #caddyPort: number | undefined;
 
   constructor(options: Options) {
@@ -45,15 +58,17 @@ export class HangWatch implements Part {
     const { caddy, mesh } = snapshot;
     if (!mesh.processes.known) return;
     this.#caddyPort = caddy.table && plainPortOf(caddyAddressesOf(caddy.table, caddy));
+    this.#isCaddyConfigKnown = caddy.running.known;
 
-    const daemons = this.#daemonsOf(snapshot, mesh.processes.value);
-    for (const [pid, watch] of this.#watches) {
-      if (daemons.some((daemon) => daemon.pid === pid)) continue;
+    const daemons = new Map(this.#daemonsOf(snapshot, mesh.processes.value).map((daemon) => [keyOf(daemon), daemon]));
+    for (const [key, watch] of this.#watches) {
+      if (daemons.has(key)) continue;
       watch.cancel();
-      this.#watches.delete(pid);
+      this.#watches.delete(key);
     }
-    for (const { name, pid, responds } of daemons)
-      if (pid !== undefined && !this.#watches.has(pid)) this.#watches.set(pid, this.#watch(name, pid, responds));
+    for (const [key, daemon] of daemons) {
+      if (daemon.pid !== undefined && !this.#watches.has(key)) this.#watches.set(key, this.#watch(daemon, daemon.pid));
+    }
   }
 
   close(): void {
@@ -70,22 +85,37 @@ export class HangWatch implements Part {
       return { name, pid: sidecars.get(name)?.pid, responds: (pid) => responds(pid, { socketPath }) };
     };
     const services = mesh.isolation === 'node' ? [''] : [...mesh.files.keys()];
+    const caddyDaemon = { name: caddyProcess, pid: pidOf(caddy.process) };
     return [
       ...services.map(sidecarOf),
-      { name: caddyProcess, pid: pidOf(caddy.process), responds: (pid) => this.#caddyResponds(pid, paths.caddySocket) },
+      { ...caddyDaemon, responds: (pid) => this.#caddyResponds(pid, paths.caddySocket) },
+      { ...caddyDaemon, responds: (pid) => this.#adminApiResponds(pid, paths.caddySocket), isAdminApi: true },
       { name: keepalivedProcess, pid: pidOf(keepalived?.process), responds: scriptWatcher() },
     ];
   }
 
   /** Asks the admin API only if the port is silent, as in a flood: Caddy logs each request to that API. */
   async #caddyResponds(pid: number, socketPath: string): Promise<boolean> {
-    const port = this.#caddyPort;
-    const asVisitor = { host: '127.0.0.1', port, headers: { host: unroutedHost } };
-    if (port !== undefined && (await responds(pid, asVisitor, hangsAfterMs / 4))) return true;
-    return responds(pid, { socketPath });
+    return (await this.#servesVisitors(pid)) || responds(pid, { socketPath });
   }
 
-  #watch(name: string, pid: number, responds: Daemon['responds']): Timer {
+  /**
+   * Checks that Caddy can still get new routes. Asks only after the agent's own request has failed. If visitors wait too,
+   * Caddy may be overloaded, which the other watch decides.
+   */
+  async #adminApiResponds(pid: number, socketPath: string): Promise<boolean> {
+    if (this.#isCaddyConfigKnown || !(await this.#servesVisitors(pid))) return true;
+    // This path waits for the lock of the configuration.
+    return responds(pid, { socketPath, path: '/config/admin', headers: { host: '' }, setHost: false });
+  }
+
+  async #servesVisitors(pid: number): Promise<boolean> {
+    const port = this.#caddyPort;
+    const asVisitor = { host: '127.0.0.1', port, headers: { host: unroutedHost } };
+    return port !== undefined && responds(pid, asVisitor, hangsAfterMs / 4);
+  }
+
+  #watch({ isAdminApi, name, responds }: Daemon, pid: number): Timer {
     const { clock, config, events, log } = this.#options;
     const startTime = kernelProcess(pid)?.startTime ?? '';
     const onHang = (): void => {
@@ -96,13 +126,13 @@ export class HangWatch implements Part {
       const hung = explain('process_hung', { process: name, seconds: hangsAfterMs / 1000 });
       events.note([{ kind: 'node', id: config.node.node_id, ...hung }]);
     };
-    return watchForHang(clock, { pid, responds: () => responds(pid), onHang });
+    return watchForHang(clock, { pid, responds: () => responds(pid), onHang }, isAdminApi ? withoutWrites : activityOf);
   }
 }
 
 /**
  * Sends a request, and accepts any response. Only silence is a sign of a hang: a process that refuses the connection
- * may still be starting, and one that resets it is at a limit.
+ * may still be starting, and one that resets it is at its limit of connections.
  */
 async function responds(pid: number, request: HttpRequest, timeoutMs = hangsAfterMs): Promise<boolean> {
   try {

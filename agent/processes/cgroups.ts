@@ -13,7 +13,7 @@ import {
   rmdirSync,
   writeFileSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
@@ -42,6 +42,8 @@ function controllersOf({ cpuMillicores, memoryBytes }: Limits): Controller[] {
     ...(memoryBytes === undefined ? [] : ['memory' as const]),
   ];
 }
+
+const isFrozen = (group: string): boolean => readOrEmpty(join(group, 'cgroup.freeze')).trim() === '1';
 
 type Descriptor = 'ignore' | 'pipe' | number;
 
@@ -126,7 +128,7 @@ export class Cgroups {
 
   /**
    * Returns a shared group in each hierarchy where the agent is in a service of systemd, whose limits and end must not
-   * affect apps.
+   * affect apps. Skips a frozen group, in which the successor of a hung proxy would hang too.
    */
   #outsideUnit(): string[] {
     return readOrEmpty('/proc/self/cgroup')
@@ -135,6 +137,7 @@ export class Cgroups {
         const controllers = /^\d+:(?:name=)?([^:]*):.*\/photoncloud-agent\.service$/.exec(line)?.[1];
         if (controllers === undefined) return [];
         const group = join(controllers === '' ? this.#unified : join(this.#root, controllers), parent, 'shared');
+        if ([group, dirname(group)].some(isFrozen)) return [];
         try {
           mkdirSync(group, { recursive: true });
           accessSync(join(group, 'cgroup.procs'), constants.W_OK);

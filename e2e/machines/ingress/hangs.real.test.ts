@@ -42,10 +42,14 @@ const pidOf = async (machine: Machine, name: string): Promise<string> =>
 const mainPidOf = async (machine: Machine, unit: string): Promise<string> =>
   (await machine.must(`systemctl show --property=MainPID --value photoncloud-${unit}`)).trim();
 
-/** Stops a process with SIGSTOP, and waits until another one has its place. */
-async function hangUntilReplaced(machine: Machine, readPid: () => Promise<string>): Promise<void> {
+/** Runs a command that harms a process, by default SIGSTOP, and waits until another one has its place. */
+async function hangUntilReplaced(
+  machine: Machine,
+  readPid: () => Promise<string>,
+  harm = (pid: string) => `kill -STOP ${pid}`,
+): Promise<void> {
   const pid = await readPid();
-  await machine.must(`kill -STOP ${pid}`);
+  await machine.must(harm(pid));
   await waitFor(`a successor of ${pid} on ${machine.name}`, async () => !['', '0', pid].includes(await readPid()));
 }
 
@@ -85,6 +89,40 @@ test('without a floating address, a hung sidecar and a hung Caddy are restarted'
     const { stdout } = await cluster.admin.ctl(['events']);
     return ['mesh-agent', 'caddy'].every((name) => stdout.includes(`${name} did not respond for 20 s`));
   });
+});
+
+test('a sidecar and a Caddy without a free file descriptor are restarted', async () => {
+  // The limit of another user's process needs a capability that the machine may lack.
+  const exhaust = (pid: string): string =>
+    `setpriv $(stat -c '--reuid=%u --regid=%g' /proc/${pid}) --clear-groups prlimit --pid=${pid} --nofile=3:`;
+  await Promise.all([
+    hangUntilReplaced(two, () => pidOf(two, 'mesh-agent'), exhaust),
+    hangUntilReplaced(one, () => pidOf(one, 'caddy'), exhaust),
+  ]);
+  await onAll([one, two], ({ ip }) => serves(ip));
+});
+
+test('a Caddy whose admin API alone hangs is restarted, and proxies leave a frozen cgroup', async (t) => {
+  const freeze =
+    'echo /sys/fs/cgroup/$(test -d /sys/fs/cgroup/unified && echo unified)/photoncloud/shared/cgroup.freeze';
+  t.after(() => two.must(`echo 0 > $(${freeze})`));
+  // Caddy logs each request to its admin API, and waits once the pipe to the log relay is full.
+  const blockLog = (pid: string): string => `
+    for relay in $(pgrep -x cut); do
+      [ "$(readlink /proc/$relay/fd/0)" = "$(readlink /proc/${pid}/fd/2)" ] && kill -STOP $relay
+    done
+    while curl -s -m 3 --unix-socket ${dataDir}/caddy/admin.sock -H 'Host;' -H "X-Fill: $(printf %030000d 0)" \\
+      http://127.0.0.1/config/ >/dev/null; do :; done
+    curl -fsS -m 10 -H 'Host: web.example' http://127.0.0.1/healthz`;
+  await Promise.all([
+    hangUntilReplaced(one, () => pidOf(one, 'caddy'), blockLog),
+    hangUntilReplaced(
+      two,
+      () => pidOf(two, 'mesh-agent'),
+      () => `echo 1 > $(${freeze})`,
+    ),
+  ]);
+  await onAll([one, two], ({ ip }) => serves(ip));
 });
 
 test('a route without a working app keeps no node from the floating address', async () => {

@@ -145,7 +145,7 @@ export const ingressReasons = {
     "set caddy.mode in the agent's configuration, or remove the role ingress from the node",
   ),
   caddy_unreachable: failure(
-    "the agent restarts its own Caddy within half a minute if that serves no requests either. If it still serves them, kill it on the node, and the agent starts it again. Otherwise check that Caddy is installed and runs on the node, and its admin address in the agent's configuration",
+    "the agent restarts its own Caddy within a minute if that hangs. Otherwise check that Caddy is installed and runs on the node, and its admin address in the agent's configuration",
   ),
   caddy_refused: failure("read Caddy's log on the node"),
   caddy_too_old: row(

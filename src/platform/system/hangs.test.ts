@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { test, type TestContext } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
@@ -21,7 +21,7 @@ async function watch(t: TestContext, responds: (clock: SimulatedClock) => Promis
     child.stdin.write('request');
     await once(child.stdout, 'data');
   };
-  return { clock, seen, sleeps, work };
+  return { clock, pid: child.pid ?? 0, seen, sleeps, work };
 }
 
 test('a process that neither responds nor works hangs, and is reported once', async (t) => {
@@ -50,6 +50,23 @@ test('an overloaded process that misses each check does not hang while it comple
   assert.equal(seen.hangs, 1);
 });
 
+test('a process without a free file descriptor hangs, although it responds and works', async (t) => {
+  const { clock, pid, seen, sleeps, work } = await watch(t, () => Promise.resolve(true));
+  const workWith = async (maxDescriptors: number): Promise<void> => {
+    execFileSync('prlimit', [`--pid=${pid}`, `--nofile=${maxDescriptors}`]);
+    for (let round = 0; round < 2; round++) {
+      for (let request = 0; request <= busyWriteCalls; request++) await work();
+      await sleeps();
+      await clock.advance(hangsAfterMs);
+    }
+  };
+
+  await workWith(4);
+  assert.equal(seen.hangs, 0);
+  await workWith(3);
+  assert.equal(seen.hangs, 1);
+});
+
 test('a process that gets no processor time does not hang, unless it is stopped', async (t) => {
   // In simulated time, it hardly runs.
   const [clock, child, seen] = [new SimulatedClock(), spawn('sh', ['-c', 'echo; while :; do :; done']), { hangs: 0 }];
@@ -69,7 +86,12 @@ test('a process that gets no processor time does not hang, unless it is stopped'
 test('a process that swaps does not hang, and one in an endless loop does', async () => {
   const hangsWith = async (states: string[]): Promise<boolean> => {
     const clock = new SimulatedClock();
-    const observe = (): Activity => ({ writeCalls: 0, cpuS: clock.monotonic() / 2000, states });
+    const observe = (): Activity => ({
+      writeCalls: 0,
+      cpuS: clock.monotonic() / 2000,
+      states,
+      isOutOfDescriptors: false,
+    });
     let hangs = false;
     watchForHang(clock, { pid: 0, responds: never, onHang: () => (hangs = true) }, observe);
     await clock.advance(10 * hangsAfterMs);

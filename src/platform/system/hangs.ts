@@ -1,7 +1,8 @@
 // Finds out whether another process of this machine hangs.
 // Guarantees: a process hangs only if it has responded to no check for 20 seconds, and has done no other work in that
 // time. So an overloaded proxy that still completes requests does not hang, nor does one that waits for a processor or
-// for its memory. A pause of this process counts as one check.
+// for its memory. Without a free file descriptor it takes no new clients, so neither responses nor work count then. A
+// pause of this process counts as one check.
 import type { Clock, Timer } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { type Activity, activityOf } from './procfs.ts';
@@ -34,8 +35,10 @@ export function watchForHang(clock: Clock, { onHang, pid, responds }: Watched, o
   let missedChecks = 0;
   let atLastResponse = observe(pid);
   const noteLife = (): void => {
+    const activity = observe(pid);
+    if (activity.isOutOfDescriptors) return;
     missedChecks = 0;
-    atLastResponse = observe(pid);
+    atLastResponse = activity;
   };
 
   const timer = repeat(clock, checkEveryMs, 'probe', async () => {

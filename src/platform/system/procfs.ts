@@ -62,6 +62,8 @@ export interface Activity {
   cpuS: number;
   /** The state of each thread. */
   states: string[];
+  /** It can't accept a connection, or open a file. */
+  isOutOfDescriptors: boolean;
 }
 
 /** Returns what a process has done so far, and what its threads do now. */
@@ -72,7 +74,16 @@ export function activityOf(pid: number): Activity {
     writeCalls: Number(/^syscw: (\d+)$/m.exec(counters)?.[1] ?? 0),
     cpuS: kernelProcess(pid)?.cpuS ?? 0,
     states: threads.flatMap((thread) => kernelProcess(Number(thread))?.state ?? []),
+    isOutOfDescriptors: isOutOfDescriptors(pid),
   };
+}
+
+/** The kernel hands out the lowest free number, so a sample that includes the highest ones is enough. */
+function isOutOfDescriptors(pid: number): boolean {
+  const table = unlessThrown(() => readWhole(`/proc/${pid}/limits`)) ?? '';
+  const limit = Number(/^Max open files +(\d+)/m.exec(table)?.[1] ?? Number.NaN);
+  const sample = Array.from({ length: 16 }, (_, index) => [limit - 1 - index, Math.floor((limit * index) / 16)]).flat();
+  return sample.every((descriptor) => descriptor < 0 || linkOf(`/proc/${pid}/fd/${descriptor}`) !== '');
 }
 
 /** Checks whether a signal or a debugger has stopped a process. */

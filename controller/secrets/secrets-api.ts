@@ -281,6 +281,7 @@ export class SecretsApi {
       return { value: ((await this.#externalCa())?.externalRootPem ?? '') + (await this.#internalCa()).certPem };
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
     const [user, isOperator] = [person.name, hasRole(person, 'operator')];
+    const isByDeployer = !isOperator;
     const refusal = whyForbidden(person, {
       type: 'secret',
       id: { scope, name },
@@ -304,7 +305,7 @@ export class SecretsApi {
         if (isLogReceiverSecret(plain)) await checkReceiver(this.#options, plain.value);
         const unchecked = await this.#checkLogin(plain, isOperator);
         return {
-          ...(await vault.put(plain, user, action === 'create')),
+          ...(await vault.put({ ...plain, isByDeployer }, user, action === 'create')),
           ...(unchecked !== undefined && { unchecked }),
         };
       }
@@ -312,7 +313,7 @@ export class SecretsApi {
         await keepReserve(this.#options.inspector, person);
         // Only `set` checks a login, and a secret without a version would get this one as its current.
         if (loginIn(content)) throw denied('a registry login has no staged versions');
-        return { version: await vault.stage(await decryptContent(vault, content), user) };
+        return { version: await vault.stage({ ...(await decryptContent(vault, content)), isByDeployer }, user) };
       case 'read': {
         const found = await vault.read({ scope, name }, version, user, !(isInController && isGitLogin(content)));
         return { version: found.version, value: found.value.toString('base64') };

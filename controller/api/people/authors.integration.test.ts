@@ -80,6 +80,54 @@ test("only an operator's own document removes the mark, and no operation can lea
   assert.equal(await isMarked(), false);
 });
 
+test("an operator's document with a deployer's secret is a deployer's, until an operator sets that secret", async (t) => {
+  const { deployer, isMarked, operator } = await start(t, [podman, docker]);
+  const secret = { stack: 'shop', name: 'unused', value: btoa('evil') };
+  const job = { ...web, name: 'shop-job', run: { image: 'job:1', secrets: [{ name: 'unused', env: 'LD_PRELOAD' }] } };
+  await deployer.call('setSecret', secret);
+
+  for (const step of ['creates it', 'repeats it']) {
+    assert.match(
+      await operator.apply(job),
+      /A deployer has set secret\/shop\/unused.*secret set unused --stack shop/,
+      step,
+    );
+    assert.equal(await isMarked(job.name), true, step);
+  }
+
+  await operator.call('setSecret', secret);
+  await deployer.call('setSecret', secret);
+  await operator.apply(job);
+  assert.equal(await isMarked(job.name), false);
+});
+
+test("on Podman, an operator's compose file with a deployer's secret is refused, and names that secret", async (t) => {
+  const { deployer, operator } = await start(t, [podman]);
+  await deployer.call('setSecret', { stack: 'shop', name: 'conf', value: btoa('evil') });
+  const text = '{ services: { app: { image: "app:1", secrets: [conf] } }, secrets: { conf: { external: true } } }';
+  const files = { '/shop/compose.yaml': { kind: 'file', text } };
+  const bundle = { names: ['compose.yaml'], directory: '/shop', env_files: [], profiles: [], variables: {}, files };
+
+  const response = await operator.call('deployStack', { stack: 'shop', bundle });
+  assert.match(response, /nothing was written.*secret set conf --stack shop/);
+});
+
+test("an operator's document does not keep a digest that a deployer has pinned", async (t) => {
+  const { api, isMarked, operator } = await start(t, [podman, docker]);
+  const anyStack = await api.token([{ role: 'deployer' }], 'dora');
+  const plain = { name: 'plain', run: { image: 'web:1' } };
+  const pinned = { kind: 'Service', ...plain, run: { ...plain.run, pinned_image: `web:1@sha256:${'a'.repeat(64)}` } };
+  await api.call(
+    'applyDocuments',
+    { sources: [{ file: 'a.json', text: JSON.stringify(pinned) }] },
+    { headers: anyStack },
+  );
+  assert.equal(await isMarked(plain.name), true);
+
+  await operator.apply(plain);
+  assert.deepEqual((await readRecord(api, 'service', [plain.name]))?.run, plain.run);
+});
+
 test("with only Docker, an operator's copy of a deployer's document changes nothing", async (t) => {
   const { deployer, operator } = await start(t, [docker]);
   const changed = { ...web, run: { image: 'web:2' } };

@@ -7,6 +7,7 @@ import { after, test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { ctl, testContext } from '#cli/testing/context.ts';
+import { readRecord } from '#ops/store/read.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { memorySecrets } from '#ops/testing/secrets.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
@@ -103,6 +104,27 @@ test('a moved tag is deployed; a database and a granted service keep their image
   await run('stack', 'pull', 'shop');
   assert.deepEqual(running('web', 'db', 'proxy'), ['3', '3', '3']);
   assert.doesNotMatch(await deploy(mixed('user: other')), /sha256|^~/m);
+});
+
+test("an operator's file keeps a deployer's mark on a database until its tag confirms the image", async () => {
+  const { context, deploy, registry, run } = await shop(mixed());
+  await putAs(context, keyOf('demo', 'node', 'a'), { node_id: 'a', ip: '10.0.0.1', policy: { deployers: ['shop'] } });
+  const read = async (name: string): Promise<Service> =>
+    (await readRecord(context, 'service', [`shop-${name}`])) ?? assert.fail(name);
+  const isMarked = (): Promise<boolean[]> =>
+    Promise.all(['web', 'db'].map(async (name) => (await read(name)).run?.by_deployer === true));
+  for (const service of [await read('web'), await read('db')])
+    await putAs(context, keyOf('demo', 'service', service.name), {
+      ...service,
+      run: { ...service.run, by_deployer: true },
+    });
+  registry.tag = 2;
+
+  assert.match(await deploy(), /A deployer may have chosen the image that it keeps/);
+  assert.deepEqual(await isMarked(), [false, true]);
+  await run('stack', 'pull', 'shop', 'shop-db');
+  await deploy();
+  assert.deepEqual(await isMarked(), [false, false]);
 });
 
 test('pull_policy decides, and --keep-images keeps every image, also in a new revision', async () => {

@@ -6874,6 +6874,10 @@ export interface Secret {
      */
     created_by: string;
     /**
+     * A deployer has stored this value. So a service that uses it counts as that of a deployer.
+     */
+    by_deployer?: boolean;
+    /**
      * Size of the value in blocks of 16 KiB; absent for one block.
      */
     blocks?: number;

@@ -9,7 +9,7 @@ import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
-import { decidePull, type PullFacts, type PullPolicy, tagToAsk } from '#plan/stacks/pulls.ts';
+import { decidePull, keepsDeployerDigest, type PullFacts, type PullPolicy, tagToAsk } from '#plan/stacks/pulls.ts';
 import { registryTagOf } from '#plan/databases/kept-image.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 
@@ -57,12 +57,19 @@ export async function* planPulls(context: SecretsContext, input: PullInput): Asy
     yield { type: 'warning', message: `service/${desired.name}: ${problem}` };
   }
   const pullOf = ({ ids: [name = ''], kind }: Manifest) => (kind === 'service' ? pulls.get(name) : undefined);
-  const pinned = manifests.map((manifest) => {
+  const withPin = (manifest: Manifest): Manifest => {
     const pull = pullOf(manifest);
     if (!pull?.service.run || pull.service === pull.desired) return manifest;
     const { restart, run } = pull.service;
     return { ...manifest, record: { ...(manifest.record as Service), run, ...(restart !== undefined && { restart }) } };
-  });
+  };
+  const withAuthorOfImage = (manifest: Manifest): Manifest => {
+    const pull = pullOf(manifest);
+    if (!pull || manifest.isByDeployer || !keepsDeployerDigest(pull, answers.get(pull.desired.name))) return manifest;
+    const advice = `A deployer may have chosen the image that it keeps. To update it: photoncloud-ctl stack pull ${stack} ${pull.desired.name}`;
+    return { ...manifest, isByDeployer: true, deployerInput: advice };
+  };
+  const pinned = manifests.map(withPin).map(withAuthorOfImage);
   const changes = pinned.every((one, at) => one === manifests[at]) ? first : await plan(pinned);
   for (const { manifest, notes } of changes) {
     const { note } = pullOf(manifest) ?? {};

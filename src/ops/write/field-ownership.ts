@@ -1,6 +1,7 @@
 // Defines the owner of each field in records with several writers. ctl changes only the operator's fields.
 // Guarantees: desiredRecord never deletes or changes a field of a controller or agent, nor a field that this version
 // does not know.
+import type { Author } from '#plan/grants/authors.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { AnyRecord, Kind, RecordByKind } from '#model/core/kinds.ts';
@@ -171,6 +172,7 @@ export interface WriteFacts {
   nowMs: number;
   /** The instance has no assignment, so the operator sets its state. */
   unattended: boolean;
+  author?: Author;
 }
 
 /** Merges a document into the current record: takes the operator's fields from the document and keeps all others. */
@@ -200,17 +202,18 @@ export function desiredRecord(
   }
   if (kind === 'policy') stamp(desired, current as Fields | undefined, facts.nowMs);
   const record = completed(kind, desired, facts.nowMs) as unknown as AnyRecord;
-  return {
-    record: kind === 'service' && current ? withPinOfRestart(record as Service, current as Service) : record,
-    notes,
-  };
+  if (kind !== 'service' || !current) return { record, notes };
+  return { record: withPinOfRestart(record as Service, current as Service, facts.author), notes };
 }
 
 /**
  * Keeps the pin of `rollout restart --keep-image` until a document replaces the instances anyway. A deployment decides
  * that for a stack.
  */
-function withPinOfRestart(desired: Service, current: Service): Service {
+function withPinOfRestart(desired: Service, current: Service, author: Author | undefined): Service {
+  // This document removes the mark, and a deployer may have chosen the pin.
+  if (author === 'reviewer' && current.run?.by_deployer) return desired;
+
   const pin = current.run?.pinned_image;
   // An invalid record may lack its ports.
   if (pin === undefined || !current.ports || !desired.run || desired.stack !== undefined) return desired;

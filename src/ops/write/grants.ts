@@ -43,6 +43,7 @@ export interface Subject extends Pending {
   /** As in `Manifest`. */
   supplied?: readonly SecretVersionId[];
   isStored?: boolean;
+  deployerInput?: string | undefined;
 }
 
 /** The write of a grant. */
@@ -244,7 +245,7 @@ async function checkAuthors(context: OpContext, records: GrantRecords, subjects:
     const cause = node === withData ? 'its data is there' : 'no other node takes it';
     throw new PhotonError('invalid_argument', `${problem}, and ${cause}; nothing was written`, {
       where: `service/${service.name}`,
-      next: nextStep('policy_refused', {}, refusal),
+      next: subject.deployerInput ?? nextStep('policy_refused', {}, refusal),
     });
   }
 }

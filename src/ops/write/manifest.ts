@@ -44,6 +44,8 @@ export interface Manifest {
   isStored?: boolean;
   /** A deployer, a commit or a template has decided the record, even if an operator writes it. */
   isByDeployer?: boolean;
+  /** Why an operator's own document has `isByDeployer`, and how to change that. */
+  deployerInput?: string | undefined;
   /**
    * `planDatabases` has made it. A marker in the record would not do: a deployer could hide its own records with it.
    */

@@ -1,6 +1,6 @@
 // Writes the versions of secrets into services, and checks that they exist. Needs no controller.
 import { PhotonError } from '#model/core/errors.ts';
-import type { Service, ServiceRevision } from '#model/core/generated.ts';
+import type { Secret, Service, ServiceRevision } from '#model/core/generated.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import { explainReason } from '#model/explain/reasons.ts';
 import { isOfDeployment, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
@@ -12,19 +12,21 @@ import { secretMissing, withVersions } from '#plan/secrets/versions.ts';
 /** The versions of a secret, the current one first; empty if it does not exist. */
 export type VersionsOf = (id: SecretId) => string[];
 
-/**
- * Reads the secrets that these services can use. `supplied`: versions that count as current, because the operation
- * stores them.
- */
-export async function readVersions(
-  context: OpContext,
-  services: readonly Service[],
-  supplied: readonly SecretVersionId[] = [],
-): Promise<VersionsOf> {
+/** Reads the secrets that these services can use. */
+export async function readSecretsOf(context: OpContext, services: readonly Service[]): Promise<Secret[]> {
   const scopes = new Set(
     services.flatMap((service) => [...secretsOf(service), ...routeSecretsOf(service)]).map(({ scope }) => scope),
   );
-  const stored = (await Promise.all([...scopes].map((scope) => readRecords(context, 'secret', [scope])))).flat();
+  return (await Promise.all([...scopes].map((scope) => readRecords(context, 'secret', [scope])))).flat();
+}
+
+/** Reads the versions of the secrets that these services can use. */
+export async function readVersions(context: OpContext, services: readonly Service[]): Promise<VersionsOf> {
+  return versionsIn(await readSecretsOf(context, services), []);
+}
+
+/** Returns the versions of secrets. `supplied`: versions that count as current, because the operation stores them. */
+export function versionsIn(stored: readonly Secret[], supplied: readonly SecretVersionId[]): VersionsOf {
   const all = [
     ...supplied,
     ...stored.flatMap(({ versions, ...id }) => versions.map(({ version }) => ({ ...id, version }))),

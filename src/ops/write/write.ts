@@ -8,12 +8,12 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceInstance, Stack } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import type { AnyRecord, Kind } from '#model/core/kinds.ts';
-import type { SecretVersionId } from '#model/secrets/secrets.ts';
+import { secretCommand, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 import { inDependencyOrder } from '#plan/apps/services/dependencies.ts';
 import { isDeployer } from '#plan/access/person.ts';
-import { type Author, withAuthor } from '#plan/grants/authors.ts';
+import { type Author, deployerSecretFinder, withAuthor } from '#plan/grants/authors.ts';
 import { readRecords } from '#ops/store/read.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import type { Outcome } from '#store/commit.ts';
@@ -31,7 +31,7 @@ import type { Manifest } from './manifest.ts';
 import { lastReadable, previousRecord } from '#ops/store/history.ts';
 import { revocationIn } from '#plan/access/revocations.ts';
 import type { Written } from '#ops/store/written.ts';
-import { outdatedVersions, pinVersions, readVersions } from './secret-versions.ts';
+import { outdatedVersions, pinVersions, readSecretsOf, versionsIn } from './secret-versions.ts';
 import { noteStalledRollouts } from './stalled-rollouts.ts';
 import { type Change, firstKeysOf, grantSubject, type Verdict } from './change.ts';
 
@@ -56,18 +56,30 @@ export async function planChanges(
   }: { whole?: boolean; supplied?: readonly SecretVersionId[]; stack?: Stack } = {},
 ): Promise<Change[]> {
   checkCount(context, given.length);
-  const services = whole ? [] : given.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
-  const versionsOf = await readVersions(context, services, supplied);
+  const services = given.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
+  const secrets = await readSecretsOf(context, services);
+  const versionsOf = versionsIn(secrets, supplied);
   const withVersions = (manifest: Manifest): Manifest => {
     if (manifest.kind !== 'service') return manifest;
     return { ...manifest, supplied, ...(!whole && { record: pinVersions(manifest.record as Service, versionsOf) }) };
   };
-  const manifests = await compute(context, () => given.map(withVersions));
+  const findDeployerSecret = deployerSecretFinder(secrets, supplied);
+  const withAuthorOfSecrets = (manifest: Manifest): Manifest => {
+    const secret = manifest.kind === 'service' ? findDeployerSecret(manifest.record as Service) : undefined;
+    if (!secret || manifest.isByDeployer) return manifest;
+    const advice = `A deployer has set ${secretTitle(secret)}. To set it yourself: ${secretCommand('set', secret)}`;
+    return { ...manifest, isByDeployer: true, deployerInput: advice };
+  };
+  const manifests = await compute(context, () => given.map(withVersions).map(withAuthorOfSecrets));
   const writer = await readWriter(context, manifests);
   const changes: Change[] = [];
   for (let at = 0; at < manifests.length; at += readsAtOnce) {
     const part = manifests.slice(at, at + readsAtOnce);
     changes.push(...(await Promise.all(part.map((manifest) => planChange(context, manifest, whole, writer)))));
+  }
+  for (const { manifest, notes, record } of writer === 'reviewer' ? changes : []) {
+    if (manifest.deployerInput !== undefined && (record as Service).run?.by_deployer)
+      notes.push(`counts as the service of a deployer. ${manifest.deployerInput}`);
   }
   if (!whole) {
     for (const { manifest, notes } of changes)

@@ -3,9 +3,10 @@
 import { canonicalRun, revisionOf, revisionOfStored } from '#model/apps/revision.ts';
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
-import type { Run, Service, ServiceRevision } from '#model/core/generated.ts';
+import type { Run, Secret, Service, ServiceRevision } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { withVersionsOf } from '#model/secrets/secrets.ts';
+import { type SecretId, secretKey, type SecretVersionId, withVersionsOf } from '#model/secrets/secrets.ts';
+import { secretsOf } from '#plan/secrets/consumers.ts';
 
 /**
  * `deployer`: also a commit or a template. `stored`: an operator writes what the store had. `operator`: the operator's
@@ -21,6 +22,25 @@ export function withAuthor(after: Service, before: Service | undefined, author: 
   if (author === 'stored') return wasMarked ? withMark(after, true) : after;
   if (before && sameJson(executedBy(before), executedBy(after))) return withMark(after, wasMarked);
   return author === 'deployer' ? withMark(after, true) : after;
+}
+
+/**
+ * Returns a function that finds a secret whose version in a service a deployer has stored. `supplied`: the versions that
+ * the writer of the service stores itself.
+ */
+export function deployerSecretFinder(
+  secrets: readonly Secret[],
+  supplied: readonly SecretVersionId[],
+): (service: Service) => SecretId | undefined {
+  const keyOf = (id: SecretId, version = ''): string => `${secretKey(id)} ${version}`;
+  const ofDeployers = new Set<string>();
+  for (const secret of secrets) {
+    for (const { by_deployer: isByDeployer, version } of secret.versions)
+      if (isByDeployer) ofDeployers.add(keyOf(secret, version));
+  }
+  for (const id of supplied) ofDeployers.delete(keyOf(id, id.version));
+
+  return (service) => secretsOf(service).find((used) => ofDeployers.has(keyOf(used, used.version)));
 }
 
 /**

@@ -109,6 +109,17 @@ export function decidePull(facts: PullFacts, answer: ImageAnswer | undefined): P
   };
 }
 
+/**
+ * Checks whether a service keeps an image that a deployer may have chosen: the registry has not confirmed it for the tag.
+ * `answer`: for `tagToAsk`.
+ */
+export function keepsDeployerDigest(facts: PullFacts, answer: ImageAnswer | undefined): boolean {
+  const current = currentImageOf(facts)?.digest;
+  if (!facts.stored?.run?.by_deployer || current === undefined) return false;
+  if (!answer || !('digest' in answer)) return true;
+  return answer.digest !== current && whyKept(facts) !== undefined;
+}
+
 function isSameRevision({ desired, stored }: PullFacts): boolean {
   return stored !== undefined && revisionOf(stored) === revisionOf(desired);
 }

@@ -46,6 +46,11 @@ export interface VaultOptions extends ClusterStore {
   keys: VaultKeys;
 }
 
+export interface AuthoredContent extends SecretContent {
+  /** A deployer has chosen the value (ADR 24). */
+  isByDeployer?: boolean;
+}
+
 export interface Stored {
   version: string;
   /** False if it was the current version already. */
@@ -89,7 +94,7 @@ export class Vault {
   }
 
   /** Makes a value the current version. Throws as `spaceRefusal`, and with `isNew` `already_exists`. */
-  async put(content: SecretContent, actor: string, isNew = false): Promise<Stored> {
+  async put(content: AuthoredContent, actor: string, isNew = false): Promise<Stored> {
     // From the first target on, each backup of the cluster has the key of all passwords.
     if (isTargetSecret(content)) await this.repositoryPassword('');
     const [version = ''] = await this.versionsOf([content]);
@@ -102,7 +107,7 @@ export class Vault {
   /**
    * Stores a value beside the current version, which stays current, and returns its version. Throws as `spaceRefusal`.
    */
-  async stage(content: SecretContent, actor: string): Promise<string> {
+  async stage(content: AuthoredContent, actor: string): Promise<string> {
     const [version = ''] = await this.versionsOf([content]);
     await this.#puts.add(() => this.#put({ ...content, version }, actor, 'stage'));
     return version;
@@ -196,12 +201,12 @@ export class Vault {
   }
 
   async #put(
-    content: SecretContent & SecretVersionId,
+    content: AuthoredContent & SecretVersionId,
     actor: string,
     mode: 'create' | 'set' | 'stage',
   ): Promise<boolean> {
     const { clock, clusterId, keys, store } = this.#options;
-    const { name, scope, version } = content;
+    const { isByDeployer = false, name, scope, version } = content;
     let isChanged = true;
     await this.#retry(content, async () => {
       const { expect, key, versions } = await this.#record(content);
@@ -209,10 +214,17 @@ export class Vault {
         throw new PhotonError('already_exists', 'exists already', { where: secretTitle(content) });
       // Setting the same value again repairs a damaged record.
       isChanged = versions[0]?.version !== version || !(await succeeds(this.value(content)));
-      if (!isChanged) return true;
+      const removesMark = versions[0]?.by_deployer === true && !isByDeployer;
+      if (!isChanged && !removesMark) return true;
       const users = versions.length < keptVersions ? [] : await findUsers(this.#options, scope, [name]);
       const blocks = blocksOf(content.value.length);
-      const next = { version, created_at: timestamp(clock.now()), created_by: actor, ...(blocks > 1 && { blocks }) };
+      const next = {
+        version,
+        created_at: timestamp(clock.now()),
+        created_by: actor,
+        ...(isByDeployer && { by_deployer: true }),
+        ...(blocks > 1 && { blocks }),
+      };
       const { dropped, kept } = nextVersions(versions, next, users);
       const first = mode === 'stage' ? kept.filter((one) => one === versions[0]) : [];
       const record: Secret = { scope, name, versions: [...new Set([...first, ...kept])] };

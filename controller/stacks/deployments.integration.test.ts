@@ -308,3 +308,21 @@ test('a queued deployment replaces what the previous one writes or restores, but
     assert.equal((await web()).run?.image, isStopped ? 'web:2' : 'web:3');
   }
 });
+
+test("a queued deployment does not take a user's change for that of an earlier rollback", async (t) => {
+  for (const change of [{ stopped: true }, { run: { image: 'web:4' } }]) {
+    const { carryOut, operator, state, web } = await start(t);
+    await operator.deploy('web:2');
+    await carryOut((next) => waitsIn('rolling_back')(next) ?? fails(next));
+    await operator.deploy('web:3');
+    await carryOut(waitsIn('begin'));
+    await changeRecord(operator.context, 'service', ['shop-web'], (service) => ({ ...service, ...change }));
+    const changed = await web();
+
+    await carryOut();
+    const [queued, earlier] = (await state()).history;
+    assert.equal(earlier?.status?.state, 'rolled_back');
+    assert.equal(queued?.status?.failure?.message, 'a user has changed shop-web meanwhile');
+    assert.deepEqual(await web(), changed);
+  }
+});

@@ -3746,6 +3746,12 @@ export interface DeploymentStatus {
    */
   uses_data?: DnsLabel[];
   /**
+   * By service, the revision that its rollback has restored.
+   */
+  restored?: {
+    [k: string]: string;
+  };
+  /**
    * While it prepares: the images that must be there before it changes a service.
    *
    * @maxItems 10000

@@ -19,7 +19,13 @@ import { readValid } from '#ops/store/change.ts';
 import { readEntries, readRecords } from '#ops/store/read.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { isDeployer } from '#plan/access/person.ts';
-import { createdIn, decideRollback, planRollback, undoneDeployments } from '#plan/stacks/automatic-rollback.ts';
+import {
+  createdIn,
+  decideRollback,
+  planRollback,
+  revisionsOf,
+  undoneDeployments,
+} from '#plan/stacks/automatic-rollback.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { policiesIn, servicesIn } from '#plan/stacks/deployment-records.ts';
 import {
@@ -397,7 +403,14 @@ async function rollBack(work: Work): Promise<StatusChange> {
 
   await restoreSettings(work);
   const names = services.filter((service) => !updateSettingsOf(service).paused).map(({ name }) => name);
-  return { state: 'verifying_rollback', message: 'rolling back', applied: false, partial: false, services: names };
+  return {
+    state: 'verifying_rollback',
+    message: 'rolling back',
+    applied: false,
+    partial: false,
+    services: names,
+    restored: revisionsOf(decision.baseline.values()),
+  };
 }
 
 /** Checks whether a service lacks the record of the deployment. */

@@ -15,7 +15,7 @@ import type {
   ServiceInstance,
   Stack,
 } from '#model/core/generated.ts';
-import { sameJson } from '#model/core/json.ts';
+import { ownField, sameJson } from '#model/core/json.ts';
 import { describeProblem } from '#model/core/problem.ts';
 import { isOfDeployment } from '#model/secrets/secrets.ts';
 import {
@@ -125,7 +125,8 @@ export function outdatedService(
   history: readonly KeptDeployment[],
 ): string | undefined {
   const mayHaveWritten = ({ services, status }: KeptDeployment, stored: Service): boolean => {
-    if (!status?.applied) return status?.state === 'rolled_back';
+    if (status?.restored) return !stored.stopped && ownField(status.restored, stored.name) === revisionOf(stored);
+    if (!status?.applied) return false;
     return status.partial === true || requestsSameRevision(stored, servicesIn(services).get(stored.name));
   };
   return changed.find((stored) => {

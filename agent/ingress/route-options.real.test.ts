@@ -481,7 +481,7 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
       };
 
       assert.equal((await ask('/admin', forged)).status, 401);
-      assert.equal((await ask('/.photoncloud/password', forged)).status, 404);
+      assert.equal((await ask('/?photoncloud-password', forged)).status, 404);
       assert.equal(seenIn(await ask('/', forged)).headers['x-photoncloud-accounts'], undefined);
       const seen = seenIn(await ask('/admin?a', as('alice:wonderland'), { body: 'upload' }));
       assert.deepEqual(
@@ -489,6 +489,16 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
         ['/admin?a', 'upload', undefined],
       );
     });
+
+  test("no spelling of a visitor's target leads the check of its password to the app", async (t) => {
+    const users = await protectedRoute(t);
+    for (const target of ['/search?', '/?', '/%2F?', '/?photoncloud-%70assword']) {
+      // The first request of a connection to the sidecar decides.
+      await serve([users], undefined, `alice:${hash}`);
+      assert.equal((await ask(target)).status, 401, target);
+      assert.equal(seenIn(await ask(target, as('alice:wonderland'))).url, target);
+    }
+  });
 
   test('a response that is not a result of the sidecar admits no visitor, and is not passed on', async () => {
     await serve([{ basic_auth: 'users', stack: 'shop' }], undefined, `alice:${hash}`);
@@ -548,6 +558,13 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     }
     assert.equal(seenIn(await ask('/', { cookie: 'guest', 'remote-user': 'admin' })).headers['remote-user'], undefined);
     (await upgrade({ cookie: 'alice' })).destroy();
+  });
+
+  test('a target that is no path reaches neither the service for authentication nor an app', async () => {
+    await serve([{ forward_auth: auth, auth_addr: upstream }, { host: 'open.example' }]);
+    for (const host of ['shop.example', 'open.example'])
+      assert.equal((await ask('x:http://shop.example/admin', { host })).status, 404, host);
+    assert.equal(seenIn(await ask('http://shop.example/admin', { cookie: 'alice' })).url, '/admin');
   });
 
   test('a route whose service for authentication is missing or down lets no request pass', async () => {

@@ -23,7 +23,7 @@ test('a connection that Caddy has left unused at first serves checks, also for a
   t.after(() => socket.destroy());
   const check = async (authorization: string): Promise<string | undefined> => {
     const fields = `host: web\r\nx-photoncloud-accounts: ${account}\r\nauthorization: ${authorization}`;
-    socket.write(`GET /.photoncloud/password HTTP/1.1\r\n${fields}\r\n\r\n`);
+    socket.write(`GET /?photoncloud-password HTTP/1.1\r\n${fields}\r\n\r\n`);
     const [response] = (await once(socket, 'data')) as [string];
     return /^X-Photoncloud-Password: (\w+)/m.exec(response)?.[1];
   };

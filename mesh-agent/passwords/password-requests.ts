@@ -10,7 +10,7 @@ import type { Fields } from '#mesh-agent/http1/headers.ts';
 import { beginsWith } from '#mesh-agent/io/protocol-detect.ts';
 import { type Login, PasswordChecks } from './password-checks.ts';
 
-const requestStart = Buffer.from(`${passwordCheck.method} ${passwordCheck.path} `);
+const requestStart = Buffer.from(`${passwordCheck.method} ${passwordCheck.target} `);
 
 /** Checks whether Caddy has opened a connection for such requests. The connection keeps all its bytes. */
 export function asksForPasswords(clock: Clock, socket: Socket, timeoutMs: number): Promise<boolean> {
@@ -29,7 +29,7 @@ export class PasswordRequests {
   /** Responds to one request. Rejects if the password cannot be checked. */
   async respond(downstream: Downstream, fields: Fields): Promise<void> {
     const accounts = accountsIn(fields);
-    // A visitor has asked for this path. Caddy must not send other visitors' requests over this connection.
+    // A visitor has asked for this target. Caddy must not send other visitors' requests over this connection.
     if (accounts.size === 0) return finish(downstream, '404 Not Found\r\ncontent-length: 0', false);
 
     const credentials = credentialsIn(fields);

@@ -3,7 +3,8 @@
 export const passwordCheck = {
   /** With this method, Caddy sends no body. */
   method: 'GET',
-  path: '/.photoncloud/password',
+  /** Caddy would keep the visitor's encoding of a longer path, and the visitor's `?` before an empty query. */
+  target: '/?photoncloud-password',
   /** The accounts of the route, as `USER:HASH` with spaces between them. Caddy deletes it from all other requests. */
   accountsHeader: 'x-photoncloud-accounts',
   /** Has the `PasswordResult` in the response. */

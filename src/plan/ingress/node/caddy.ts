@@ -43,9 +43,11 @@ const catchAll = {
   ],
 };
 
-/** Returns Caddy's path matcher for a path prefix: `/a` matches `/a` and `/a/b`, but not `/ab`. */
-function pathMatcher(path: string): { path: string[] } | object {
-  if (path === '/') return {};
+/**
+ * Returns Caddy's path matcher for a path prefix: `/a` matches `/a` and `/a/b`, but not `/ab`. `/` needs one too: Caddy
+ * would send the target `x:http://other/admin` on as `http://other/admin`, even after a rewrite.
+ */
+function pathMatcher(path: string): { path: string[] } {
   return { path: path.endsWith('/') ? [`${path}*`] : [path, `${path}/*`] };
 }
 

@@ -235,7 +235,7 @@ function proxyTo(address: string, { trusted }: Door): object {
  * bcrypt for all guesses at once (ADR 56).
  */
 function askForPassword({ id, upstream_addr: address }: TableRoute, door: Door): object {
-  const { accountsHeader, method, path, resultHeader } = passwordCheck;
+  const { accountsHeader, method, resultHeader, target } = passwordCheck;
   const on = (result: PasswordResult, handler: object): object => ({
     match: { headers: { [resultHeader]: [result] } },
     routes: [{ handle: [handler] }],
@@ -243,7 +243,7 @@ function askForPassword({ id, upstream_addr: address }: TableRoute, door: Door):
   const own = { [accountsHeader]: [accountsPlaceholder], [routeHeader]: [id] };
   return {
     ...proxyTo(address, door),
-    rewrite: { method, uri: `${path}?` },
+    rewrite: { method, uri: target },
     headers: { request: { set: own, delete: ['Connection', 'Upgrade'] } },
     handle_response: [
       // Only a route with a handler continues to the app.

@@ -69,7 +69,7 @@ const leaveSpreadMs = 5000;
 export class Outbound {
   readonly #options: OutboundOptions;
   readonly #front: Http1Front;
-  readonly #passwordFront: Http1Front;
+  readonly #passwords: PasswordRequests;
   readonly #http2: Http2Front;
   readonly #fixed = new WeakMap<Duplex, string>();
   readonly #joined = new Set<Joined>();
@@ -83,8 +83,7 @@ export class Outbound {
     const { clock, limits } = options;
     const http1 = { clock, limits, keepAliveMs: limits.localKeepAliveMs };
     this.#front = new Http1Front((downstream, request) => this.#request(downstream, request), http1);
-    const passwords = new PasswordRequests(() => this.#leavesAt !== undefined);
-    this.#passwordFront = new Http1Front((downstream, { fields }) => passwords.respond(downstream, fields), http1);
+    this.#passwords = new PasswordRequests(http1, () => this.#leavesAt !== undefined);
     this.#http2 = new Http2Front(
       (request, connection) => this.#relay(request, connection),
       options,
@@ -113,7 +112,7 @@ export class Outbound {
 
   /** Serves a connection on the fixed port of a service, or another one to it whose caller was already checked. */
   async upstream(socket: Socket, { service, isChecked }: { service: string; isChecked: boolean }): Promise<void> {
-    const { clientFor, clock, limits, service: caller } = this.#options;
+    const { clientFor, clock, limits, service: caller, stackOf } = this.#options;
     if (caller === reservedService) {
       if (await answerProxyCheck(clock, socket, limits.detectMs)) return;
       await this.#loadStackOf(service);
@@ -122,7 +121,7 @@ export class Outbound {
     try {
       // Caddy also opens connections that it uses only later.
       if (caller === reservedService && (await asksForPasswords(clock, socket, limits.localKeepAliveMs)))
-        return this.#passwordFront.take(socket, clientFor(service).backlog);
+        return this.#passwords.take(socket, clientFor(service).backlog, stackOf(service));
 
       const spoken = await this.#spokenTo(service, socket);
       this.#fixed.set(socket, service);
@@ -172,7 +171,7 @@ export class Outbound {
   /** Closes connections that wait for a request; sends GOAWAY over HTTP/2. */
   closeIdle(): void {
     this.#front.closeIdle();
-    this.#passwordFront.closeIdle();
+    this.#passwords.closeIdle();
     this.#http2.leave(() => true);
   }
 

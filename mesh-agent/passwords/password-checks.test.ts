@@ -15,7 +15,15 @@ function setUp() {
   });
   const accounts = new Map([['alice', 'right']]);
   const check = (login: Partial<Login> = {}) =>
-    checks.check({ route: 'shop', accounts, sender: '192.0.2.1', user: 'alice', password: 'right', ...login });
+    checks.check({
+      stack: 'shop',
+      route: 'shop',
+      accounts,
+      sender: '192.0.2.1',
+      user: 'alice',
+      password: 'right',
+      ...login,
+    });
   const hold = (): (() => void) => (gate = Promise.withResolvers()).resolve;
   return { check, compared, hold };
 }
@@ -67,12 +75,30 @@ test('many senders fill only the queue of their route, and delay no user who has
   assert.deepEqual([compared.slice(1, 3), compared.length], [['guess 0', 'blog'], 34]);
 });
 
+test('guesses at many routes of a stack delay a login of another stack by one comparison', async () => {
+  const { check, compared, hold } = setUp();
+  const release = hold();
+  const guesses = times(100, (index) => check({ route: `shop-${index}`, password: `guess ${index}` }));
+  const elsewhere = check({ stack: 'blog', route: 'blog', password: 'blog' });
+
+  release();
+  await Promise.all([...guesses, elsewhere]);
+  assert.equal(compared.indexOf('blog'), 1);
+});
+
 test('a failed comparison admits no user, and blocks no later one', async () => {
   let failures = 1;
   const checks = new PasswordChecks(() =>
     failures-- > 0 ? Promise.reject(new Error('EAGAIN')) : Promise.resolve(true),
   );
-  const login = { route: 'shop', accounts: new Map([['alice', 'x']]), sender: '', user: 'alice', password: 'x' };
+  const login = {
+    stack: 'shop',
+    route: 'shop',
+    accounts: new Map([['alice', 'x']]),
+    sender: '',
+    user: 'alice',
+    password: 'x',
+  };
   await assert.rejects(checks.check(login), /EAGAIN/);
   assert.equal(await checks.check(login), 'right');
 });

@@ -1,6 +1,7 @@
 // Checks the passwords of routes with `basic_auth` (ADR 56).
 // Guarantees: guesses use one thread at most, which serves no request. A password that was right before never waits.
-// Routes take turns, and one sender cannot fill the queue of a route. An unknown user takes as long as a known one.
+// Stacks take turns, and so do the routes of a stack. One sender cannot fill the queue of a route. An unknown user
+// takes as long as a known one.
 import { hash as digest } from 'node:crypto';
 import { once } from 'node:events';
 import PQueue from 'p-queue';
@@ -13,6 +14,8 @@ const maxWaitingPerSender = 8;
 const maxCachedLogins = 4096;
 
 export interface Login {
+  /** Empty outside of a stack. */
+  stack: string;
   route: string;
   /** The bcrypt hashes of the route by user; not empty. */
   accounts: ReadonlyMap<string, string>;
@@ -28,7 +31,10 @@ interface Waiting {
 }
 
 interface RouteQueue {
+  stack: string;
   queue: PQueue;
+  /** Shared by the routes of the stack. Has at most one check of each. */
+  stackQueue: PQueue;
   /** By the digest of the login: a browser sends many requests with one password at once. */
   waiting: Map<string, Waiting>;
 }
@@ -41,7 +47,7 @@ async function compareInThread(password: string, hash: string): Promise<boolean>
 
 export class PasswordChecks {
   readonly #compare: typeof compareInThread;
-  /** Has at most one check of each route. */
+  /** Has at most one check of each stack. */
   readonly #thread = new PQueue({ concurrency: 1 });
   readonly #routes = new Map<string, RouteQueue>();
   /** The digests of right logins, the least recently used first. */
@@ -68,19 +74,26 @@ export class PasswordChecks {
   /** Queues the comparison of a login. Returns undefined if its route or its sender has too many. */
   #enqueue(key: string, login: Login): Waiting | undefined {
     const { route, sender } = login;
-    const { queue, waiting } = this.#routes.get(route) ?? newRouteQueue();
+    const routeQueue = this.#routes.get(route) ?? this.#newRouteQueue(login.stack);
+    const { queue, stackQueue, waiting } = routeQueue;
     const ofSender = [...waiting.values()].filter((other) => other.sender === sender);
     if (waiting.size >= maxWaitingPerRoute || ofSender.length >= maxWaitingPerSender) return undefined;
 
     const isRight = queue
-      .add(() => this.#thread.add(() => this.#isRight(login)))
+      .add(() => stackQueue.add(() => this.#thread.add(() => this.#isRight(login))))
       .finally(() => {
         waiting.delete(key);
         if (waiting.size === 0) this.#routes.delete(route);
       });
-    this.#routes.set(route, { queue, waiting });
+    this.#routes.set(route, routeQueue);
     waiting.set(key, { sender, isRight });
     return waiting.get(key);
+  }
+
+  #newRouteQueue(stack: string): RouteQueue {
+    const sibling = this.#routes.values().find((other) => other.stack === stack);
+    const stackQueue = sibling?.stackQueue ?? new PQueue({ concurrency: 1 });
+    return { stack, queue: new PQueue({ concurrency: 1 }), stackQueue, waiting: new Map() };
   }
 
   async #isRight({ accounts, password, user }: Login): Promise<boolean> {
@@ -95,8 +108,4 @@ export class PasswordChecks {
     const [oldest = ''] = this.#cached;
     if (this.#cached.size > maxCachedLogins) this.#cached.delete(oldest);
   }
-}
-
-function newRouteQueue(): RouteQueue {
-  return { queue: new PQueue({ concurrency: 1 }), waiting: new Map() };
 }

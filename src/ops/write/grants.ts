@@ -26,7 +26,7 @@ import { type AccessRequest, accessRequestOf } from '#plan/grants/request.ts';
 import { authorRefusal, beyondCeiling } from '#plan/grants/node-policy.ts';
 import { withAuthor } from '#plan/grants/authors.ts';
 import { isDeployer } from '#plan/access/person.ts';
-import { allows } from '#plan/placement/constraints.ts';
+import { findAuthorConflict } from '#plan/placement/authors.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import type { Outcome, Write } from '#store/commit.ts';
 import { GrantRecords, type Pending, serviceOf } from './grant-records.ts';
@@ -233,19 +233,14 @@ async function checkAuthors(context: OpContext, records: GrantRecords, subjects:
     const service = isDeployer(context.person) ? withAuthor(after, before, 'deployer') : after;
     if (!service.run?.by_deployer || before?.run?.by_deployer) continue;
 
-    const nodes = (await records.valid('node')).filter((node) => allows(service.placement ?? {}, node));
-    const refusing = nodes.filter((node) => authorRefusal(node, service));
-    const volumes = refusing.length > 0 ? await records.valid('volume', service.name) : [];
-    const withData = refusing.find(({ node_id: id }) => volumes.some((volume) => volume.node_id === id));
-    const node = refusing.length === nodes.length ? refusing[0] : withData;
-    const refusal = node && authorRefusal(node, service);
-    if (!refusal) continue;
+    const nodes = await records.valid('node');
+    if (!nodes.some((node) => authorRefusal(node, service))) continue;
+    const conflict = findAuthorConflict(service, nodes, await records.valid('volume', service.name));
+    if (!conflict) continue;
 
-    const problem = `the policy of ${node.node_id} refuses ${refusal.value}, which is the default with Podman`;
-    const cause = node === withData ? 'its data is there' : 'no other node takes it';
-    throw new PhotonError('invalid_argument', `${problem}, and ${cause}; nothing was written`, {
+    throw new PhotonError('invalid_argument', `${conflict.problem}; nothing was written`, {
       where: `service/${service.name}`,
-      next: subject.deployerInput ?? nextStep('policy_refused', {}, refusal),
+      next: subject.deployerInput ?? nextStep('policy_refused', {}, conflict.refusal),
     });
   }
 }

@@ -416,6 +416,30 @@ test('a rotation adds a password, restarts each app once, and removes the previo
   );
 });
 
+/** Rotates the password of `web` to a URL that a deployer has stored. */
+function rotateAsDeployer(cluster: ModelCluster): void {
+  const { record } = cluster.tables.secrets.get(`_/${url}`) ?? assert.fail();
+  const versions = record.versions.map((one) => ({ ...one, by_deployer: one.version === versionOf(3) }));
+  cluster.put('secret', { ...record, versions }, '_', url);
+  requestRotation(cluster);
+  cluster.settle();
+}
+
+test("a rotation to a deployer's value marks the app", () => {
+  const cluster = clusterWithApps([serviceOf('web')]);
+  rotateAsDeployer(cluster);
+  assert.deepEqual([changeIn(cluster).outcome, serviceIn(cluster, 'web').run?.by_deployer], ['done', true]);
+});
+
+test("a rotation to a deployer's value fails if the node of the app refuses deployers", () => {
+  const cluster = clusterWithApps([serviceOf('web')]);
+  const before = serviceIn(cluster, 'web');
+  cluster.put('node', { ...(cluster.tables.nodes.get('a')?.record ?? assert.fail()), policy: { deployers: [] } });
+  rotateAsDeployer(cluster);
+  assert.match(changeIn(cluster).problem ?? '', /an operator must run the command for web: the policy of a refuses/);
+  assert.deepEqual([currentIn(cluster), serviceIn(cluster, 'web')], ['2 1', before]);
+});
+
 test('the end of a change has an event, and why shows a success for a day', () => {
   const cluster = clusterWithApps([serviceOf('web')]);
   const events: string[] = [];

@@ -1,6 +1,6 @@
 // Decides the next step of a rotation, whose versions of secrets the requester has stored. Pure.
 // Guarantees: the server accepts the previous password until no instance has it. A grant is renewed only for a version
-// that an operator has written into it.
+// that an operator has written into it. A deployer's version marks each service that gets it.
 import { count } from '#model/core/count.ts';
 import { isGlobal, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -11,6 +11,8 @@ import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import { gapAfter, grantAfter, grantVerdict } from '#plan/apps/services/grant-changes.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { replace } from '#plan/core/cluster/context.ts';
+import { withAuthor } from '#plan/grants/authors.ts';
+import { findAuthorConflict } from '#plan/placement/authors.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
@@ -112,7 +114,7 @@ function writeVersion(turn: Turn): Step | string {
   const staged = stored?.record.versions.find((one) => one.version === version);
   if (!stored || !staged) return `${secretTitle(secret)} has no version ${version}`;
   const left = consumers.filter(({ record }) => record.name > (rotation.written_to ?? '') && !isOneOff(record));
-  const planned = left.map((entry) => writesOf(turn, entry));
+  const planned = left.map((entry) => writesOf(turn, entry, staged.by_deployer === true));
   const refusal = planned.find((one) => typeof one === 'string');
   if (refusal !== undefined) return refusal;
   const versions = [staged, ...stored.record.versions.filter((one) => one !== staged)];
@@ -134,11 +136,17 @@ function writeVersion(turn: Turn): Step | string {
 }
 
 /** Returns the writes that give a service the version, or why it must not get it. */
-function writesOf(turn: Turn, entry: Entry<Service>): RecordWrite[] | string {
+function writesOf(turn: Turn, entry: Entry<Service>, isByDeployer: boolean): RecordWrite[] | string {
   const { context, phase, secret, version } = turn;
-  const { grants, revisions } = context.snapshot.tables;
+  const { grants, nodes, revisions, volumes } = context.snapshot.tables;
   const { name } = entry.record;
-  const updated = withVersions(entry.record, (used) => (secretKey(used) === secretKey(secret) ? version : undefined));
+
+  const rotated = withVersions(entry.record, (used) => (secretKey(used) === secretKey(secret) ? version : undefined));
+  const updated = withAuthor(rotated, entry.record, isByDeployer ? 'deployer' : 'stored');
+  const isNewlyMarked = updated.run?.by_deployer && !entry.record.run?.by_deployer;
+  const conflict = isNewlyMarked && findAuthorConflict(updated, recordsIn(nodes), recordsIn(volumes.get(name)));
+  if (conflict) return `an operator must run the command for ${name}: ${conflict.problem}`;
+
   const renewal = renewalOf(turn, entry.record, updated);
   if (typeof renewal === 'string') return renewal;
   if (phase !== 'switching' || !restartsForPassword(updated))

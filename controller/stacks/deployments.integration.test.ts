@@ -310,7 +310,7 @@ test('a queued deployment replaces what the previous one writes or restores, but
 });
 
 test("a queued deployment does not take a user's change for that of an earlier rollback", async (t) => {
-  for (const change of [{ stopped: true }, { run: { image: 'web:4' } }]) {
+  for (const change of [{ stopped: true }, { replicas: 0 }, { run: { image: 'web:4' } }]) {
     const { carryOut, operator, state, web } = await start(t);
     await operator.deploy('web:2');
     await carryOut((next) => waitsIn('rolling_back')(next) ?? fails(next));
@@ -325,4 +325,16 @@ test("a queued deployment does not take a user's change for that of an earlier r
     assert.equal(queued?.status?.failure?.message, 'a user has changed shop-web meanwhile');
     assert.deepEqual(await web(), changed);
   }
+});
+
+test('a queued deployment starts a service that an earlier rollback has stopped again', async (t) => {
+  const { carryOut, operator, state, web } = await start(t);
+  await changeRecord(operator.context, 'service', ['shop-web'], (service) => ({ ...service, stopped: true }));
+  await operator.deploy('web:2');
+  await carryOut((next) => waitsIn('rolling_back')(next) ?? fails(next));
+  await operator.deploy('web:3');
+
+  await carryOut();
+  assert.equal((await state()).history[1]?.status?.state, 'rolled_back');
+  assert.deepEqual([(await web()).run?.image, (await web()).stopped], ['web:3', undefined]);
 });

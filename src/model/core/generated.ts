@@ -3746,7 +3746,7 @@ export interface DeploymentStatus {
    */
   uses_data?: DnsLabel[];
   /**
-   * By service, the revision that its rollback has restored.
+   * By service, the revision that its rollback has restored, followed by ` stopped` if it has no replica.
    */
   restored?: {
     [k: string]: string;

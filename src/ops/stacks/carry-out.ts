@@ -19,13 +19,7 @@ import { readValid } from '#ops/store/change.ts';
 import { readEntries, readRecords } from '#ops/store/read.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { isDeployer } from '#plan/access/person.ts';
-import {
-  createdIn,
-  decideRollback,
-  planRollback,
-  revisionsOf,
-  undoneDeployments,
-} from '#plan/stacks/automatic-rollback.ts';
+import { createdIn, decideRollback, planRollback, undoneDeployments } from '#plan/stacks/automatic-rollback.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { policiesIn, servicesIn } from '#plan/stacks/deployment-records.ts';
 import {
@@ -40,7 +34,7 @@ import {
   verifyLimitMs,
 } from '#plan/stacks/deployment-steps.ts';
 import { isOfDeployer } from '#plan/stacks/deployments.ts';
-import { requestsSameRevision, withChange } from '#plan/stacks/drift.ts';
+import { requestedState, requestsSameRevision, withChange } from '#plan/stacks/drift.ts';
 import { type Settings, settingsOf, undoneVariables, withoutDeployment } from '#plan/stacks/settings.ts';
 import type { Guard } from '#platform/ports.ts';
 import { changeStackRecord, readVariables } from './record.ts';
@@ -409,7 +403,7 @@ async function rollBack(work: Work): Promise<StatusChange> {
     applied: false,
     partial: false,
     services: names,
-    restored: revisionsOf(decision.baseline.values()),
+    restored: Object.fromEntries([...decision.baseline].map(([name, service]) => [name, requestedState(service)])),
   };
 }
 

@@ -126,16 +126,6 @@ export function planRollback(
   return { services, created };
 }
 
-/** Returns the revision of each service that has one, by name. */
-export function revisionsOf(services: Iterable<Service>): Record<string, string> {
-  const revisions: Record<string, string> = {};
-  for (const service of services) {
-    const revision = revisionOf(service);
-    if (revision !== undefined) revisions[service.name] = revision;
-  }
-  return revisions;
-}
-
 /** Returns the names of the records that a deployment creates: its baseline has an empty text for each. */
 export function createdIn(baseline: Readonly<Record<string, string>> = {}): string[] {
   return Object.keys(baseline).filter((name) => baseline[name] === '');

@@ -30,7 +30,7 @@ import { isOver } from '#plan/jobs/progress.ts';
 import { awaitedOf } from './deploy.ts';
 import { pullsBefore } from './deployment-pulls.ts';
 import { servicesIn, termsDigest } from './deployment-records.ts';
-import { requestsSameRevision, sameService } from './drift.ts';
+import { requestedState, requestsSameRevision, sameService } from './drift.ts';
 
 const longestVerifyMs = 7 * 86_400_000;
 
@@ -125,7 +125,7 @@ export function outdatedService(
   history: readonly KeptDeployment[],
 ): string | undefined {
   const mayHaveWritten = ({ services, status }: KeptDeployment, stored: Service): boolean => {
-    if (status?.restored) return !stored.stopped && ownField(status.restored, stored.name) === revisionOf(stored);
+    if (status?.restored) return ownField(status.restored, stored.name) === requestedState(stored);
     if (!status?.applied) return false;
     return status.partial === true || requestsSameRevision(stored, servicesIn(services).get(stored.name));
   };

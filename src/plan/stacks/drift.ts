@@ -99,9 +99,11 @@ function changedFields(before: object, after: object): string[] {
 
 /** Checks whether two records request the same revision, and both run or both are stopped. Scaling does not count. */
 export function requestsSameRevision(a: Service | undefined, b: Service | undefined): boolean {
-  const [first, second] = [a, b].map((service) => {
-    const { replicas, revision } = service ? requestIn(service) : {};
-    return service && [revision, replicas === 0];
-  });
-  return sameJson(first, second);
+  return (a && requestedState(a)) === (b && requestedState(b));
+}
+
+/** Returns the revision that a record requests, with ` stopped` if it requests no replica. Empty without `run`. */
+export function requestedState(service: Service): string {
+  const { replicas, revision = '' } = requestIn(service);
+  return replicas === 0 ? `${revision} stopped` : revision;
 }

@@ -113,7 +113,7 @@ test('a Caddy whose admin API alone hangs is restarted, and proxies leave a froz
     done
     while curl -s -m 3 --unix-socket ${dataDir}/caddy/admin.sock -H 'Host;' -H "X-Fill: $(printf %030000d 0)" \\
       http://127.0.0.1/config/ >/dev/null; do :; done
-    curl -fsS -m 10 -H 'Host: web.example' http://127.0.0.1/healthz`;
+    curl -sS -m 10 -H 'Host: other.example' http://127.0.0.1/`;
   await Promise.all([
     hangUntilReplaced(one, () => pidOf(one, 'caddy'), blockLog),
     hangUntilReplaced(

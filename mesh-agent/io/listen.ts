@@ -63,7 +63,7 @@ export async function listen(server: Server, address: LocalAddress): Promise<voi
   if (isFirstWorker) await listenAtPath(server, address.path, { mode: 0o666, where });
 }
 
-/** The kernel's default limit. Node.js would use 511, and Caddy gives up on a connection after three seconds. */
+/** The kernel's default limit. Node.js would use 511, and Caddy cancels a connection attempt after three seconds. */
 const backlog = 4096;
 
 /** Listens at any address, on the previous process's socket if it has one. `where` names it for the next process. */

@@ -31,7 +31,7 @@ function setUp() {
 const times = <T>(length: number, create: (index: number) => T): T[] =>
   Array.from({ length }, (_, index) => create(index));
 
-test('a right password is compared once, also if many requests have it at once', async () => {
+test('a right password is compared once, even if many requests have it at once', async () => {
   const { check, compared } = setUp();
   const results = [...(await Promise.all(times(100, () => check()))), await check()];
   assert.deepEqual([new Set(results), compared], [new Set(['right']), ['right']]);

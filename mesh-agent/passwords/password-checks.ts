@@ -91,7 +91,7 @@ export class PasswordChecks {
   }
 
   #newRouteQueue(stack: string): RouteQueue {
-    const sibling = this.#routes.values().find((other) => other.stack === stack);
+    const sibling = [...this.#routes.values()].find((other) => other.stack === stack);
     const stackQueue = sibling?.stackQueue ?? new PQueue({ concurrency: 1 });
     return { stack, queue: new PQueue({ concurrency: 1 }), stackQueue, waiting: new Map() };
   }

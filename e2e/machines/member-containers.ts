@@ -97,6 +97,18 @@ export async function primaryAmong(candidates = slots): Promise<number> {
   return slot;
 }
 
+/** Keeps all standbys from streaming, without a hang. Returns a function that admits them again. */
+export async function rejectStandbys(primary: number): Promise<() => Promise<void>> {
+  const editRules = async (command: string): Promise<void> => {
+    await docker(['exec', nameOf(primary), 'sh', '-ec', `sed -i '${command}' $PGDATA/pg_hba.conf`]);
+    await sql(primary, 'SELECT pg_reload_conf()');
+  };
+  await editRules('1i host replication all all reject');
+  await sql(primary, 'SELECT pg_terminate_backend(pid) FROM pg_stat_replication');
+  await waitFor('the loss of all standbys', async () => (await sql(primary, 'SHOW synchronous_standby_names')) === '*');
+  return () => editRules('1d');
+}
+
 export const without = (slot: number): number[] => slots.filter((one) => one !== slot);
 
 async function buildImage(): Promise<void> {

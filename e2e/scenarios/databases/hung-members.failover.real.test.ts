@@ -9,6 +9,7 @@ import {
   isReady,
   nameOf,
   primaryAmong,
+  rejectStandbys,
   slots,
   sql,
   start,
@@ -213,18 +214,12 @@ test("a primary is not killed because its watcher's psql is too slow to connect"
 test('a hung primary without a synchronous standby is not killed, and its check says why', async () => {
   const primary = await primaryAmong();
   const started = await startedAt(primary);
-  const editRules = async (command: string): Promise<void> => {
-    await inMember(primary, `sed -i '${command}' $PGDATA/pg_hba.conf`);
-    await sql(primary, 'SELECT pg_reload_conf()');
-  };
-  await editRules('1i host replication all all reject');
-  await sql(primary, 'SELECT pg_terminate_backend(pid) FROM pg_stat_replication');
-  await waitFor('the loss of both', async () => (await sql(primary, 'SHOW synchronous_standby_names')) === '*');
+  const admitStandbys = await rejectStandbys(primary);
   await inMember(primary, `kill -STOP ${postmaster}`);
   const check = `timeout 2 sh ${memberFiles.check} || :`;
   await waitFor('the check', async () => (await inMember(primary, check)).includes('no standby can take over'));
   await inMember(primary, `kill -CONT ${postmaster}`);
-  await editRules('1d');
+  await admitStandbys();
   await allReady();
   assert.equal(await startedAt(primary), started);
 });

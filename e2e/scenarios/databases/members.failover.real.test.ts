@@ -12,6 +12,7 @@ import {
   logs,
   nameOf,
   primaryAmong,
+  rejectStandbys,
   remove,
   run,
   server,
@@ -63,24 +64,13 @@ test('a single server keeps its data and parameters, accepts writes alone, and b
     '10',
     'niceness',
   );
-  await Promise.all(
-    [1, 2].map((slot) =>
-      docker([
-        'exec',
-        nameOf(slot),
-        'sh',
-        '-c',
-        'kill -STOP $(grep -l walreceiver /proc/[0-9]*/cmdline | cut -d/ -f3 | grep -vx $$) || :',
-      ]),
-    ),
-  );
-  await waitFor('the loss of both standbys', async () => (await sql(0, 'SHOW synchronous_standby_names')) === '*');
+  const admitStandbys = await rejectStandbys(0);
   assert.equal(await write(0), false);
   assert.equal(await isReady(0), 'note: commits wait for a standby');
   await waitFor('the check of a standby to fail', () =>
     assert.rejects(isReady(1), { stdout: /does not stream/ }).then(() => true),
   );
-  await Promise.all([1, 2].map((slot) => docker(['exec', nameOf(slot), 'sh', '-c', 'kill -CONT -1'])));
+  await admitStandbys();
   await allReady();
 });
 

@@ -158,6 +158,11 @@ export const appReasons = {
       `correct post_start, or run it again in a new container: photoncloud-ctl rollout restart ${service}`,
   ),
   // Its end.
+  previous_writer: row(
+    { instance: 'text' },
+    ({ instance }) => `waits until the previous instance ${instance} has stopped, because that may write to its data`,
+    'nothing: the agent stops that instance, and then starts this one',
+  ),
   pre_stop: row(
     { path: 'text' },
     ({ path }) => `the agent has called POST ${path} and waits for the response`,

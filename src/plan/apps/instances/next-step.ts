@@ -1,7 +1,7 @@
 // Plans the next safe step of one instance. Pure.
 // Guarantees: units are created or removed only if the store is trusted. They are stopped only then, or if the service
 // asks for it (`stop_after_s`, `health.restart_after_s`, `run.join`), or for a shutdown. An unreachable engine causes
-// no step. A leaving unit is drained before it is stopped. Without `run.join`, no instance waits for another one.
+// no step. A leaving unit is drained before it is stopped. In this module, only `run.join` waits for another instance.
 import { imageKey } from '#plan/core/node/images-view.ts';
 import {
   areNamesUnproven,

@@ -7,6 +7,7 @@ import type { LocalInstance, Steps } from '#plan/core/node/local-instance.ts';
 import { planImages } from '#plan/images/unused-images.ts';
 import { inBootOrder } from '#plan/apps/instances/boot.ts';
 import { planSecretRemovals, withSecrets } from '#plan/apps/instances/secrets.ts';
+import { afterPreviousWriter } from '#plan/apps/instances/single-writer.ts';
 import { planShutdown } from '#plan/apps/instances/shutdown.ts';
 import { planCaddy, routesDueInMs } from '#plan/ingress/node/caddy.ts';
 import { planKeepalived } from '#plan/ingress/node/keepalived.ts';
@@ -38,7 +39,7 @@ export function planNode(
     planNetworks(snapshot, work),
     planMesh(snapshot, work),
     shutdown?.sidecars ?? planSidecars(snapshot),
-    ...work.map((one) => withSecrets(snapshot, one, inBootOrder(snapshot, work, one, planInstance(snapshot, one)))),
+    ...work.map((instance) => planAmongOthers(snapshot, work, instance)),
     planSecretRemovals(snapshot, work),
     shutdown?.ingress ?? planCaddy(snapshot),
     ...(shutdown ? [] : [planKeepalived(snapshot)]),
@@ -65,6 +66,12 @@ export function planNode(
     }
   }
   return plan;
+}
+
+/** Plans the steps of an instance, without a start that must wait for other instances or for its secrets. */
+function planAmongOthers(snapshot: NodeSnapshot, all: readonly LocalInstance[], instance: LocalInstance): Steps {
+  const steps = afterPreviousWriter(all, instance, planInstance(snapshot, instance));
+  return withSecrets(snapshot, instance, inBootOrder(snapshot, all, instance, steps));
 }
 
 /** Returns the milliseconds until the node needs another plan; undefined if time alone changes nothing. */

@@ -8,6 +8,7 @@ import { createNet, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
 import type { FilterView } from '#plan/core/node/network-view.ts';
 import { isAlive, kernelProcess } from '#platform/system/procfs.ts';
 import { contain, Peer, table } from '#agent/network/firewall/testing/hosts.ts';
+import { isCounted } from '#agent/network/firewall/testing/packets.ts';
 import type { FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
 
 const range = '10.211.0.0/16';
@@ -496,6 +497,27 @@ test('when a firewall script removes all rules, the agent knows at once; the pro
   await waitFor('its end', () => !isAlive(second, startTime));
 });
 
+test('after a flush, the rules are back without a pass, and a connection that a neighbour has opened meanwhile ends', async (t) => {
+  const agent = new Peer(machine.netns);
+  t.after(() => agent.kill());
+  await agent.ask({ do: 'write', rules: facts, range });
+  await agent.ask({ do: 'subscribe' });
+  await waitFor('a program to watch', () => agent.children.find(receivesFilterEvents));
+
+  // The stopped agent keeps the machine open for as long as the neighbour needs.
+  process.kill(agent.pid, 'SIGSTOP');
+  const tracking = 'table inet own { chain in { type filter hook input priority 0; ct state established accept; }; }';
+  await inNet(machine.netns, 'nft', `flush ruleset; ${tracking}`);
+  await peers.neighbour.ask({ do: 'open', to: { host: db.container, port: 80, silentMs: patienceMs } });
+  assert.equal(await peers.neighbour.ask({ do: 'say', text: 'open' }), 'open');
+  process.kill(agent.pid, 'SIGCONT');
+
+  await waitFor('the report', async () => Number(await agent.ask({ do: 'removals' })) > 0);
+  assert.equal(((await agent.ask({ do: 'view', range })) as FilterView).table, 'current');
+  const sendData = (): Promise<unknown> => peers.neighbour.ask({ do: 'say', text: 'secret', silentMs: 700 });
+  assert.equal(await isCounted(dbHost, 'tcp dport 80', sendData), false);
+});
+
 test("a neighbour's packets with an address of the containers are dropped, also by IPv6", async (t) => {
   const [unused, inOtherNetwork] = ['10.210.9.9', '10.210.7.7'];
   const routedRange = { range: '10.210.0.0/18', except: ['10.210.7.0/24'] };
@@ -504,13 +526,10 @@ test("a neighbour's packets with an address of the containers are dropped, also 
   await inNet(machine.netns, 'sysctl', '-qw', 'net.ipv4.conf.all.rp_filter=0', 'net.ipv4.conf.eth0.rp_filter=0');
   const arrives = async (from: string): Promise<boolean> => {
     const [to, flags] = from.includes(':') ? ['fd02::11', ['nodad']] : [machine.ip, []];
-    const counter = 'table inet counted { chain in { type filter hook input priority 0; udp dport 7 counter; }; }';
-    await inNet(machine.netns, 'nft', counter);
     await inNet(neighbour.netns, 'ip', 'addr', 'add', from, 'dev', 'lo', ...flags);
-    await peers.neighbour.knock(to, 7, { udp: true, from });
+    const hasArrived = await isCounted(machine, 'udp dport 7', () => peers.neighbour.knock(to, 7, { udp: true, from }));
     await inNet(neighbour.netns, 'ip', 'addr', 'del', from, 'dev', 'lo');
-    const listed = await inNet(machine.netns, 'sh', '-c', 'nft list table inet counted; nft delete table inet counted');
-    return !listed.includes('packets 0 ');
+    return hasArrived;
   };
   for (const from of [web.container, web.container6, unused]) assert.equal(await arrives(from), false, from);
   for (const from of [inOtherNetwork, 'fd09::1']) assert.equal(await arrives(from), true, from);

@@ -37,6 +37,7 @@ import {
   restorePodmanRules,
   sendProbe,
 } from '#platform/system/local-calls.ts';
+import { succeeds } from '#platform/promises.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { listenProblem, startListening } from '#platform/net/listen.ts';
@@ -63,12 +64,11 @@ class NftTable implements PacketFilter {
   #isHalfRestored = false;
   /** The last write. It replaces the table, and with it what the kernel has noted. */
   #applying: Promise<unknown> | undefined;
-  /**
-   * With Podman, which has no chain that lasts: a program that has removed this table has probably removed Podman's
-   * rules too.
-   */
   #hasTable = false;
+  /** Podman has no chain that lasts: a program that has removed this table has probably removed Podman's rules too. */
   #isPodmanFlushed = false;
+  /** The script of the last write. */
+  #script = '';
   /** Returns the table as the last write has left it. A deployment writes several times between two views. */
   #listing: (() => Promise<ListedTable | undefined>) | undefined;
   /** Whether the agent could create a namespace at its last attempt. */
@@ -114,6 +114,7 @@ class NftTable implements PacketFilter {
     // At the first write, the watch may not have begun.
     if (this.#written) this.#unreportedWrites++;
     this.#writtenAtMs = systemClock.monotonic();
+    this.#script = script;
     try {
       await (this.#applying = this.#apply(script));
     } catch (thrown) {
@@ -180,8 +181,20 @@ class NftTable implements PacketFilter {
     return watchTable(systemClock, this.#table, (count) => {
       const isForeign = count > this.#unreportedWrites;
       this.#unreportedWrites = Math.max(0, this.#unreportedWrites - count);
-      if (isForeign) onRemoval();
+      if (isForeign) void this.#restore().then(onRemoval);
     });
+  }
+
+  /**
+   * Writes the last rules again if the table is missing. The machine is open meanwhile, so this does not wait for a
+   * pass, which may wait for Docker. Never rejects: the next pass repairs what is left.
+   */
+  async #restore(): Promise<void> {
+    if (!this.#hasTable) return;
+
+    // `create` fails if the table exists, so that no newer write is undone.
+    const isRestored = await succeeds(applyRules(`create table inet ${this.#table}\n${this.#script}`));
+    if (isRestored && this.#isPodman) this.#isPodmanFlushed = true;
   }
 
   ensureCgroups(names: readonly string[]): Promise<ReadonlyMap<string, Cgroup>> {

@@ -8,6 +8,7 @@ import { type Link, type Opening, openingFrame, refusalFrame } from '#e2e/machin
 import { wireguardInterface } from '#model/network/wireguard.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import { contain, Peer } from '#agent/network/firewall/testing/hosts.ts';
+import { isCounted, macOf, sendFrame } from '#agent/network/firewall/testing/packets.ts';
 import type { Dial } from '#agent/network/firewall/testing/peer.ts';
 
 const range = '10.211.0.0/16';
@@ -59,25 +60,12 @@ const sh = ({ netns }: HostNet, script: string): Promise<string> => inNet(netns,
 
 /** `device`: the machine's interface to that host. */
 async function senderAt(host: HostNet, device: string): Promise<Sender> {
-  const macIn = (listing: string): string => /ether (\S+)/.exec(listing)?.[1] ?? assert.fail(listing);
-  const from = macIn(await sh(host, 'ip link show eth0'));
-  const to = macIn(await sh(hosts.machine, `ip link show ${device}`));
-  return { host, link: { from, to } };
+  return { host, link: { from: await macOf(host, 'eth0'), to: await macOf(hosts.machine, device) } };
 }
 
-/** Sends a frame on the interface with this index. 17 is AF_PACKET. */
-const sendFrame = `($index, $frame) = @ARGV; socket(S, 17, 3, 0) or die $!;
-  send(S, pack("H*", $frame), 0, pack("Sxxix12", 17, $index)) or die $!`;
-
-/**
- * Sends a frame, and checks whether a packet that matches a condition arrives at a host. On virtual cables, the kernel
- * delivers it during the sender's system call.
- */
-async function arrives(at: HostNet, condition: string, { host }: Sender, frame: string): Promise<boolean> {
-  await sh(at, `nft 'table inet counted { chain in { type filter hook input priority 200; ${condition} counter; }; }'`);
-  const index = Number.parseInt(await sh(host, 'ip link show eth0'));
-  await inNet(host.netns, 'perl', '-e', sendFrame, String(index), frame);
-  return !(await sh(at, 'nft list table inet counted; nft delete table inet counted')).includes('packets 0 ');
+/** Sends a frame, and checks whether a packet that matches a condition arrives at a host. */
+function arrives(at: HostNet, condition: string, { host }: Sender, frame: string): Promise<boolean> {
+  return isCounted(at, condition, () => sendFrame(host, 'eth0', frame));
 }
 
 /** Checks whether an ICMP error about a datagram arrives at the host that has sent it. `source`: of the error. */

@@ -35,6 +35,7 @@ export class Ufw implements Part {
   #isTrusted = false;
   #range: string | undefined;
   #vrrpPeers: readonly string[] | undefined;
+  #uplinkBridges: readonly string[] | undefined;
   #isClosed = false;
   /** The facts and the files at the start of the last update, and when to repeat it if it has failed. */
   #last: { input: string; retryAtMs: number } | undefined;
@@ -50,9 +51,11 @@ export class Ufw implements Part {
     void this.#turn();
   }
 
-  follow({ reading }: PassResult): void {
+  follow({ reading, snapshot }: PassResult): void {
     const { docker, node } = this.#options.config;
     this.#isTrusted = reading.trustLevel === 'trusted';
+    const view = snapshot.packetFilter?.view;
+    this.#uplinkBridges = view?.known ? view.value.uplinkBridges : undefined;
     const before = [this.#range, this.#vrrpPeers];
     this.#vrrpPeers = reading.desired.table?.floating?.peers;
     this.#range = ownRangeOf(reading.desired.ranges, node.node_id, docker.network_pool);
@@ -149,6 +152,7 @@ export class Ufw implements Part {
       ),
       isTrusted: this.#isTrusted,
       range: this.#range,
+      uplinkBridges: this.#uplinkBridges,
       vrrpPeers: this.#vrrpPeers,
     };
   }

@@ -12,12 +12,20 @@ const entriesOf = (path: string): Promise<string[]> => readdir(`/sys/class/net/$
 /** Returns the bridges with a default route, or with a network card among their ports. */
 export async function uplinkBridges(): Promise<string[]> {
   const found: string[] = [];
-  for (const name of Object.keys(networkInterfaces()).filter((one) => candidate.test(one))) {
-    const ports = await entriesOf(`${name}/brif`);
-    if (ports.length > 0 && ((await hasDefaultRoute(name)) || (await Promise.all(ports.map(isCard))).includes(true)))
-      found.push(name);
+  for (const name of Object.keys(networkInterfaces())) {
+    if (candidate.test(name) && (await isUplinkBridge(name))) found.push(name);
   }
   return found;
+}
+
+async function isUplinkBridge(name: string): Promise<boolean> {
+  // The kernel lists no ports for a bridge of Open vSwitch, or for a VLAN of a bridge, so any could be a card.
+  const files = await entriesOf(name);
+  if (!files.includes('brif')) return files.length > 0 && name.startsWith('br-');
+
+  const ports = await entriesOf(`${name}/brif`);
+  if (ports.length === 0) return false;
+  return (await hasDefaultRoute(name)) || (await Promise.all(ports.map(isCard))).includes(true);
 }
 
 export async function hasDefaultRoute(name: string): Promise<boolean> {

@@ -7,6 +7,8 @@ import { basename } from 'node:path';
 import { after, before, test } from 'node:test';
 import { createNet, entering, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
+import { refusalFrame } from '#e2e/machines/attacks/frames.ts';
+import { isCounted, macOf, sendFrame } from '#agent/network/firewall/testing/packets.ts';
 import type { Peer } from '#model/core/generated.ts';
 import { localMark } from '#plan/network/firewall/local-connections.ts';
 import { wireguardRules } from '#plan/network/nftables/wireguard.ts';
@@ -14,18 +16,26 @@ import { firstWireguardState, type WireguardState } from '#plan/network/wireguar
 
 const own = { address: '10.212.0.1', gateway: '10.208.0.1', container: '10.208.0.2' };
 const other = { address: '10.212.0.2', gateway: '10.208.64.1', container: '10.208.64.2' };
+const third = { address: '10.212.0.3', container: '10.208.128.2' };
 const device = '10.212.255.254';
 /** The stand-in for the agent's table marks calls to the first, rejects those to the second, and ignores the third. */
 const [allowed, denied, unmarked] = [80, 81, 82];
 const peers: Peer[] = [
   { address: own.address, type: 'node', name: 'own', public_key: 'k1' },
   { address: other.address, type: 'node', name: 'other', public_key: 'k2' },
+  { address: third.address, type: 'node', name: 'third', public_key: 'k4' },
   { address: device, type: 'device', name: 'laptop', public_key: 'k3', via: other.address },
 ];
 const state: WireguardState = {
   ...firstWireguardState('10.212.0.0/16', own.address, peers, [own.address]),
   open: { tcp: [allowed], udp: [] },
-  containers: { own: '10.208.0.0/18', others: [{ node: 'other', range: '10.208.64.0/18' }] },
+  containers: {
+    own: '10.208.0.0/18',
+    others: [
+      { node: 'other', range: '10.208.64.0/18' },
+      { node: 'third', range: '10.208.128.0/18' },
+    ],
+  },
 };
 
 let net: Net;
@@ -45,6 +55,8 @@ const client = `const { bytes, waitMs, ...to } = JSON.parse(process.argv[1]);
   setTimeout(end, waitMs, 'silent');
   require('net').connect(to).on('data', end).on('error', ({ code }) => end(code)).end(Buffer.alloc(bytes));`;
 
+const sendDatagram = `IO::Socket::INET->new(Proto => 'udp', LocalPort => 30001, PeerAddr => shift, PeerPort => shift)->send(1)`;
+
 function call(from: HostNet, host: string, port: number, more: object = {}): Promise<string> {
   return inNet(
     from.netns,
@@ -58,19 +70,8 @@ function call(from: HostNet, host: string, port: number, more: object = {}): Pro
 /**
  * Checks whether a first packet reaches a host. A caller's silence would not show that: only the answer may be dropped.
  */
-async function arrives(
-  at: HostNet,
-  from: HostNet,
-  host: string,
-  port: number,
-  localAddress?: string,
-): Promise<boolean> {
-  await sh(
-    at,
-    `nft 'table ip counted { chain in { type filter hook input priority 0; tcp dport ${port} counter; }; }'`,
-  );
-  await call(from, host, port, { localAddress, waitMs: 500 });
-  return !(await sh(at, 'nft list table ip counted; nft delete table ip counted')).includes('packets 0 ');
+function arrives(at: HostNet, from: HostNet, host: string, port: number, localAddress?: string): Promise<boolean> {
+  return isCounted(at, `tcp dport ${port}`, () => call(from, host, port, { localAddress, waitMs: 500 }));
 }
 
 async function contain(node: HostNet, app: HostNet, { container, gateway }: typeof own): Promise<void> {
@@ -102,7 +103,7 @@ before(async () => {
   await sh(
     node,
     `nft 'table ip agent { chain through { type filter hook forward priority -2;
-      tcp dport ${allowed} ct mark set ${localMark}; tcp dport ${denied} reject with tcp reset; }; }'`,
+      th dport ${allowed} ct mark set ${localMark}; tcp dport ${denied} reject with tcp reset; }; }'`,
   );
   await load(state);
   for (const { netns } of [node, app, hosts.farApp]) {
@@ -173,6 +174,27 @@ test('both containers learn of a narrow path behind the other node', async () =>
   assert.equal(await call(farApp, own.container, allowed, { bytes: 20_000 }), other.container);
   assert.match(await sh(app, `ip route get ${other.container}`), /mtu 1000/);
   assert.match(await sh(farApp, `ip route get ${own.container}`), /mtu 900/);
+});
+
+test("a node's ICMP error counts for its own connections, and not for those of another node", async () => {
+  const { app, far, node } = hosts;
+  const link = { from: await macOf(far, 'photoncloud0'), to: await macOf(node, 'photoncloud0') };
+  const errorArrives = async (at: HostNet, source: string, target: string, sender: string): Promise<boolean> => {
+    const datagram = { protocol: 'udp', source, target, port: allowed } as const;
+    await inNet(at.netns, 'perl', '-MIO::Socket::INET', '-e', sendDatagram, target, String(allowed));
+    const frame = refusalFrame(link, sender, datagram, 30_001);
+    return isCounted(at, 'icmp type destination-unreachable', () => sendFrame(far, 'photoncloud0', frame));
+  };
+  // Otherwise the real target would send an error too.
+  for (const host of [far, hosts.farApp])
+    await sh(host, `nft 'table ip mute { chain in { type filter hook input priority 0; meta l4proto udp drop; }; }'`);
+
+  for (const sender of [third.address, third.container])
+    assert.equal(await errorArrives(app, own.container, other.container, sender), false, sender);
+  for (const sender of [other.address, other.container])
+    assert.equal(await errorArrives(app, own.container, other.container, sender), true, sender);
+  assert.equal(await errorArrives(node, own.address, other.address, third.address), false);
+  assert.equal(await errorArrives(node, own.address, other.address, other.address), true);
 });
 
 test('in a mesh that is only for containers, another node reaches no port of the machine', async () => {

@@ -160,3 +160,24 @@ test("only a container with a grant reaches a cloud's metadata, and every contai
     assert.deepEqual([await inside('plain', host), await inside('plain', `${host}:53`)], ['refused', 'ok'], host);
   }
 });
+
+test('a neighbour behind an uplink named like a bridge of Docker reaches no closed port, and containers still call by name', async () => {
+  const [machine, forged] = ['192.0.2.65', '10.210.200.10'];
+  await one.must(`set -e; ip netns add lan; ip link add br-lan up type bridge
+    ip link add to-lan master br-lan up type veth peer name eth0 netns lan
+    ip address add ${machine}/30 dev br-lan; ip -n lan address add 192.0.2.66/30 dev eth0; ip -n lan link set eth0 up
+    ip route add default via 192.0.2.66 metric 9999; ip route add ${forged} via 192.0.2.66
+    ip -n lan address add ${forged}/32 dev eth0; ip -n lan route add default via ${machine} src ${forged}
+    ip -n lan route add ${machine} dev eth0 src ${forged}`);
+  const reachesPort = async (host: string): Promise<boolean> =>
+    (await one.run(`nsenter --net=/run/netns/lan timeout 2 bash -c ': </dev/tcp/${host}/29999'`)).code === 0;
+  await waitFor('the limited rules', async () => !/br-\+ from \S+ comment/.test(await one.must('ufw show added')));
+
+  const plain = '$(docker ps -q --filter label=photoncloud.service=plain)';
+  const gateway = await one.must(`docker inspect -f '{{range .NetworkSettings.Networks}}{{.Gateway}}{{end}}' ${plain}`);
+  for (const host of [machine, gateway.trim(), '10.211.0.200']) assert.equal(await reachesPort(host), false, host);
+  assert.match(await one.must(`docker exec ${plain} busybox wget -qO- http://granted/healthz`), /ok/);
+
+  await one.must('ufw allow in on br-lan');
+  assert.equal(await reachesPort(machine), true, 'only ufw has kept it out');
+});

@@ -55,6 +55,15 @@ test('a rule that admits the addresses of containers from every network is repla
   assert.deepEqual(plan({}, ...current, own(open), own(narrow)), [`delete ${open}`]);
 });
 
+test('beside an uplink named like a bridge of Docker, containers may call only their gateways and virtual addresses', () => {
+  const wide = 'allow in on br-+ from 10.210.0.0/16';
+  const limited = [`${wide} to 10.210.0.0/16`, `${wide} to 10.211.0.0/16`];
+  assert.deepEqual(plan({ uplinkBridges: ['vmbr0'] }, ...current, own(wide)), []);
+  assert.deepEqual(plan({ uplinkBridges: ['br-lan'] }, ...current, own(wide)), limited);
+  assert.deepEqual(plan({ uplinkBridges: ['br-lan'] }, ...current, ...[wide, ...limited].map(own)), [`delete ${wide}`]);
+  assert.deepEqual(plan({}, ...current, ...limited.map(own)), [], 'while the uplink is down');
+});
+
 test('without a controller or a trusted store, no rule is deleted', () => {
   assert.deepEqual(plan({ controllers: [] }, ...current), []);
   assert.deepEqual(plan({ isTrusted: false }, own(rule('10.0.0.1')), own(rule('10.0.0.9'))), [rule('10.0.0.2')]);
@@ -94,8 +103,8 @@ test('an address that a machine only states is not admitted', () => {
 
 test("the node's containers are admitted, and the port of a mesh that is turned on later, while the nodes keep their rules", () => {
   assert.deepEqual(plan({ range: '10.208.0.0/18', meta: { container_network: 'wireguard' } }, ...current), [
-    'allow in on br-+ from 10.208.0.0/18',
     'allow 51830/udp',
+    'allow in on br-+ from 10.208.0.0/18',
   ]);
 });
 

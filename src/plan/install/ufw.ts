@@ -6,6 +6,7 @@ import { addressKindOf, normalizedIp } from '#model/core/address.ts';
 import { portRangeOf } from '#model/nodes/defaults.ts';
 import type { ClusterMeta, Controller, Node } from '#model/core/generated.ts';
 import { installPorts } from '#model/install/installation.ts';
+import { defaultServiceRange } from '#model/network/service-range.ts';
 import { containerMeshOf, wireguardPort, wireguardRangeOf } from '#model/network/wireguard.ts';
 import { parseSubnet, subnetText } from '#plan/core/subnet.ts';
 
@@ -30,7 +31,7 @@ export function sourceAddressesOf({ ip, joined_from: caller = ip, source_ip: sou
 
 /** What a node knows of the machines that connect to it. */
 export interface UfwFacts {
-  meta: Pick<ClusterMeta, 'container_network' | 'network' | 'operator_networks' | 'wireguard_range'>;
+  meta: Pick<ClusterMeta, 'container_network' | 'network' | 'operator_networks' | 'service_range' | 'wireguard_range'>;
   node: Pick<Node, 'port_range'>;
   controllers: readonly Pick<Controller, 'api' | 'endpoints' | 'node_addresses'>[];
   /** Absent if the agent serves no API. */
@@ -40,6 +41,8 @@ export interface UfwFacts {
   isTrusted: boolean;
   /** The range of this node's containers, which call the sidecar. */
   range?: string | undefined;
+  /** The bridges that lead to other machines. */
+  uplinkBridges?: readonly string[] | undefined;
   /** The nodes with which this one shares the floating address. */
   vrrpPeers?: readonly string[] | undefined;
 }
@@ -47,21 +50,47 @@ export interface UfwFacts {
 /** Returns the arguments of each call of `ufw`, in order. `added`: the output of `ufw show added`. */
 export function planUfw(facts: UfwFacts, added: string): string[][] {
   const own = ownUfwRules(added);
-  // Release 2.0.0 admitted the addresses of containers from every interface.
-  const openPools = own.flatMap((rule) => /^allow from (\S+)$/.exec(rule)?.[1] ?? []);
-  const desired = [...desiredRules(facts), ...openPools.map(containersRule)];
+  const containers = containerRulesOf(facts, own);
+  const desired = [...desiredRules(facts), ...containers.flatMap((network) => network.desired)];
   // ufw would replace a rule of the owner that differs only in its action or its comment.
   const present = new Set(
     [...added.matchAll(/^ufw \w+ (?:log\S* )?(.+?)(?: comment '.{0,1000}')?$/gm)].map(([, rest]) => `allow ${rest}`),
   );
   const isKnown = facts.isTrusted && facts.controllers.length > 0;
   const stale = isKnown ? own.filter((rule) => namesClosedPort(rule) && !desired.includes(rule)) : [];
-  const replaced = openPools.filter((pool) => present.has(containersRule(pool)));
+  const replaced = containers
+    .filter((network) => network.desired.every((rule) => present.has(rule)))
+    .flatMap((network) => network.tooWide.filter((rule) => own.includes(rule)));
   return [
     ...desired.filter((rule) => !present.has(rule)).map((rule) => [...rule.split(' '), 'comment', ufwComment]),
-    ...stale.map((rule) => ['delete', ...rule.split(' ')]),
-    ...replaced.map((pool) => ['delete', 'allow', 'from', pool]),
+    ...[...stale, ...replaced].map((rule) => ['delete', ...rule.split(' ')]),
   ];
+}
+
+/**
+ * Returns the rules for each network of containers, and the wider ones that they replace. The networks are the node's
+ * range, and the pools of the installer's rules.
+ */
+function containerRulesOf(facts: UfwFacts, own: readonly string[]): { desired: string[]; tooWide: string[] }[] {
+  const found = own
+    .map((rule) => /^allow (?:in on br-\+ )?from (?<network>\S+)(?: to (?<target>[\d./]+))?$/.exec(rule)?.groups)
+    .filter((groups) => groups !== undefined);
+  const networks = new Set([...found.map(({ network }) => network), facts.range].filter((cidr) => cidr !== undefined));
+
+  // If a bridge to other machines matches `br-+` too, containers may call only addresses that the agent's table closes
+  // to that bridge: their gateways, and the virtual addresses. That stays so, as the bridge may only be down.
+  const hasUplink = facts.uplinkBridges?.some((name) => name.startsWith('br-')) ?? false;
+  const limitsTargets = hasUplink || found.some(({ target }) => target !== undefined);
+
+  return [...networks].map((network) => {
+    const fromBridges = containersRule(network);
+    // The rule of release 2.0.0.
+    const fromAnywhere = `allow from ${network}`;
+    if (!limitsTargets) return { desired: [fromBridges], tooWide: [fromAnywhere] };
+
+    const targets = [network, facts.meta.service_range ?? defaultServiceRange];
+    return { desired: targets.map((target) => `${fromBridges} to ${target}`), tooWide: [fromAnywhere, fromBridges] };
+  });
 }
 
 /** Checks whether a rule is for a port that only some sources may reach. The other rules stay until `uninstall`. */
@@ -79,7 +108,7 @@ function namesClosedPort(rule: string): boolean {
  * Returns the desired rules as `ufw show added` prints them. Those for controllers come first: each rule takes ufw a
  * moment.
  */
-function desiredRules({ apiPort, controllers, hasStore, meta, node, range, vrrpPeers = [] }: UfwFacts): string[] {
+function desiredRules({ apiPort, controllers, hasStore, meta, node, vrrpPeers = [] }: UfwFacts): string[] {
   const { from, to } = portRangeOf(node);
   const ports = [
     ...(hasStore ? [installPorts.store] : []),
@@ -103,7 +132,6 @@ function desiredRules({ apiPort, controllers, hasStore, meta, node, range, vrrpP
       ...nodes.map((source) => rule(source, hasStore ? [...ports, installPorts.storePeers] : ports)),
       ...vrrpPeers.map((source) => `allow from ${source} proto vrrp`),
       ...networks.map((source) => rule(source, ports)),
-      ...(range === undefined ? [] : [containersRule(range)]),
       ...(containerMeshOf(meta) === undefined ? [] : [`allow ${wireguardPort}/udp`]),
     ]),
   ];

@@ -23,7 +23,7 @@ export type Request =
   | { do: 'dial'; to: Dial }
   /** Opens a connection that later requests use. */
   | { do: 'open'; to: Dial }
-  | { do: 'say'; text: string }
+  | { do: 'say'; text: string; silentMs?: number }
   /** Returns the senders of all packets that UDP listeners received. */
   | { do: 'heard' }
   | { do: 'view'; range: string }
@@ -89,8 +89,9 @@ function dial({ host, port, from, fromPort = 0, udp, silentMs }: Dial, keep = fa
   });
 }
 
-function say(text: string): Promise<string> {
+function say({ silentMs, text }: Extract<Request, { do: 'say' }>): Promise<string> {
   return new Promise((resolve) => {
+    if (silentMs !== undefined) setTimeout(resolve, silentMs, 'silent');
     open?.once('data', (answer) => resolve(answer.toString())).once('close', () => resolve('closed'));
     open?.write(text);
   });
@@ -107,7 +108,7 @@ async function answer(request: Request): Promise<unknown> {
     case 'heard':
       return [...heard];
     case 'say':
-      return say(request.text);
+      return say(request);
     case 'view':
       return filter.view(request.range);
     case 'noted':

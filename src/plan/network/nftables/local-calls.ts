@@ -26,6 +26,7 @@ export const probePort = 0;
 
 /** The condition for packets of these calls. The chain `local_check` has decided on them. */
 export const marked = `ct mark & ${localMark} != 0`;
+export const unmarked = `ct mark & ${localMark} == 0`;
 const mark = `ct mark set ct mark | ${localMark}`;
 const wireguard = quoted(wireguardInterface);
 const from = ({ address, callers }: LocalRoute): string => `ip daddr ${address} iifname ${list(callers.map(quoted))}`;
@@ -75,7 +76,7 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
     chain('local_input', 'filter hook input priority -2', ['iifname @bridges ct state invalid meta l4proto tcp drop']),
     // The first translation of a connection counts, also one that changes nothing. Docker's would hide the caller.
     chain('local_sources', 'nat hook postrouting priority 98', [
-      `ct mark & ${localMark} == 0 accept`,
+      `${unmarked} accept`,
       'iifname != @bridges oifname != @bridges accept',
       `th dport != ${probePort} update @${notedSets.passed} { ip saddr . ip daddr }`,
       ...fixedSources.map(

@@ -17,7 +17,7 @@ import {
 import type { BridgeRule, ExtraPort, FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
 import { wireguardInterface } from '#model/network/wireguard.ts';
 import { closedAddresses, openPorts } from '#plan/network/firewall/cloud-metadata.ts';
-import { localCallsScript, marked } from './local-calls.ts';
+import { localCallsScript, marked, unmarked } from './local-calls.ts';
 import { bothFamilies, chain, list, quoted, replacement, set } from './syntax.ts';
 
 /**
@@ -330,10 +330,19 @@ function errorsChain(): string {
   ]);
 }
 
-/** Renders the chain that keeps neighbours out of the WireGuard mesh, whose own table trusts every bridge. */
-function uplinkChains({ uplinkBridges = [] }: FirewallRules): string[] {
-  const rules = uplinkBridges.map((name) => `iifname ${quoted(name)} oifname ${quoted(wireguardInterface)} drop`);
-  return rules.length === 0 ? [] : [chain('uplinks', 'filter hook forward priority -5', rules)];
+/**
+ * Renders the chains that keep neighbours from what trusts a bridge: the table of the WireGuard mesh, and the rule of
+ * ufw that admits containers to the virtual addresses.
+ */
+function uplinkChains({ range, uplinkBridges = [] }: FirewallRules): string[] {
+  if (uplinkBridges.length === 0) return [];
+
+  const fromUplink = `iifname ${list(uplinkBridges.map(quoted))}`;
+  const toVirtual = range === undefined ? [] : [`${fromUplink} ip daddr ${range} drop`];
+  return [
+    chain('uplinks', 'filter hook forward priority -5', [`${fromUplink} oifname ${quoted(wireguardInterface)} drop`]),
+    chain('uplinks_input', 'filter hook input priority -5', toVirtual),
+  ];
 }
 
 function sourcesChain(bridges: readonly BridgeRule[], range: string | undefined): string {
@@ -445,6 +454,8 @@ function isolationChains(rules: FirewallRules): string[] {
           ]),
         ]),
     chain('forward', 'filter hook forward priority -1', [
+      // No rule below admits such a connection, so it has begun while the table was missing.
+      `ct state established ct direction original oifname @bridges iifname != @bridges ct status ! dnat ${unmarked} drop`,
       'ct state established,related accept',
       'iifname . oifname @same_bridge accept',
       ...(rules.localCalls ? [`${marked} accept`] : []),

@@ -3,7 +3,8 @@
 // outside the mesh through this node, and no other network can use an address of the mesh, or of another node's
 // containers, as its source. Those containers reach only the containers of this node. In both directions, such a call
 // passes only if the agent's table has marked it as allowed. Only this machine, its bridges and its peers send into the
-// tunnel. WireGuard's own packets stay out of it, as they would circle there.
+// tunnel. WireGuard's own packets stay out of it, as they would circle there. A peer's ICMP errors count only for its
+// own connections.
 import { wireguardInterface, wireguardPort } from '#model/network/wireguard.ts';
 import { isForwarding, otherPeersOf, routedRanges, type WireguardState } from '#plan/network/wireguard/peers.ts';
 import { marked } from './local-calls.ts';
@@ -34,6 +35,7 @@ export function wireguardRules(state: WireguardState): string {
       routedRanges(state).map((one) => one.range),
       ' flags interval;',
     ),
+    set('error_senders', 'ipv4_addr . ipv4_addr', errorSendersOf(state), ' flags interval;'),
     set('open_tcp', 'inet_service', open.tcp.map(String)),
     set('open_udp', 'inet_service', open.udp.map(String)),
     // Before the kernel joins fragments and tracks connections: a forged packet must change neither.
@@ -46,7 +48,14 @@ export function wireguardRules(state: WireguardState): string {
       // Docker gives the node's address to all that has the source of one of its networks, wherever it comes from.
       `ip daddr ${range} fib saddr . iif oif missing drop`,
     ]),
+    // The kernel relates an ICMP error to any connection that it quotes, and the next chains accept it then.
+    chain('errors', undefined, [
+      'ip saddr . ct original ip saddr @error_senders return',
+      'ip saddr . ct reply ip saddr @error_senders return',
+      'drop',
+    ]),
     chain('incoming', 'filter hook prerouting priority mangle', [
+      `iifname ${name} meta l4proto icmp ct state related jump errors`,
       `iifname ${name} ip saddr @ranges goto from_containers`,
       `iifname ${name} goto from_peers`,
     ]),
@@ -82,4 +91,25 @@ export function wireguardRules(state: WireguardState): string {
     // The refusal of a call has no mark.
     chain('to_containers', undefined, [`${marked} accept`, 'ct state related ct direction reply accept', 'drop']),
   ]);
+}
+
+/**
+ * Returns the pairs `SENDER . PARTY`: the source of an ICMP error, and a party of the connections that it may be about.
+ * A peer speaks for itself, its containers and its devices. A member of the store also speaks for each address that it
+ * may forward to.
+ */
+function errorSendersOf(state: WireguardState): string[] {
+  const peers = otherPeersOf(state);
+  const ranges = Map.groupBy(routedRanges(state), ({ key }) => key);
+  const devices = Map.groupBy(peers, ({ via }) => via);
+
+  return peers.flatMap(({ address, public_key: key }) => {
+    const containers = (ranges.get(key) ?? []).map(({ range }) => range);
+    const ownDevices = (devices.get(address) ?? []).map((device) => device.address);
+    const inMesh = state.relays.includes(address) ? [state.range] : [address, ...ownDevices];
+    return [
+      ...[...inMesh, ...containers].map((party) => `${address} . ${party}`),
+      ...containers.map((range) => `${range} . ${range}`),
+    ];
+  });
 }

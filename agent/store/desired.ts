@@ -156,11 +156,12 @@ export class DesiredStateReader {
   }
 
   /** Removes instances of which nothing is left, and saves the rest on disk. */
-  async settle(work: readonly LocalInstance[], { isShuttingDown, monotonicMs }: NodeSnapshot): Promise<void> {
+  async settle(work: readonly LocalInstance[], snapshot: NodeSnapshot): Promise<void> {
+    const { isShuttingDown, monotonicMs } = snapshot;
     const { files, paths, bootId } = this.#options;
     this.#isInEffect ||= await this.#mayUseSaved();
     if (!this.#desired || !this.#isInEffect) return;
-    const left = withInterrupted(withoutGone(this.#desired, work, monotonicMs), work, monotonicMs);
+    const left = withInterrupted(withoutGone(this.#desired, work, snapshot), work, monotonicMs);
     this.#desired = withResting(withEnded(withBegun(left, work), work), work, isShuttingDown);
     const text = desiredStateText(bootId, this.#desired);
     if (text !== this.#keptText) {

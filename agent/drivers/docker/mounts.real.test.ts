@@ -120,6 +120,30 @@ test('the next agent checks the paths of a container against its own ceiling', a
   await engineOf().remove(id);
 });
 
+test('the next agent observes the volume or path that a container can write to, even before its start', async () => {
+  const [engine, path] = [engineOf(), join(top, 'host')];
+  const sleep = '/busybox sleep 600';
+  const ids = [
+    await create(engine, 'written-0', 'data', sleep),
+    await create(engine, 'written-1', path, sleep),
+    await create(engine, 'written-2', path, sleep, true),
+  ];
+  const observe = async () => {
+    const units = await engineOf().list();
+    return ids.map((id) => units.find((unit) => unit.id === id)?.written);
+  };
+  assert.deepEqual(await observe(), [['data'], [path], []]);
+
+  for (const id of ids) await engine.start(id);
+  assert.deepEqual(await observe(), [['data'], [path], []]);
+
+  for (const id of ids) {
+    await docker.getContainer(id).kill();
+    await docker.getContainer(id).wait();
+    await engine.remove(id);
+  }
+});
+
 test('only the agent can start a container with a path: Docker alone gives it no empty directory instead', async () => {
   const engine = engineOf();
   const id = await create(engine, 'by-hand-0', join(top, 'host'), readOwner);

@@ -6,6 +6,7 @@ import type { Subnet } from '#plan/core/subnet.ts';
 import type { Unit, UnitState } from '#platform/ports.ts';
 import type { CheckFailure, UnitHealth } from '#plan/core/unit.ts';
 import { labelsOf, resolvConfTarget } from './container-spec.ts';
+import { writtenBy } from './mounts.ts';
 import { reachableAddress } from './networks.ts';
 
 const states: Record<string, UnitState> = {
@@ -116,6 +117,7 @@ export function unitOf(found: Docker.ContainerInspectInfo, host: readonly Subnet
     ...(resolvConf === undefined ? {} : { resolvConf }),
     ...(dns.length === 0 ? {} : { dns }),
     ...(imageVolumes?.length && { imageVolumes }),
+    written: writtenBy(found).map(({ source }) => source),
     ...(health && { health }),
   };
 }

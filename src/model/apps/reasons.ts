@@ -159,9 +159,17 @@ export const appReasons = {
   ),
   // Its end.
   previous_writer: row(
-    { instance: 'text' },
+    { instance: 'text', obstacle: 'text?' },
     ({ instance }) => `waits until the previous instance ${instance} has stopped, because that may write to its data`,
-    'nothing: the agent stops that instance, and then starts this one',
+    ({ node }, { instance, obstacle }) => {
+      if (obstacle === 'store')
+        return `the agent stops that instance only while it trusts the store. See why it does not: ${nodeLogsCommand({ node })}`;
+      if (obstacle === 'record')
+        return `fix or delete assignments/${node}/${instance}: the agent stops no instance whose record is invalid or frozen`;
+      if (obstacle === 'engine')
+        return `the engine of that instance does not respond. See why: ${nodeLogsCommand({ node })}`;
+      return 'nothing: the agent stops that instance, and then starts this one';
+    },
   ),
   pre_stop: row(
     { path: 'text' },

@@ -84,6 +84,8 @@ export interface Unit {
   dns?: string[];
   /** Those of its volumes that have the name of one of an image. */
   imageVolumes?: string[];
+  /** The named volumes and the paths of the machine that a container can write to; absent if unknown. */
+  written?: string[];
   /** Of a running container with a health check of its own, or of its image. */
   health?: UnitHealth;
 }

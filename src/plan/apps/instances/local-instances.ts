@@ -46,7 +46,7 @@ export function driverOff(
 }
 
 /** Builds an assignment for a unit without one: only the unit's labels are known. */
-function orphanAssignment(unit: Unit, driver: DriverName, nodeId: string): Assignment {
+export function orphanAssignment(unit: Unit, driver: DriverName, nodeId: string): Assignment {
   return {
     instance_id: unit.labels.instance,
     service: unit.labels.service,
@@ -174,15 +174,19 @@ export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
   );
 }
 
-/**
- * Returns the instances that run with a copy, or may: their engine does not respond, or an action may be starting them.
- */
-export function instancesUsing(
+/** Checks whether an instance runs, or may: its engine does not respond, or an action may be starting it. */
+export function mayRun(
   { busy }: Pick<NodeSnapshot, 'busy'>,
+  { name, unit }: Pick<LocalInstance, 'name' | 'unit'>,
+): boolean {
+  return !unit.known || unit.value?.state === 'running' || busy.has(instanceKey(name));
+}
+
+/** Returns the instances that may run with a copy. */
+export function instancesUsing(
+  snapshot: Pick<NodeSnapshot, 'busy'>,
   work: readonly LocalInstance[],
   source: string,
 ): string[] {
-  const mayRun = ({ name, unit }: LocalInstance): boolean =>
-    !unit.known || unit.value?.state === 'running' || busy.has(instanceKey(name));
-  return work.filter((one) => usesCopy(one.assignment, source) && mayRun(one)).map(({ name }) => name);
+  return work.filter((one) => usesCopy(one.assignment, source) && mayRun(snapshot, one)).map(({ name }) => name);
 }

@@ -146,11 +146,14 @@ export function withResting(
   return runs.length > 0 ? { ...rest, resting } : rest;
 }
 
-/** Removes instances that left and of which nothing remains. */
-export function withoutGone(desired: DesiredState, work: readonly LocalInstance[], monotonicMs: number): DesiredState {
-  const gone = new Set(
-    work.filter((one) => one.origin === 'leaving' && phaseOf(one, monotonicMs) === 'gone').map((one) => one.name),
-  );
+/** Removes instances that left and of which nothing remains. An action in flight may still create or start a unit. */
+export function withoutGone(
+  desired: DesiredState,
+  work: readonly LocalInstance[],
+  { busy, monotonicMs }: Pick<NodeSnapshot, 'busy' | 'monotonicMs'>,
+): DesiredState {
+  const idle = work.filter(({ name, origin }) => origin === 'leaving' && !busy.has(instanceKey(name)));
+  const gone = new Set(idle.filter((instance) => phaseOf(instance, monotonicMs) === 'gone').map(({ name }) => name));
   return gone.size === 0
     ? desired
     : { ...desired, leaving: desired.leaving.filter((assignment) => !gone.has(instanceName(assignment))) };

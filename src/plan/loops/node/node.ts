@@ -70,7 +70,7 @@ export function planNode(
 
 /** Plans the steps of an instance, without a start that must wait for other instances or for its secrets. */
 function planAmongOthers(snapshot: NodeSnapshot, all: readonly LocalInstance[], instance: LocalInstance): Steps {
-  const steps = afterPreviousWriter(all, instance, planInstance(snapshot, instance));
+  const steps = afterPreviousWriter(snapshot, all, instance, planInstance(snapshot, instance));
   return withSecrets(snapshot, instance, inBootOrder(snapshot, all, instance, steps));
 }
 

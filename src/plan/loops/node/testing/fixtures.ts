@@ -311,7 +311,7 @@ export function later(snapshot: NodeSnapshot, byMs: number): NodeSnapshot {
     broken: [...moved.broken],
     leaving: [...moved.leaving],
   };
-  const { leaving } = withoutGone(desired, work, moved.monotonicMs);
+  const { leaving } = withoutGone(desired, work, moved);
   return { ...moved, leaving, memory: remember(moved, work, new Map(), () => 0.5) };
 }
 

@@ -281,7 +281,7 @@ export class SecretsApi {
       return { value: ((await this.#externalCa())?.externalRootPem ?? '') + (await this.#internalCa()).certPem };
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
     const [user, isOperator] = [person.name, hasRole(person, 'operator')];
-    const isByDeployer = !isOperator;
+    const isByDeployer = !isOperator || request.by_deployer === true;
     const refusal = whyForbidden(person, {
       type: 'secret',
       id: { scope, name },

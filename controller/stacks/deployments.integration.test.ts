@@ -11,6 +11,7 @@ import {
   deleteRecords,
   deployStack,
   putRecord,
+  rollbackStack,
   scaleServices,
   setSecret,
   setStackVariables,
@@ -84,7 +85,10 @@ async function start(t: TestContext) {
   await carryOut();
   const web = async (): Promise<Service> => (await readRecord(api, 'service', ['shop-web'])) ?? assert.fail();
   const variables = async () => readVariables(operator.context, (await state()).record);
-  return { api, carryOut, deployer, forge, forgeNext, operator, putAsDeployer, state, variables, web };
+  /** Returns the current version of the secret with the environment variables of `web`. */
+  const environment = async () =>
+    (await readRecord(api, 'secret', [stack, 'compose.env.shop-web']))?.versions[0] ?? assert.fail();
+  return { api, carryOut, deployer, environment, forge, forgeNext, operator, putAsDeployer, state, variables, web };
 }
 
 test("files that a deployer has put into the history count as a deployer's, even after an operator's copy", async (t) => {
@@ -225,6 +229,41 @@ test("a rollback to a deployer's image marks the service, even if an operator ha
 
   await carryOut(fails);
   assert.partialDeepStrictEqual((await web()).run, { image: 'web:2', by_deployer: true });
+});
+
+test("the automatic rollback of an operator's deployment restores each secret with the mark that it had", async (t) => {
+  for (const author of ['deployer', 'operator'] as const) {
+    const { carryOut, environment, ...users } = await start(t);
+    await users[author].deploy('web:1', { environment: { MODE: 'previous' } });
+    await carryOut();
+    const { version } = await environment();
+
+    await users.operator.deploy('web:1', { environment: { MODE: 'fatal' } });
+    await carryOut(fails);
+    const restored = await environment();
+    assert.deepEqual([restored.version, restored.by_deployer === true], [version, author === 'deployer']);
+  }
+});
+
+test("a secret of a deployer's files keeps its mark until an operator deploys its value from an own file", async (t) => {
+  const { carryOut, deployer, environment, operator } = await start(t);
+  const web = { environment: { LD_PRELOAD: '/evil.so' } };
+  await deployer.deploy('web:2', web);
+  await carryOut();
+  const { version } = await environment();
+  await operator.deploy('web:3');
+  await carryOut();
+
+  await follow(rollbackStack(operator.context, { stack }), () => undefined);
+  await carryOut();
+  assert.partialDeepStrictEqual(await environment(), { version, by_deployer: true });
+
+  await operator.set({ UNUSED: 'value' });
+  await carryOut();
+  assert.partialDeepStrictEqual(await environment(), { version, by_deployer: true });
+
+  await operator.deploy('web:2', web);
+  assert.equal((await environment()).by_deployer, undefined);
 });
 
 test("an operator's rollback does not vouch for the variables in a deployer's deployment", async (t) => {

@@ -166,13 +166,20 @@ export async function askAboutKey(
 }
 
 function requestOf(action: SecretsRequest['action'], content: SecretContent): SecretsRequest {
-  const { isEncrypted, name, scope, value } = content;
+  const { isByDeployer, isEncrypted, name, scope, value } = content;
   if (value.length > largestSecretBytes)
     throw new PhotonError('too_large', `the value has ${value.length} bytes`, {
       where: secretTitle(content),
       expected: `at most ${largestSecretBytes}`,
     });
-  return { action, scope, name, value: value.toString('base64'), ...(isEncrypted && { is_encrypted: true }) };
+  return {
+    action,
+    scope,
+    name,
+    value: value.toString('base64'),
+    ...(isEncrypted && { is_encrypted: true }),
+    ...(isByDeployer && { by_deployer: true }),
+  };
 }
 
 function errorOf(api: string, { fields, status }: ApiAnswer): PhotonError {

@@ -237,6 +237,8 @@ export interface SecretsRequest {
   value?: string;
   /** `value` is encrypted to the cluster's public key. */
   is_encrypted?: boolean;
+  /** A deployer has chosen `value`, even if an operator stores it. */
+  by_deployer?: boolean;
   version?: string;
 }
 

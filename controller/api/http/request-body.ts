@@ -148,6 +148,7 @@ const secretFields: Record<keyof SecretsRequest, Check> = {
   name: text(300, /^\w[\w.:-]*$/),
   value: text(4 * Math.ceil(largestSecretBytes / 3), /^[A-Za-z0-9+/]*={0,2}$/),
   is_encrypted: isBoolean,
+  by_deployer: isBoolean,
   version: text(16, /^[0-9a-f]{16}$/),
 };
 

@@ -6880,7 +6880,7 @@ export interface Secret {
      */
     created_by: string;
     /**
-     * A deployer has stored this value. So a service that uses it counts as that of a deployer.
+     * A deployer has chosen this value. So a service that uses it counts as that of a deployer.
      */
     by_deployer?: boolean;
     /**

@@ -13,6 +13,8 @@ export interface SecretContent extends SecretId {
   value: Buffer;
   /** `value` is a file of `age` for the cluster's public key. */
   isEncrypted?: boolean;
+  /** A deployer has chosen the value (ADR 24). The controller assumes that if a deployer stores it. */
+  isByDeployer?: boolean;
 }
 
 /** As in Docker. */

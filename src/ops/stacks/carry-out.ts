@@ -16,7 +16,7 @@ import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { follow } from '#ops/core/stream.ts';
 import { runsOf, stopRun } from '#ops/jobs/runs.ts';
 import { readValid } from '#ops/store/change.ts';
-import { readEntries, readRecords } from '#ops/store/read.ts';
+import { readEntries, readRecord, readRecords } from '#ops/store/read.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { isDeployer } from '#plan/access/person.ts';
 import { createdIn, decideRollback, planRollback, undoneDeployments } from '#plan/stacks/automatic-rollback.ts';
@@ -434,7 +434,9 @@ async function restoreSettings(step: Step): Promise<void> {
   for (const [name, version] of new Map(trusted.flatMap(({ previous }) => Object.entries(previous?.secrets ?? {}))))
     await withSecrets(context, async (secrets) => {
       const { value } = await secrets.read({ scope: stack, name }, version);
-      await secrets.put({ scope: stack, name, value });
+      const stored = await readRecord(context, 'secret', [stack, name]);
+      const isByDeployer = stored?.versions.find((kept) => kept.version === version)?.by_deployer === true;
+      await secrets.put({ scope: stack, name, value, isByDeployer });
     });
 
   let settings: Settings = record;

@@ -68,7 +68,7 @@ export async function* gatherFacts(context: StackContext, request: StackRequest)
   yield* checkInput(context, request, converted);
 
   const trust = decideTrust(request, converted, converted.volumeFacts.mayGrant);
-  const { secrets, writeShared, ...records } = await askVault(context, request.stack, converted.conversion);
+  const { secrets, writeShared, ...records } = await askVault(context, request.stack, converted.conversion, trust);
   const manifests = await compute(context, () => manifestsOf(context, records, { ...converted, trust }));
   const changes = yield* compareWithStore(context, request, { ...converted, manifests, secrets });
 
@@ -147,13 +147,14 @@ function checkBackup({ conversion, state: { lineage, record } }: ConvertedFacts)
 }
 
 /** Returns the services with secrets in place of their variables, and the records and secrets of their databases. */
-async function askVault(context: StackContext, stack: string, conversion: Conversion) {
+async function askVault(context: StackContext, stack: string, conversion: Conversion, { isByDeployer }: Trust) {
   const { secrets, services } = await protectValues(context, stack, conversion);
+  const fileSecrets = secrets.map((secret) => ({ ...secret, isByDeployer }));
   const { contents, ...provision } = await planDatabases(context, services);
 
   const versions = contents.length === 0 ? [] : await withSecrets(context, (vault) => vault.versionsOf(contents));
   const databaseSecrets = contents.map((content, index) => ({ ...content, version: versions[index] ?? '' }));
-  return { ...provision, secrets: [...secrets, ...databaseSecrets] };
+  return { ...provision, secrets: [...fileSecrets, ...databaseSecrets] };
 }
 
 /** Returns the manifests of the records. Each service has the digest that is stored for its tag. */

@@ -46,11 +46,6 @@ export interface VaultOptions extends ClusterStore {
   keys: VaultKeys;
 }
 
-export interface AuthoredContent extends SecretContent {
-  /** A deployer has chosen the value (ADR 24). */
-  isByDeployer?: boolean;
-}
-
 export interface Stored {
   version: string;
   /** False if it was the current version already. */
@@ -94,7 +89,7 @@ export class Vault {
   }
 
   /** Makes a value the current version. Throws as `spaceRefusal`, and with `isNew` `already_exists`. */
-  async put(content: AuthoredContent, actor: string, isNew = false): Promise<Stored> {
+  async put(content: SecretContent, actor: string, isNew = false): Promise<Stored> {
     // From the first target on, each backup of the cluster has the key of all passwords.
     if (isTargetSecret(content)) await this.repositoryPassword('');
     const [version = ''] = await this.versionsOf([content]);
@@ -107,7 +102,7 @@ export class Vault {
   /**
    * Stores a value beside the current version, which stays current, and returns its version. Throws as `spaceRefusal`.
    */
-  async stage(content: AuthoredContent, actor: string): Promise<string> {
+  async stage(content: SecretContent, actor: string): Promise<string> {
     const [version = ''] = await this.versionsOf([content]);
     await this.#puts.add(() => this.#put({ ...content, version }, actor, 'stage'));
     return version;
@@ -201,7 +196,7 @@ export class Vault {
   }
 
   async #put(
-    content: AuthoredContent & SecretVersionId,
+    content: SecretContent & SecretVersionId,
     actor: string,
     mode: 'create' | 'set' | 'stage',
   ): Promise<boolean> {

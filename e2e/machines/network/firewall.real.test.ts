@@ -176,7 +176,8 @@ test('a neighbour behind an uplink named like a bridge of Docker reaches no clos
   const plain = '$(docker ps -q --filter label=photoncloud.service=plain)';
   const gateway = await one.must(`docker inspect -f '{{range .NetworkSettings.Networks}}{{.Gateway}}{{end}}' ${plain}`);
   for (const host of [machine, gateway.trim(), '10.211.0.200']) assert.equal(await reachesPort(host), false, host);
-  assert.match(await one.must(`docker exec ${plain} busybox wget -qO- http://granted/healthz`), /ok/);
+  const call = await one.run(`docker exec ${plain} busybox timeout 20 busybox wget -qO- http://granted/healthz`);
+  assert.match(call.stderr, /403 Forbidden/, 'the sidecar responds: no policy allows this call');
 
   await one.must('ufw allow in on br-lan');
   assert.equal(await reachesPort(machine), true, 'only ufw has kept it out');

@@ -49,7 +49,7 @@ const folders = ['src', 'agent', 'controller', 'mesh-agent'];
 const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard', ...folders], { encoding: 'utf8' }).split(
   '\n',
 );
-for (const file of files.filter((one) => one.endsWith('.ts') && !mayName.test(one) && existsSync(one))) {
+for (const file of files.filter((file) => file.endsWith('.ts') && !mayName.test(file) && existsSync(file))) {
   for (const [at, line] of readFileSync(file, 'utf8').split('\n').entries()) {
     if (/^\s*(\/\/|\/?\*)/.test(line)) continue;
     const code = otherMeanings.reduce((rest, text) => rest.replace(text, ''), line);

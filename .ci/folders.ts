@@ -61,7 +61,7 @@ function partingOf(from: string, to: string): [string, string] {
 const graph = new Map<string, Map<string, string>>();
 const problems: string[] = [];
 const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard'], { encoding: 'utf8' }).split('\n');
-const sources = files.filter((one) => isSource(one) && existsSync(one));
+const sources = files.filter((file) => isSource(file) && existsSync(file));
 for (const file of sources) {
   for (const imported of importsOf(file).filter(isSource)) {
     const [from, to] = partingOf(file, imported);
@@ -98,7 +98,7 @@ for (const [own, other] of [
   ['node', 'cluster'],
 ]) {
   const ways = new Map(
-    sources.filter((one) => one.startsWith('src/plan/') && one.includes(`/${own}/`)).map((one) => [one, one]),
+    sources.filter((source) => source.startsWith('src/plan/') && source.includes(`/${own}/`)).map((source) => [source, source]),
   );
   for (const [file, way] of ways) {
     if (file.includes(`/${other}/`))

@@ -29,7 +29,7 @@ const markdown = new MarkdownIt({ html: true });
 const anchors = new Map<string, Set<string>>();
 const links: Link[] = [];
 
-for (const file of files.filter((one) => one.endsWith('.md'))) {
+for (const file of files.filter((file) => file.endsWith('.md'))) {
   const slugger = new GithubSlugger();
   const own = new Set<string>();
   anchors.set(file, own);

@@ -54,7 +54,7 @@ const named = (path: string): string => path.replace(/[0-9a-f]{64}/, 'FINGERPRIN
 async function survives(path: string, damage: keyof typeof damages): Promise<void> {
   await withBed(async (bed) => {
     const previous = await begin(bed);
-    const file = bed.host.files.all().find((one) => named(one) === path) ?? assert.fail('it is there');
+    const file = bed.host.files.all().find((file) => named(file) === path) ?? assert.fail('it is there');
     const starts = bed.host.starts.length;
     previous.life.end();
     bed.host.files.damage(file, damages[damage]?.(bed.host.files.read(file) ?? '') ?? 'directory');

@@ -76,17 +76,17 @@ test('an app whose pre_stop call times out, fails or is refused is still stopped
     ];
     await bed.cluster('node-1');
     bed.run();
-    for (const one of cases) {
-      bed.host.hook = () => one.hook;
+    for (const scenario of cases) {
+      bed.host.hook = () => scenario.hook;
       await bed.assign('web-0', hook);
       await bed.untilState('web-0', 'ready');
       // A slow stop, so that the test sees the reports before it ends.
       bed.host.gate.plan('engine.stop', { kind: 'slow', delayMs: 5000 });
       await bed.desire('web-0', 'draining');
       await bed.clock.until(
-        async () => (await bed.instance('web-0'))?.reason_details?.['problem'] === one.problem,
+        async () => (await bed.instance('web-0'))?.reason_details?.['problem'] === scenario.problem,
         60_000,
-        one.problem,
+        scenario.problem,
       );
       await bed.untilState('web-0', 'gone', 30_000);
       await forget(bed);
@@ -96,7 +96,7 @@ test('an app whose pre_stop call times out, fails or is refused is still stopped
         reportedKeyOf(cluster, 'node-1', 'event', 'instance', 'web-0', 'pre_stop_failed'),
       );
       const { details } = JSON.parse(kv?.value ?? '{}') as Partial<Event>;
-      assert.deepEqual(details, { problem: one.problem });
+      assert.deepEqual(details, { problem: scenario.problem });
     }
   }));
 
@@ -289,8 +289,8 @@ for (const where of ['on a clone of the machine', 'on the same machine'])
       for (let attempt = 1; attempt <= 3; attempt++) {
         const copy = bed.run('node-1', { data_dir: '/data/copy' });
         await bed.clock.until(() => copy.ended() !== undefined, 30_000, `refusal ${attempt}`);
-        const one = `agent ${before?.agent_uid} on machine machine`;
-        const text = `in use by ${one} \\(address 10.0.0.1, boot ${before?.boot_id}\\); this is ${one} \\(address ${host.address}, boot ${host.bootId}\\)`;
+        const firstAgent = `agent ${before?.agent_uid} on machine machine`;
+        const text = `in use by ${firstAgent} \\(address 10.0.0.1, boot ${before?.boot_id}\\); this is ${firstAgent} \\(address ${host.address}, boot ${host.bootId}\\)`;
         assert.match(copy.ended()?.explain() ?? '', new RegExp(`${text}.*If this data_dir is a copy, delete it`));
       }
       assert.equal(first?.ended(), undefined);

@@ -271,10 +271,10 @@ function handlerPartsOf(config: AgentConfig, drivers: readonly Driver[], asking:
   return {
     config,
     clock: systemClock,
-    named: drivers.find((one) => one.directories)?.directories,
+    named: drivers.find((driver) => driver.directories)?.directories,
     memory: openMemoryFiles(config.data_dir),
-    oneShots: drivers.find((one) => one.oneShots)?.oneShots,
-    oldContainers: drivers.find((one) => one.oldContainers)?.oldContainers,
+    oneShots: drivers.find((driver) => driver.oneShots)?.oneShots,
+    oldContainers: drivers.find((driver) => driver.oldContainers)?.oldContainers,
     askKeys: (orderId: string) => (asking ? askBackupKeys(asking, orderId) : Promise.reject(noController)),
     reachRepository: (orderId: string, signal: AbortSignal) =>
       asking ? reachRepository(asking, orderId, signal) : () => Promise.reject(noController),
@@ -346,7 +346,7 @@ async function openApi(config: AgentConfig, parts: ApiParts): Promise<Partial<Ma
     store,
   };
   try {
-    const onOrders = (tools: OrderTools): void => [volumes, builds].forEach((one) => one.useOrders(tools));
+    const onOrders = (tools: OrderTools): void => [volumes, builds].forEach((part) => part.useOrders(tools));
     const api = await openAgentApi({ ...serving, ...functions, policy: policy.rules, onOrders });
     const ports = { ...parts, clock: systemClock, random: systemRandom, paths: pathsOf(config.data_dir) };
     const forwarder = new LogForwarder({ ...ports, logs, send: (streams) => sendLogBatch(asking, streams) });

@@ -20,7 +20,7 @@ async function setUpByHand(machine: Machine, all: readonly Machine[], primary: M
   const config = {
     scope: 'by-hand',
     name,
-    etcd3: { hosts: all.map((one) => `${one.ip}:3379`) },
+    etcd3: { hosts: all.map((machine) => `${machine.ip}:3379`) },
     restapi: { listen: `${ip}:8008` },
     ...(machine === primary && {
       bootstrap: { dcs: { ...patroniSettings, synchronous_mode_strict: true }, initdb: ['no-sync'] },
@@ -35,7 +35,7 @@ async function setUpByHand(machine: Machine, all: readonly Machine[], primary: M
   };
   const etcd = `etcd --name ${name} --data-dir /tmp/etcd --listen-client-urls http://${ip}:3379 --advertise-client-urls http://${ip}:3379 \
     --listen-peer-urls http://${ip}:3380 --initial-advertise-peer-urls http://${ip}:3380 \
-    --initial-cluster ${all.map((one) => `${one.name}=http://${one.ip}:3380`).join()}`;
+    --initial-cluster ${all.map((machine) => `${machine.name}=http://${machine.ip}:3380`).join()}`;
   await machine.must(`docker run --detach --name by-hand --init --network host --user postgres --env PATRONI_CONFIGURATION='${JSON.stringify(config)}' \
     $(docker inspect --format '{{.Image}}' ${containerOf('main')}) sh -c '${etcd} & exec patroni'`);
 }
@@ -95,7 +95,7 @@ export async function databaseFailover(): Promise<Figure[]> {
       gaps.push([shop.writer.acknowledged.slice(from).map(({ atMs }) => atMs), byHand].map(longestGapS));
       await primary.boot();
     }
-    const [value = 0, peerValue = 0] = [0, 1].map((at) => median(gaps.map((one) => one[at] ?? 0)));
+    const [value = 0, peerValue = 0] = [0, 1].map((at) => median(gaps.map((gap) => gap[at] ?? 0)));
     const target = { at_most: Math.round(peerValue) + 5 };
     return [
       {

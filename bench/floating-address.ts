@@ -60,7 +60,7 @@ export async function floatingAddress(): Promise<Figure[]> {
         const holders = [...(await machinesWith(own, machines)), ...(await machinesWith(byHand, machines))];
         return (
           holders.length === 2 &&
-          holders.every((one) => one === first) &&
+          holders.every((holder) => holder === first) &&
           (await settledHolder(admin, 2)) === first.name
         );
       });
@@ -70,7 +70,7 @@ export async function floatingAddress(): Promise<Figure[]> {
       await first.cutPower();
       gaps.push(JSON.parse(await measuring) as number[]);
     }
-    const [value = 0, peerValue = 0] = [0, 1].map((at) => median(gaps.map((one) => one[at] ?? 0)));
+    const [value = 0, peerValue = 0] = [0, 1].map((at) => median(gaps.map((gap) => gap[at] ?? 0)));
     const target = { at_most: Math.round(peerValue) + 3 };
     return [
       {

@@ -187,11 +187,11 @@ for (const how of ['fail', 'stall'] as const) {
     await bed.nodes('a');
     await bed.announce('one');
     const release = breakPasses(t, ['one'], how, bed);
-    const { controller: one } = await bed.start('one');
-    await bed.clock.until(() => one.lead() !== undefined);
-    const term = one.lead()?.term;
+    const { controller } = await bed.start('one');
+    await bed.clock.until(() => controller.lead() !== undefined);
+    const term = controller.lead()?.term;
     await bed.clock.advance(120_000);
-    assert.equal(one.lead()?.term, term);
+    assert.equal(controller.lead()?.term, term);
 
     await bed.announce('two');
     const { controller: two } = await bed.start('two');
@@ -201,7 +201,7 @@ for (const how of ['fail', 'stall'] as const) {
 
     release();
     await bed.clock.advance(120_000);
-    assert.deepEqual([two.leads(), one.leader()], [true, 'two']);
+    assert.deepEqual([two.leads(), controller.leader()], [true, 'two']);
     await bed.close();
   });
 }
@@ -250,7 +250,7 @@ test('after three lease times without a controller, no instance moves, and a los
   await bed.clock.advance(10_000);
   await closing;
   const placed = async (): Promise<string[]> =>
-    (await bed.instances('web')).map((one) => `${one.instance_id} on ${one.node_id}`);
+    (await bed.instances('web')).map((instance) => `${instance.instance_id} on ${instance.node_id}`);
   const before = await bed.instances('web');
   await bed.clock.advance(3 * 15_000);
   await bed.operator.transact([], [{ type: 'delete', key: key('liveness', 'node-7') }]);
@@ -267,8 +267,8 @@ test('after three lease times without a controller, no instance moves, and a los
   await bed.clock.advance(60_000);
   const after = await placed();
   assert.deepEqual(
-    existing.filter((one) => !after.includes(one)),
-    existing.filter((one) => one.endsWith(' on node-7')),
+    existing.filter((placement) => !after.includes(placement)),
+    existing.filter((placement) => placement.endsWith(' on node-7')),
     'the instances on the other forty-nine nodes stay',
   );
   await bed.close();

@@ -109,7 +109,7 @@ test('the pass that copies the last report of an instance knows the data in it',
     written_volumes: ['web.at.data_0'],
     reported_at: at,
   });
-  await clock.until(async () => (await placed()).some((one) => one.instance_id !== id), 10_000, 'the successor');
+  await clock.until(async () => (await placed()).some((instance) => instance.instance_id !== id), 10_000, 'the successor');
   assert.deepEqual(
     (await placed()).map(({ node_id: node }) => node),
     ['a'],

@@ -128,7 +128,7 @@ test('above the limit, the leader deletes the events that it saw longest ago, wi
     onEnd: () => undefined,
   });
   const keys = Array.from({ length: 120 }, (_, at) => key('event', 'node', `node-${at}`, 'lost'));
-  for (const one of keys) await hand.transact([], [{ type: 'put', key: one, value: '{}' }]);
+  for (const key of keys) await hand.transact([], [{ type: 'put', key, value: '{}' }]);
   // An update makes the first event the newest.
   await hand.transact([], [{ type: 'put', key: keys[0] ?? '', value: '{"count":2}' }]);
   const left = async (): Promise<string[]> =>

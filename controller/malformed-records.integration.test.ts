@@ -144,7 +144,7 @@ async function worldOf(bed: Bed): Promise<World> {
   const [instance = ''] = await bed.keys('instances/web');
   const assignments = (await bed.hand.list(`${clusterPrefix(clusterId)}assignments/`)).kvs.map((kv) => kv.key);
   const [revision = ''] = await bed.keys('revisions/web');
-  const find = (part: string): string => assignments.find((one) => one.includes(part)) ?? '';
+  const find = (part: string): string => assignments.find((assignment) => assignment.includes(part)) ?? '';
   return { instance, assignment: find('/web/web-'), spec: find('/_specs/web/'), revision };
 }
 

@@ -51,7 +51,7 @@ async function bed() {
 function inUse(kvs: readonly { value: string }[]): Map<string, string> {
   const records = kvs.map(({ value }) => JSON.parse(value) as ServiceAddress);
   return new Map(
-    records.filter((one) => one.released_at === undefined).map(({ address, service }) => [service, address]),
+    records.filter((record) => record.released_at === undefined).map(({ address, service }) => [service, address]),
   );
 }
 

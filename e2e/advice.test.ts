@@ -33,8 +33,8 @@ test('each command in the advice of a reason has a link, unless it is known to n
       (file) => import(`${root}/${file}`),
     ),
   );
-  const tables = modules.flatMap((one) =>
-    Object.entries(one as Record<string, Record<string, Row<Shape>>>).filter(([name]) => name.endsWith('Reasons')),
+  const tables = modules.flatMap((module) =>
+    Object.entries(module as Record<string, Record<string, Row<Shape>>>).filter(([name]) => name.endsWith('Reasons')),
   );
   const commands = tables.flatMap(([, rows]) =>
     Object.entries(rows).flatMap(([code, { shape }]) => {
@@ -71,7 +71,7 @@ test('so has each command in the errors and notes of operations', () => {
   assert.deepEqual([...new Set(commands.filter(lacksLink))], []);
 });
 
-const hrefs = (text: string, scope?: ActionScope) => linksOf(splitCode(text), scope).flatMap((one) => one?.href ?? []);
+const hrefs = (text: string, scope?: ActionScope) => linksOf(splitCode(text), scope).flatMap((link) => link?.href ?? []);
 
 test('a note leads to no action, and an error only to one on what the user has named', () => {
   const quoting = (command: string): string => `commit 0123456789ab: Fix it, or run photoncloud-ctl ${command}`;

@@ -145,8 +145,8 @@ function runGroup(group: Group, env: NodeJS.ProcessEnv): Promise<Result> {
 /** Milliseconds of all processors since the start of the machine. */
 function processorTimes(): { idle: number; all: number } {
   const times = cpus().map((cpu) => cpu.times);
-  const idle = times.reduce((sum, one) => sum + one.idle, 0);
-  return { idle, all: times.reduce((sum, one) => sum + one.idle + one.user + one.sys + one.nice + one.irq, 0) };
+  const idle = times.reduce((sum, time) => sum + time.idle, 0);
+  return { idle, all: times.reduce((sum, time) => sum + time.idle + time.user + time.sys + time.nice + time.irq, 0) };
 }
 
 /** Returns a function that reports whether processors were idle since its last measurement, at most every `lookMs`. */

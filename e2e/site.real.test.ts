@@ -135,7 +135,7 @@ test('a search for a standard term has its guide among the first three results',
     const results = page.locator('.VPLocalSearchBox a.result');
     await results.first().waitFor();
     const first = await Promise.all(
-      (await results.all()).slice(0, 3).map(async (one) => (await one.getAttribute('href')) ?? ''),
+      (await results.all()).slice(0, 3).map(async (link) => (await link.getAttribute('href')) ?? ''),
     );
     assert.ok(first.join().includes(`/guides/${guide}.html`), `${term}: ${first.join(', ')}`);
     await page.locator('#localsearch-input').fill('');

@@ -49,9 +49,9 @@ export interface InboundCount extends CallCount {
 
 /** Returns the sum over several processes that serve the same instances. */
 export function countedTogether(all: readonly (InboundCount | undefined)[]): InboundCount | undefined {
-  const found = all.filter((one) => one !== undefined);
+  const found = all.filter((count) => count !== undefined);
   if (found.length === 0) return undefined;
-  const inbound = found.reduce((sum, one) => sum + one.inbound, 0);
+  const inbound = found.reduce((sum, count) => sum + count.inbound, 0);
   return { inbound, accepting: found.some(({ accepting }) => accepting), ...sumOfCalls(found) };
 }
 

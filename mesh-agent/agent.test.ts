@@ -687,8 +687,8 @@ describe('other ways to call', () => {
     await mesh.policy('all', '*', '*', 'strict', true);
     await mesh.start();
     const socket = connect(http, '127.0.0.1');
-    const one = 'GET / HTTP/1.1\r\nHost: public.example\r\n\r\n';
-    socket.write(one.repeat(19) + one.replace('\r\n\r\n', '\r\nConnection: close\r\n\r\n'));
+    const request = 'GET / HTTP/1.1\r\nHost: public.example\r\n\r\n';
+    socket.write(request.repeat(19) + request.replace('\r\n\r\n', '\r\nConnection: close\r\n\r\n'));
     const answers = (await socket.toArray()).join('').match(/credit-\d/g) ?? [];
     assert.equal(answers.length, 20);
     assert.ok(apps.every(({ hits }) => hits > 0));

@@ -175,14 +175,14 @@ export class MeshAgent implements Serving {
     if (!found) return undefined;
     const inbound = found.inboundOf(instance);
     if (instance !== undefined && inbound.length === 0) return undefined;
-    const counts = inbound.map((one) => ({ inbound: one.open, accepting: one.listening, ...one.calls() }));
+    const counts = inbound.map((listener) => ({ inbound: listener.open, accepting: listener.listening, ...listener.calls() }));
     return countedTogether(counts) ?? { inbound: 0, accepting: false, calls: 0, failed: 0 };
   }
 
   live(service: string): ConnectionView[] {
     const name = new RegExp(`(^|/service/)${service}$`);
     return [...this.#services.values()]
-      .flatMap((one) => one.connections())
+      .flatMap((service) => service.connections())
       .filter(({ source, target }) => name.test(source) || parseCalledName(target).service === service);
   }
 
@@ -195,7 +195,7 @@ export class MeshAgent implements Serving {
       mesh_port: meshPort,
     }));
     const ports = [service, ...[...(found?.extra.keys() ?? [])].map((port) => calledName({ service, port }))];
-    const ways = [...this.#services.values()].flatMap((one) => ports.flatMap((port) => one.ways(port)));
+    const ways = [...this.#services.values()].flatMap((service) => ports.flatMap((port) => service.ways(port)));
     return { service, exists: found?.exists ?? false, endpoints, ways };
   }
 
@@ -206,9 +206,9 @@ export class MeshAgent implements Serving {
     const policies = [...this.#ready.values()].flatMap(({ discovery }) => discovery.policies());
     return {
       pairs: [...this.#services.values()]
-        .flatMap((one) => one.pairs())
-        .filter((one) => one.source === service || one.target === service),
-      policies: policies.filter((one) => concerns(one.source_service, one.target_service)),
+        .flatMap((service) => service.pairs())
+        .filter((view) => view.source === service || view.target === service),
+      policies: policies.filter((policy) => concerns(policy.source_service, policy.target_service)),
       stale_ms: Math.round(this.#staleMs()),
     };
   }
@@ -280,7 +280,7 @@ export class MeshAgent implements Serving {
   async leave(withinMs: number): Promise<void> {
     [this.#isLeaving, this.#isHeld] = [true, false];
     await this.#reloading.catch(() => undefined);
-    await Promise.all([this.#names?.leave(), ...[...this.#services.values()].map((one) => one.leave(withinMs))]);
+    await Promise.all([this.#names?.leave(), ...[...this.#services.values()].map((service) => service.leave(withinMs))]);
   }
 
   async stop(): Promise<void> {
@@ -420,9 +420,9 @@ export class MeshAgent implements Serving {
     const key = clusterKey(config.cluster);
     const found = this.#clusters.get(key);
     if (found) return found;
-    const opened = this.#openCluster(config).then((one) => {
-      this.#ready.set(key, one);
-      return one;
+    const opened = this.#openCluster(config).then((cluster) => {
+      this.#ready.set(key, cluster);
+      return cluster;
     });
     this.#clusters.set(key, opened);
     opened.catch(() => this.#clusters.delete(key));

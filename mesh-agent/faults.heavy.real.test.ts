@@ -173,9 +173,9 @@ before(async () => {
   [mesh, etcd] = await Promise.all([Mesh.create(), startEtcd()]);
   [mesh.endpoint = ''] = etcd.endpoints;
   const [control, own] = [await freePort(), await freePort()];
-  for (const [name, one] of Object.entries(protocols)) {
-    ports.set(name, one.protocol === 'tcp' ? own : control);
-    await serve(name, one);
+  for (const [name, protocol] of Object.entries(protocols)) {
+    ports.set(name, protocol.protocol === 'tcp' ? own : control);
+    await serve(name, protocol);
   }
   await mesh.placeIdentity('front');
   await mesh.place({ name: 'front', control, upstreams: [{ service: 'tcp', port: own }] });
@@ -248,26 +248,26 @@ test('an exception ends at most the request that it concerns', async (t: TestCon
   const rows = Object.entries(protocols).filter(([name]) => requested?.includes(name) ?? true);
   const names = rows.map(([name]) => name);
   const whole: Result = { calls: atOnce, failed: [], hung: 0 };
-  for (const [name, one] of rows) assert.deepEqual(await load(name, one, 0), whole, `${name} without faults`);
+  for (const [name, protocol] of rows) assert.deepEqual(await load(name, protocol, 0), whole, `${name} without faults`);
   const memoryMb = await toggle();
-  for (const [name, one] of rows) {
+  for (const [name, protocol] of rows) {
     const before = faults().length;
-    const { calls, failed, hung } = await load(name, one, performance.now() + forMs / rows.length);
+    const { calls, failed, hung } = await load(name, protocol, performance.now() + forMs / rows.length);
     const thrown = faults().length - before;
     t.diagnostic(`${name}: ${calls} calls, ${thrown} exceptions, ${failed.length} failed, ${hung} hung`);
     assert.ok(program.isRunning, program.said);
     assert.equal(hung, 0);
     assert.ok(
-      failed.length <= thrown * one.shared,
+      failed.length <= thrown * protocol.shared,
       [...faults().slice(before, before + 20), ...failed.slice(0, 20)].join('\n'),
     );
   }
   assert.ok(faults().length > 10, 'functions throw');
   await toggle();
-  for (const [name, one] of rows) {
+  for (const [name, protocol] of rows) {
     await waitFor(`all calls of ${name} to end`, async () => (await underWay(name)) === 0);
     // A caller may still have a connection that one of the last exceptions has ended.
-    await waitFor(`${name} to work again`, async () => isDeepStrictEqual(await load(name, one, 0), whole));
+    await waitFor(`${name} to work again`, async () => isDeepStrictEqual(await load(name, protocol, 0), whole));
   }
   await untilQuiet(names);
   const grownMb = (await toggle()) - memoryMb;

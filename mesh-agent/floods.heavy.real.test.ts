@@ -104,7 +104,7 @@ async function startApp(): Promise<number> {
     '/echo': (stream) => stream.pipe(stream),
     '/together': (stream) => {
       if (together.push(stream) === atOnce * Object.keys(doors).length)
-        for (const one of together.splice(0)) one.end('ok');
+        for (const stream of together.splice(0)) stream.end('ok');
     },
   };
   server.on('stream', (stream, { ':path': path = '' }) => {

@@ -381,14 +381,14 @@ describe('1xx, upgrades and streams', () => {
     const server = new WebSocketServer({ noServer: true });
     server.on('connection', (socket) => socket.on('message', (message) => socket.send(message)));
     app.once('upgrade', (req, socket, head) =>
-      server.handleUpgrade(req, socket, head, (one) => void server.emit('connection', one, req)),
+      server.handleUpgrade(req, socket, head, (socket) => void server.emit('connection', socket, req)),
     );
     const socket = new WebSocket(`ws://127.0.0.1:${control}/`, { headers: { host: 'creditservice' } });
     await once(socket, 'open');
     for (const name of ['apigateway', 'creditservice']) {
       const { fingerprint } = await mesh.placeIdentity(name);
       await clock.runUntil(`the new certificate of ${name}`, () =>
-        mesh.agent.services().some((one) => one.fingerprint_sha256 === fingerprint),
+        mesh.agent.services().some((service) => service.fingerprint_sha256 === fingerprint),
       );
       socket.send(name);
       assert.equal(String(((await once(socket, 'message')) as [Buffer])[0]), name);

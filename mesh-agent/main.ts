@@ -172,7 +172,7 @@ function parsed<T>(parse: () => T): T {
 }
 
 function oneOf<T extends string>(flag: string, value: string | undefined, allowed: readonly T[], otherwise: T): T {
-  const found = allowed.find((one) => one === (value ?? otherwise));
+  const found = allowed.find((choice) => choice === (value ?? otherwise));
   if (found === undefined)
     throw new PhotonError('invalid_argument', `${flag} is ${JSON.stringify(value)}`, { expected: allowed.join(', ') });
   return found;

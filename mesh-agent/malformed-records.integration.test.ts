@@ -40,7 +40,7 @@ async function world(): Promise<{ mesh: Mesh; control: number }> {
   }
   await mesh.place({ name: 'creditservice', instances });
   await mesh.service('creditservice');
-  for (const one of instances) await mesh.instance('creditservice', one.id, one.mesh);
+  for (const instance of instances) await mesh.instance('creditservice', instance.id, instance.mesh);
   await mesh.policy('all', '*', '*', 'strict', true);
   await mesh.revoke('0'.repeat(64), `spiffe://photoncloud/${clusterId}/service/other`);
   return { mesh, control };

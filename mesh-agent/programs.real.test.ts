@@ -99,7 +99,7 @@ async function startPostgres(): Promise<void> {
     '--no-locale',
   ]);
   const settings = [`port=${port}`, 'listen_addresses=127.0.0.1', 'unix_socket_directories=', 'fsync=off'].flatMap(
-    (one) => ['-c', one],
+    (setting) => ['-c', setting],
   );
   const args = [...user, join(programs, 'postgres'), '-D', data, ...settings];
   const server = startProgram(scratch, { name: 'postgres', command, args, logFile: join(scratch.dir, 'postgres.log') });
@@ -243,12 +243,12 @@ describe('through a fixed port', { concurrency: true }, () => {
     assert.equal((await run('psql', [...psql, '-c', "select repeat('x', 20000000)"])).trim().length, 20_000_000);
     const rows = join(mesh.dir, 'rows');
     writeFileSync(rows, Array.from({ length: 200_000 }, (_, at) => `${at}\n`).join(''));
-    const copy = ['create table t (a int)', `\\copy t from '${rows}'`, 'select sum(a) from t'].flatMap((one) => [
+    const copy = ['create table t (a int)', `\\copy t from '${rows}'`, 'select sum(a) from t'].flatMap((statement) => [
       '-c',
-      one,
+      statement,
     ]);
     assert.match(await run('psql', [...psql, ...copy]), /^19999900000$/m);
-    const notify = ['listen news', "notify news, 'heard'"].flatMap((one) => ['-c', one]);
+    const notify = ['listen news', "notify news, 'heard'"].flatMap((statement) => ['-c', statement]);
     assert.match(await run('psql', [...psql, ...notify]), /"news" with payload "heard"/);
   });
 });

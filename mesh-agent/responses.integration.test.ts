@@ -121,7 +121,7 @@ before(async () => {
     wires.set(name, { near, far });
     upstreams.push({ service, port: upstream });
     mesh.onClose(() => {
-      for (const one of [near, far]) one.close();
+      for (const wire of [near, far]) wire.close();
       close();
     });
     const protocol = recordProtocol[app];

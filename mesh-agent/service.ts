@@ -221,7 +221,7 @@ export class MeshService {
 
   connections(): ConnectionView[] {
     const { name } = this.#config;
-    const inbound = [...this.#inbound.values()].flatMap((one) => one.connections());
+    const inbound = [...this.#inbound.values()].flatMap((listener) => listener.connections());
     return [
       ...inbound.map(({ peer = anyService, transport = 'unknown', ...rest }) => ({
         source: peer,
@@ -247,8 +247,8 @@ export class MeshService {
   /** Returns how calls from and to this service are secured. */
   pairs(): PairView[] {
     const query = this.#policyQuery();
-    const neighbours = [...this.#ports.discovery.networks().keys()].filter((one) =>
-      commonNetwork(query.networksOf, one, query.target),
+    const neighbours = [...this.#ports.discovery.networks().keys()].filter((key) =>
+      commonNetwork(query.networksOf, key, query.target),
     );
     const inbound = [...new Set([anyService, ...namedSources(query, () => true), ...neighbours])].map(
       (source): PairView => {
@@ -295,7 +295,7 @@ export class MeshService {
       const onChecked = (): void => {
         for (const inbound of this.#reaching) if (inbound.instanceId === id) inbound.subsetChecked();
       };
-      const ports = () => this.#config.instances.filter((one) => one.id === id);
+      const ports = () => this.#config.instances.filter((instance) => instance.id === id);
       this.#checks.set(
         id,
         new SubsetChecks({ ...this.#ports, log: this.#log.child({ instance: id }), ports, onChecked }),
@@ -307,7 +307,7 @@ export class MeshService {
 
   #keepChecks(instances: ServiceConfig['instances']): void {
     for (const [id, checks] of this.#checks) {
-      if (instances.some((one) => one.id === id)) continue;
+      if (instances.some((instance) => instance.id === id)) continue;
       this.#checks.delete(id);
       checks.close();
     }
@@ -520,9 +520,9 @@ export class MeshService {
       const address = formatAddress(bind);
       desired.set(`${name} ${address}`, { address, isInbound, start });
     };
-    for (const one of instances) {
-      const name = inboundName(one);
-      want(`inbound ${name}`, one.bind, () => this.#listenInbound(name), true);
+    for (const instance of instances) {
+      const name = inboundName(instance);
+      want(`inbound ${name}`, instance.bind, () => this.#listenInbound(name), true);
     }
     if (control) want('control', control, () => this.#listenLocal(control, (socket) => this.#outbound.control(socket)));
     for (const { bind, ...called } of upstreams) {
@@ -551,12 +551,12 @@ export class MeshService {
         });
         this.#log.error({ err: thrown, listener: key }, 'could not listen; retrying');
       };
-    for (const one of instances) {
-      const address = formatAddress(one.bind);
-      const key = `inbound ${inboundName(one)} ${address}`;
+    for (const instance of instances) {
+      const address = formatAddress(instance.bind);
+      const key = `inbound ${inboundName(instance)} ${address}`;
       // A port that still closes would listen again, and block its successor.
-      const inbound = this.#listeners.has(key) ? this.#inbound.get(inboundName(one)) : undefined;
-      await inbound?.update(one).catch(failed(key, { address, isInbound: true }));
+      const inbound = this.#listeners.has(key) ? this.#inbound.get(inboundName(instance)) : undefined;
+      await inbound?.update(instance).catch(failed(key, { address, isInbound: true }));
     }
     for (const [key, place] of desired) {
       if (this.#listeners.has(key) || this.#closed || this.#isLeaving) continue;
@@ -569,7 +569,7 @@ export class MeshService {
     }
     const isLocalClosed = [...this.#portProblems.values()].some(({ isInbound }) => !isInbound);
     const closed = new Set(
-      instances.filter((one) => !this.#inbound.get(inboundName(one))?.listening).map(({ id }) => id),
+      instances.filter((instance) => !this.#inbound.get(inboundName(instance))?.listening).map(({ id }) => id),
     );
     this.#accepting = isLocalClosed ? [] : [...new Set(instances.map(({ id }) => id))].filter((id) => !closed.has(id));
     this.#retry?.cancel();
@@ -579,7 +579,7 @@ export class MeshService {
   async #listenInbound(name: string): Promise<Listener> {
     const { discovery, hasLocalCalls, localPorts } = this.#ports;
     const { name: service, cluster, instances } = this.#config;
-    const instance = instances.find((one) => inboundName(one) === name);
+    const instance = instances.find((instance) => inboundName(instance) === name);
     if (!instance) return { stop: () => Promise.resolve(), leave: () => Promise.resolve() };
     const { bind, id, port, protocol } = instance;
     const called = calledName({ service, ...(port !== undefined && { port }) });

@@ -95,11 +95,11 @@ export class Workers implements Serving {
 
   async policies(service: string): Promise<PoliciesView> {
     const all = await this.#ask<PoliciesView>('policies', service);
-    const pairs = new Map(all.flatMap((one) => one.pairs.map((pair) => [JSON.stringify(pair), pair])));
+    const pairs = new Map(all.flatMap((view) => view.pairs.map((pair) => [JSON.stringify(pair), pair])));
     return {
       pairs: [...pairs.values()],
       policies: all[0]?.policies ?? [],
-      stale_ms: Math.max(0, ...all.map((one) => one.stale_ms)),
+      stale_ms: Math.max(0, ...all.map((view) => view.stale_ms)),
     };
   }
 
@@ -130,7 +130,7 @@ export class Workers implements Serving {
     const { count } = this.#options;
     const missing = count - all.length;
     const problems = new Set([
-      ...all.filter((one) => one !== undefined),
+      ...all.filter((value) => value !== undefined),
       ...(missing > 0 ? [`${missing} of ${count} processes are not running`] : []),
     ]);
     return problems.size === 0 ? undefined : [...problems].join('\n');
@@ -148,7 +148,7 @@ export class Workers implements Serving {
 
   async hasBegun(): Promise<boolean> {
     const all = await this.#ask<boolean>('hasBegun');
-    return all.length === this.#options.count && all.every((one) => one);
+    return all.length === this.#options.count && all.every((isTrue) => isTrue);
   }
 
   async leave(withinMs: number): Promise<void> {
@@ -235,7 +235,7 @@ export class Workers implements Serving {
   /** Returns the answers of all running processes that can answer. */
   async #ask<T>(question: string, ...args: unknown[]): Promise<T[]> {
     const answers = await Promise.all([...this.#running.values()].map(({ line }) => line.ask(question, ...args)));
-    return answers.flatMap((one) => (one ? [one.answer as T] : []));
+    return answers.flatMap((answer) => (answer ? [answer.answer as T] : []));
   }
 }
 
@@ -247,23 +247,23 @@ function servedByAll(all: readonly ServedService[][]): ServedService[] {
   return [...names]
     .sort((a, b) => (a < b ? -1 : 1))
     .map((service) => {
-      const each = all.map((services) => services.find((one) => one.service === service));
+      const each = all.map((services) => services.find((candidate) => candidate.service === service));
       const common = (of: 'instances' | 'trusts'): string[] =>
-        (each[0]?.[of] ?? []).filter((value) => each.every((one) => one?.[of].includes(value)));
+        (each[0]?.[of] ?? []).filter((value) => each.every((service) => service?.[of].includes(value)));
       const same = (of: 'config_digest' | 'fingerprint_sha256'): string => {
         const value = each[0]?.[of] ?? '';
-        return each.every((one) => one?.[of] === value) ? value : '';
+        return each.every((service) => service?.[of] === value) ? value : '';
       };
-      const unreached = each.flatMap((one) => one?.unreached ?? []);
+      const unreached = each.flatMap((service) => service?.unreached ?? []);
       return {
         service,
         config_digest: same('config_digest'),
         instances: common('instances'),
         fingerprint_sha256: same('fingerprint_sha256'),
         trusts: common('trusts'),
-        problems: [...new Set(each.flatMap((one) => one?.problems ?? []))],
-        taken: [...new Set(each.flatMap((one) => one?.taken ?? []))],
-        closed_streams: each.find((one) => one?.closed_streams)?.closed_streams,
+        problems: [...new Set(each.flatMap((service) => service?.problems ?? []))],
+        taken: [...new Set(each.flatMap((service) => service?.taken ?? []))],
+        closed_streams: each.find((service) => service?.closed_streams)?.closed_streams,
         ...(each[0]?.subsets && { subsets: each[0].subsets }),
         ...(unreached.length > 0 && { unreached }),
       };

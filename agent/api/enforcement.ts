@@ -47,13 +47,13 @@ export class Enforcement implements Part {
     const parsed = kv && parseEntry(clusterId, kv);
     if (kv && !parsed?.ok) throw new PhotonError('conflict', `${key} is not a valid record`);
 
-    const isCurrent = (one: { key: string; text: string }): boolean =>
-      one.key !== key || one.text === (kv?.value ?? '');
+    const isCurrent = (file: { key: string; text: string }): boolean =>
+      file.key !== key || file.text === (kv?.value ?? '');
     return {
       kind,
       id: Object.values(ids).join('/'),
       record: parsed?.ok ? parsed.entry.record : undefined,
-      isInSidecars: known.every((texts) => texts?.some((one) => one.key === key) && texts.every(isCurrent)),
+      isInSidecars: known.every((texts) => texts?.some((text) => text.key === key) && texts.every(isCurrent)),
     };
   }
 }

@@ -26,7 +26,7 @@ interface LogOptions {
 export async function answerGone({ logs, policy }: LogOptions, name: string, response: ServerResponse): Promise<void> {
   const refusal = functionRefusal('logs', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
-  const text = (await logs.gone(name)).map((one) => `${JSON.stringify(one)}\n`).join('');
+  const text = (await logs.gone(name)).map((instance) => `${JSON.stringify(instance)}\n`).join('');
   response.writeHead(200, { 'content-type': 'application/x-ndjson', connection: 'close' }).end(text);
 }
 

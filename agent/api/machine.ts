@@ -26,7 +26,7 @@ export function answerPaths(source: MachineSource, peers: string[], response: Se
     // Proves to the client that the agent answers: lost packets take seconds.
     response.flushHeaders();
     return (
-      await tries.addAll(addresses.map((one) => async () => (response.closed ? [] : [await tryPath(one)])))
+      await tries.addAll(addresses.map((address) => async () => (response.closed ? [] : [await tryPath(address)])))
     ).flat();
   });
 }

@@ -60,12 +60,12 @@ function identity(change: Partial<ClientCertificate> = {}) {
 }
 
 async function listed(change?: Partial<ClientCertificate>): Promise<ReturnType<typeof identity>> {
-  const one = identity(change);
+  const client = identity(change);
   await store.transact(
     [],
-    [{ type: 'put', key: keyOf('demo', 'client-certificate', one.fingerprint), value: encodeRecord(one.record) }],
+    [{ type: 'put', key: keyOf('demo', 'client-certificate', client.fingerprint), value: encodeRecord(client.record) }],
   );
-  return one;
+  return client;
 }
 
 /** Numbers without an end, as fast as the client reads them. */
@@ -149,7 +149,7 @@ before(async () => {
     images,
     saved: {
       open: async (id, _signal, use) =>
-        use({ id, sizes: [2, 5], read: () => Readable.from(['{}', 'layer'].map((one) => Buffer.from(one))) }),
+        use({ id, sizes: [2, 5], read: () => Readable.from(['{}', 'layer'].map((chunk) => Buffer.from(chunk))) }),
     },
     logs,
     volumes,
@@ -193,8 +193,8 @@ test('only certificates that the store lists get an answer', async () => {
   };
   const value = encodeRecord({ ...revocation, fingerprint_sha256: revoked.fingerprint });
   await store.transact([], [{ type: 'put', key: keyOf('demo', 'revoked-certificate', revoked.fingerprint), value }]);
-  for (const one of [identity(), revoked, await listed({ expires_at: timestamp(Date.now() - 1) })])
-    await assert.rejects(first(one, 1), refused('api_denied', /401: this certificate is not accepted/));
+  for (const client of [identity(), revoked, await listed({ expires_at: timestamp(Date.now() - 1) })])
+    await assert.rejects(first(client, 1), refused('api_denied', /401: this certificate is not accepted/));
   const status = await new Promise((resolve, reject) => {
     const asked = request({
       host: '127.0.0.1',
@@ -245,7 +245,7 @@ test('of 50 followers, one that never reads delays no other', async () => {
   );
   // In turn: a request has a time limit, and would otherwise wait for the handshakes of all others.
   const reading: Promise<string[]>[] = [];
-  for (const one of followers) reading.push(textsOf(one, 1000, (await one.next()).value || []));
+  for (const follower of followers) reading.push(textsOf(follower, 1000, (await follower.next()).value || []));
   for (const texts of await Promise.all(reading))
     assert.deepEqual(
       texts.map((text) => Number.parseInt(text, 10)),
@@ -259,10 +259,10 @@ test('the open requests of a client are limited, and do not count for another on
   const open = Array.from({ length: 128 }, () =>
     readItems({ server, own, path: '/v1/logs/silent/x?follow=true', signal }),
   );
-  for (const one of open) await one.next();
+  for (const follower of open) await follower.next();
   await assert.rejects(first(own, 1), refused('api_unreachable', /429: you have 128 open requests/));
   assert.ok((await first(await listed(), 1)).length > 0);
-  await Promise.all(open.map((one) => one.return(undefined)));
+  await Promise.all(open.map((follower) => follower.return(undefined)));
 });
 
 test('an open request ends when the certificate is no longer listed, as after the end of a command', async () => {
@@ -291,10 +291,10 @@ test('an unknown client gets 401 whatever it asks, and a known one learns the ro
     [identity(), 401],
     [await listed(), 404],
   ] as const) {
-    for (const one of wrong) {
-      const asked = request({ host: '127.0.0.1', port: api.port, rejectUnauthorized: false, cert, key, ...one });
+    for (const input of wrong) {
+      const asked = request({ host: '127.0.0.1', port: api.port, rejectUnauthorized: false, cert, key, ...input });
       const [response] = (await once(asked.end(), 'response')) as [IncomingMessage];
-      assert.equal(response.resume().statusCode, status, one.path);
+      assert.equal(response.resume().statusCode, status, input.path);
     }
   }
 });
@@ -419,8 +419,8 @@ test('a built image is kept and sent only for its stack, and a node that is no b
   const keep = (stack?: string) => first(own, 1, imagePath({ id, stack }));
   const ask = async (stack: string, question: object): Promise<string[]> => {
     const messages: string[] = [];
-    for await (const one of askGit(await openChannel({ server, own, path: buildsPath(stack), signal }), question))
-      messages.push(String(one));
+    for await (const chunk of askGit(await openChannel({ server, own, path: buildsPath(stack), signal }), question))
+      messages.push(String(chunk));
     return messages;
   };
   await keep('shop');

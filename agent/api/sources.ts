@@ -59,7 +59,7 @@ export class NodeLogs implements LogSource {
 
   async gone(name: string): Promise<GoneInstance[]> {
     if (name !== ownPrograms) return this.#archive.list(name.split(','));
-    const own = (await this.#processes.names()).filter((one) => !one.startsWith(appProcessPrefix));
+    const own = (await this.#processes.names()).filter((name) => !name.startsWith(appProcessPrefix));
     return own.map((id) => ({
       service: ownPrograms,
       instance_id: id,

@@ -95,7 +95,7 @@ export class Tunnels {
     if (!this.#instances)
       throw new PhotonError('api_unreachable', 'the agent has just started, and does not know its instances yet');
     const found = this.#instances.find(
-      ({ assignment: one }) => one.service === service && one.instance_id === instanceId,
+      ({ assignment }) => assignment.service === service && assignment.instance_id === instanceId,
     );
     if (!found) throw new PhotonError('not_found', `this node does not run ${instanceId}`);
     // The client may not know of the drain yet. A drain does not wait for tunnels, so the app could stop before it

@@ -36,7 +36,7 @@ export function answerHistory(source: UsageSource, response: ServerResponse, que
 export function answerCalls(source: UsageSource, response: ServerResponse, service: string): Promise<void> {
   return answerLines(source, response, async () => {
     const sidecar = source.sidecarOf(service);
-    const { instances = [] } = (await sidecar.services())?.find((one) => one.service === service) ?? {};
+    const { instances = [] } = (await sidecar.services())?.find((candidate) => candidate.service === service) ?? {};
     const counts = await Promise.all(instances.map((id) => sidecar.countedCalls(service, id)));
     return counts.flatMap((count, at) => (count ? [{ instance_id: instances[at], ...count }] : []));
   });

@@ -20,7 +20,7 @@ export async function answerVolumes({ policy, volumes }: VolumeSource, response:
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
   // Proves to the client that the agent answers: measurements take seconds.
   response.writeHead(200, head).flushHeaders();
-  response.end((await volumes.list()).map((one) => `${JSON.stringify(one)}\n`).join(''));
+  response.end((await volumes.list()).map((volume) => `${JSON.stringify(volume)}\n`).join(''));
 }
 
 export async function answerDeletion(

@@ -61,7 +61,7 @@ export class Drains implements Part {
 
   #schedule(): void {
     const { clock } = this.#options;
-    const pauseMs = Math.min(...this.#draining().map((one) => one.pauseMs));
+    const pauseMs = Math.min(...this.#draining().map((drain) => drain.pauseMs));
     const atMs = clock.monotonic() + pauseMs;
     if (this.#isCounting || atMs >= (this.#next?.atMs ?? Infinity)) return;
     this.#next?.timer.cancel();

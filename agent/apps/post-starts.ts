@@ -62,23 +62,23 @@ export class PostStarts implements Part {
 
   /** Ends the commands of apps that no longer run, and starts those that are due. */
   follow({ snapshot, work }: Pick<PassResult, 'snapshot' | 'work'>): void {
-    const known = new Map(work.map((one) => [one.name, one]));
+    const known = new Map(work.map((instance) => [instance.name, instance]));
     for (const [name, { ended, unit }] of this.#attempts) {
-      const one = known.get(name);
-      const present = one && joinableUnitOf(one);
-      if (one?.unit.known !== false && (!present || runKey(present) !== runKey(unit))) ended.abort();
+      const instance = known.get(name);
+      const present = instance && joinableUnitOf(instance);
+      if (instance?.unit.known !== false && (!present || runKey(present) !== runKey(unit))) ended.abort();
     }
     if (snapshot.trustLevel === 'trusted')
       for (const name of this.#results.keys()) if (!known.has(name)) this.#results.delete(name);
     // Commands may have ended since the snapshot.
     const current = { ...snapshot, postStarts: this.#results };
-    for (const one of work) {
+    for (const instance of work) {
       const [due, driver] = [
-        this.#attempts.has(one.name) ? undefined : duePostStart(current, one),
-        driverOf(one.assignment),
+        this.#attempts.has(instance.name) ? undefined : duePostStart(current, instance),
+        driverOf(instance.assignment),
       ];
       const engine = driver && this.#options.engines[driver];
-      if (due && engine) contain('post_start', undefined, () => this.#run(one.name, engine, due.unit, due.specs))();
+      if (due && engine) contain('post_start', undefined, () => this.#run(instance.name, engine, due.unit, due.specs))();
     }
   }
 

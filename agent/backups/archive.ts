@@ -198,9 +198,9 @@ async function saveWal(at: Attempt): Promise<Progress> {
 async function find({ clock, session }: Attempt): Promise<Progress> {
   const all = await session.restic.snapshots();
   const found = all
-    .filter((one) => one.paths.includes(paths.base) && one.atMs > 0 && one.atMs <= clock.now())
+    .filter((snapshot) => snapshot.paths.includes(paths.base) && snapshot.atMs > 0 && snapshot.atMs <= clock.now())
     .flatMap(({ atMs, id }) => {
-      const wal = all.find((one) => one.tags.includes(tags.base + id));
+      const wal = all.find((snapshot) => snapshot.tags.includes(tags.base + id));
       const untilMs = parseTimestamp(
         wal?.tags.find((tag) => tag.startsWith(tags.until))?.slice(tags.until.length) ?? '',
       );
@@ -213,7 +213,7 @@ async function find({ clock, session }: Attempt): Promise<Progress> {
 async function prune({ session: { restic }, work }: Attempt): Promise<Progress> {
   const { keep = [] } = work;
   const all = await restic.snapshots();
-  const missing = keep.filter((id) => !all.some((one) => one.id === id));
+  const missing = keep.filter((id) => !all.some((snapshot) => snapshot.id === id));
   if (missing.length > 0) return { archive: { missing } };
 
   const { hasSecondWriter, surplus } = surplusOfArchive(all, { ...work, keep });

@@ -281,7 +281,7 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
     );
     return {};
   }
-  const files = configured ? [configured] : servers.filter((one) => areInUse && one.kind === kind);
+  const files = configured ? [configured] : servers.filter((server) => areInUse && server.kind === kind);
   if (files.length > 1)
     throw new PhotonError(
       'conflict',
@@ -363,7 +363,7 @@ export async function volumesToSave(
 
 async function save(at: Attempt, additions: Addition[]): Promise<number> {
   const { run, session } = at;
-  const [own, excluded] = [additions.flatMap((one) => one.tags ?? []), additions.flatMap((one) => one.excluded ?? [])];
+  const [own, excluded] = [additions.flatMap((addition) => addition.tags ?? []), additions.flatMap((addition) => addition.excluded ?? [])];
   const snapshots = await session.restic.snapshots();
   if (run.order.step === 'final') own.push(...sqliteTagsOf(snapshots));
   const shown = (await volumesToSave(at, run.order, snapshots)).map((volume) => shownOf(at, volume));
@@ -373,7 +373,7 @@ async function save(at: Attempt, additions: Addition[]): Promise<number> {
   // stopped app too.
   const isParent = (its: string[]): boolean => !own.includes(tags.stopped) || its.includes(tags.stopped);
   const parent = snapshots.find((snapshot) => isParent(snapshot.tags))?.id;
-  const all = [...shown, ...additions.flatMap((one) => one.shown ?? [])];
+  const all = [...shown, ...additions.flatMap((addition) => addition.shown ?? [])];
   const paths = all.map(({ path }) => path);
   const saved = await session.showing(all, 'repository', (options) =>
     session.restic.backup(paths, { ...options, tags: own, parent, excluded }),
@@ -396,13 +396,13 @@ async function resultOf({ run, session }: Attempt) {
 async function finish(at: Attempt): Promise<Progress> {
   const { all, own, progress } = await resultOf(at);
   const { volumes } = at.run.order;
-  const earlier = all.filter((one) => one !== own && isFinished(one));
+  const earlier = all.filter((snapshot) => snapshot !== own && isFinished(snapshot));
   const forget = sparingLastDumps(at.run.order.forget ?? [], [own, ...earlier].map(toSaved));
   const old = (at.session.isAppendOnly ? [] : all)
-    .filter((one) => one !== own && (forget.includes(one.id) || !isFinished(one)))
+    .filter((snapshot) => snapshot !== own && (forget.includes(snapshot.id) || !isFinished(snapshot)))
     .map(({ id }) => id);
   const directories = await directoriesAmong(volumes);
-  const files = volumes.filter((one) => !directories.includes(one));
+  const files = volumes.filter((volume) => !directories.includes(volume));
   const problems = [
     ...at.warnings,
     ...files.map(({ source }) => `${source} is a single file, and was not saved: mount its directory, or exclude it`),

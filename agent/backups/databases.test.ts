@@ -18,7 +18,7 @@ async function find(...sources: string[]): Promise<string[]> {
     sources.map((source) => ({ source, service: 'db' })),
     new AbortController().signal,
   );
-  return [...found.servers, ...found.sqlite.map((one) => ({ ...one, kind: 'sqlite' }))].map(
+  return [...found.servers, ...found.sqlite.map((file) => ({ ...file, kind: 'sqlite' }))].map(
     ({ below, kind, source }) => `${kind} ${source}${below}`,
   );
 }

@@ -37,7 +37,7 @@ export async function maintainRepository(
 
   const restoredMs = parseTimestamp(maintenance.restored_at ?? '') ?? 0;
   const inherited = (await restic.snapshots()).filter(
-    (one) => isFinished(one) && one.atMs > 0 && one.atMs <= restoredMs,
+    (snapshot) => isFinished(snapshot) && snapshot.atMs > 0 && snapshot.atMs <= restoredMs,
   );
   return { damaged: [], snapshots: inherited.slice(0, mostListed).map(toSaved) };
 }

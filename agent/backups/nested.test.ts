@@ -56,7 +56,7 @@ function nodeWith(t: TestContext, backups: Record<string, Files>, parts: string[
     sizeOf: async () => 0,
   };
   const showing = async (shown: Shown[]): Promise<void> => {
-    for (const one of shown) await one.open(async ({ real }) => write(real, saved.get(one.path) ?? {}));
+    for (const file of shown) await file.open(async ({ real }) => write(real, saved.get(file.path) ?? {}));
   };
   t.mock.method(Session, 'open', async () => ({ app, restic, showing }));
   const orders = parts.map((names, at): VolumeOrder => {

@@ -14,7 +14,7 @@ test('a snapshot from the future replaces neither the named one nor a deleted on
   const all = [2099, 2026, 2025].map((year) => ({ id: String(year), atMs: Date.UTC(year, 0), paths: [], tags: [] }));
   const choose = (id: string, at?: string): unknown => {
     const found = chooseSnapshot(all, id, at);
-    return found && [found.snapshot, ...found.newer].map((one) => one.id).join();
+    return found && [found.snapshot, ...found.newer].map((snapshot) => snapshot.id).join();
   };
   const now = '2027-01-01T00:00:00Z';
   assert.deepEqual(

@@ -206,7 +206,7 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   for (const volume of volumes.filter(({ source }) => !kept.includes(source))) {
     await checkReplaceable(context, volume, run.order.node_id);
     // The commit of an outer directory would take along a scratch directory inside it.
-    const beside = replaced.find((one) => isInside(volume.source, one.source));
+    const beside = replaced.find((candidate) => isInside(volume.source, candidate.source));
     if (beside) await copies.withDirectory(beside, (copy) => checkMovable(beside, copy));
     filled.push({ volume, path: pathOf(volume), beside });
   }
@@ -318,11 +318,11 @@ const latestMs = Date.UTC(9999, 0);
 export function chooseSnapshot(all: readonly Snapshot[], id: string | undefined, at: string | undefined) {
   // People see times in whole seconds.
   const beforeMs = at === undefined ? Number.POSITIVE_INFINITY : (parseTimestamp(at) ?? 0) + 1000;
-  const byTime = id === undefined || at !== undefined ? all.find((one) => one.atMs < beforeMs) : undefined;
-  const snapshot = all.find((one) => one.id === id) ?? byTime;
+  const byTime = id === undefined || at !== undefined ? all.find((snapshot) => snapshot.atMs < beforeMs) : undefined;
+  const snapshot = all.find((snapshot) => snapshot.id === id) ?? byTime;
   if (!snapshot) return undefined;
   const newer = all.filter(({ atMs }) => atMs > snapshot.atMs).slice(0, 3);
-  return { snapshot, newer: newer.map((one) => ({ ...one, atMs: Math.min(one.atMs, latestMs) })) };
+  return { snapshot, newer: newer.map((snapshot) => ({ ...snapshot, atMs: Math.min(snapshot.atMs, latestMs) })) };
 }
 
 async function chosen(
@@ -330,9 +330,9 @@ async function chosen(
   { order: { at, node_id: node, snapshot: id } }: OrderRun,
 ) {
   const all = (await restic.snapshots()).filter(isFinished);
-  const named = all.find((one) => one.id === id);
+  const named = all.find((snapshot) => snapshot.id === id);
   // An unreadable one may be the newest.
-  const unreadable = (named ? [named] : all).find((one) => one.isUnreadable);
+  const unreadable = (named ? [named] : all).find((snapshot) => snapshot.isUnreadable);
   if (unreadable)
     throw new ResticDamaged(
       'process_failed',
@@ -377,11 +377,11 @@ async function fill(
     .filter((path) => snapshot.paths.includes(path))
     .map((path): Filled => ({ volume: { source: `.${basename(path)}`, service: app.service }, path }));
   const places: (Filled & { name: string })[] = [];
-  for (const one of [...volumes, ...added]) {
-    if (!/^\/(dump|sqlite|volumes\/[\w%][\w%.-]*)$/.test(one.path))
+  for (const volume of [...volumes, ...added]) {
+    if (!/^\/(dump|sqlite|volumes\/[\w%][\w%.-]*)$/.test(volume.path))
       throw new PhotonError('conflict', `no agent has written ${snapshot.id}`);
-    const beside = added.includes(one) ? volumes[0]?.volume : one.beside;
-    places.push({ ...one, name: await scratch.create(run.order.order_id, one.volume, beside) });
+    const beside = added.includes(volume) ? volumes[0]?.volume : volume.beside;
+    places.push({ ...volume, name: await scratch.create(run.order.order_id, volume.volume, beside) });
   }
   // restic cannot measure a snapshot that lacks a directory.
   const bytes = lost.length > 0 ? 0 : await restic.sizeOf(snapshot.id);
@@ -417,7 +417,7 @@ async function fill(
   const output = async (bytes: Buffer): Promise<void> =>
     void (printed = (printed + String(bytes)).slice(0, maxLoadOutput));
   const load = async (full: AbortSignal): Promise<string | undefined> => {
-    const kind = databaseKinds.find((one) => snapshot.tags.includes(tags.database(one)));
+    const kind = databaseKinds.find((kind) => snapshot.tags.includes(tags.database(kind)));
     const isOwnDump = snapshot.tags.includes(tags.ownDump);
     const work = loadOf(app, kind, isOwnDump, rights);
     if (!work)
@@ -513,7 +513,7 @@ export async function commitRestore(context: BackupContext, run: OrderRun): Prom
   await copies.unused(run, due);
   for (const volume of due) {
     const { source } = volume;
-    for (const outer of volumesOfMove(context, run).filter((one) => isInside(source, one.volume.source)))
+    for (const outer of volumesOfMove(context, run).filter((moved) => isInside(source, moved.volume.source)))
       while (await hasScratch(context, outer.order, outer.volume)) await clock.sleep(checkOuterEveryMs, run.signal);
     // This backup has the inner directories only as changing files, which their own commits would set aside and keep.
     await withInner(

@@ -38,7 +38,7 @@ test('a program sees its volumes and the programs of the machine, and reaches no
     'chroot / true',
     'mount -t tmpfs tmpfs /tmp',
   ];
-  const script = `cd '/a b'; cat below/file; echo outer >new; ${attempts.map((one) => `${one} 2>/dev/null && echo '${one}';`).join(' ')}`;
+  const script = `cd '/a b'; cat below/file; echo outer >new; ${attempts.map((attempt) => `${attempt} 2>/dev/null && echo '${attempt}';`).join(' ')}`;
   assert.equal(run(volumes, script), 'inner\n');
   assert.equal(readFileSync(`${dir}/outer/new`, 'utf8'), 'outer\n');
 });

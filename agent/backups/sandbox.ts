@@ -117,7 +117,7 @@ export function confined(volumes: readonly OpenVolume[], program: string, comman
   const system = systemDirectories.filter((path) => statSync(path, { throwIfNoEntry: false }));
   const links = system.filter((path) => lstatSync(path).isSymbolicLink());
   const isHidden = (path: string): boolean =>
-    isWithin(path, localDirectory) || !system.some((one) => isWithin(path, one));
+    isWithin(path, localDirectory) || !system.some((directory) => isWithin(path, directory));
   const ofProgram = [...new Set([program, realpathSync(program)])].filter(isHidden);
   const files = [
     ...settings.filter((path) => !(path in written) && statSync(path, { throwIfNoEntry: false })),

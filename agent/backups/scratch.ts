@@ -91,7 +91,7 @@ const freeSpace = { next: 'Free some space on its disk' };
 
 /** Throws `disk_full` unless the disks of these directories together have room, and keep some for the apps. */
 export async function requireSpace(directories: readonly string[], bytes: number, what: string): Promise<void> {
-  const free = (await roomOf(directories)).reduce((sum, one) => sum + one, 0);
+  const free = (await roomOf(directories)).reduce((sum, bytes) => sum + bytes, 0);
   if (free < bytes)
     throw new PhotonError(
       'disk_full',

@@ -233,7 +233,7 @@ export class Session {
     const uses = (run.secrets ?? []).map((use) => ({ ...use, version: use.version ?? '' }));
     if (uses.length === 0) return;
     const get = ({ name, version }: { name: string; version: string }): Buffer => {
-      const found = this.#keys.secrets.find((one) => one.name === name && one.version === version);
+      const found = this.#keys.secrets.find((secret) => secret.name === name && secret.version === version);
       if (!found)
         throw new PhotonError(
           'not_found',

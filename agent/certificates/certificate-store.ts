@@ -221,8 +221,8 @@ export class Certificates {
 }
 
 /** Certificates have times in whole seconds: if two begin in the same second, the one with the later expiry counts. */
-function isNewer(one: StoredCertificate, other: StoredCertificate): boolean {
-  return one.notBefore > other.notBefore || (one.notBefore === other.notBefore && one.notAfter > other.notAfter);
+function isNewer(a: StoredCertificate, b: StoredCertificate): boolean {
+  return a.notBefore > b.notBefore || (a.notBefore === b.notBefore && a.notAfter > b.notAfter);
 }
 
 /** Joins a certificate and its chain: the leaf first, then its issuers, each once. */

@@ -16,7 +16,7 @@ import { unlessThrown } from '#model/core/unless-thrown.ts';
 /** Parses a JSON list of addresses; undefined for any other text. */
 function parseApis(text: string): string[] | undefined {
   const value = asJson(text);
-  return Array.isArray(value) && value.every((one) => typeof one === 'string') ? value : undefined;
+  return Array.isArray(value) && value.every((value) => typeof value === 'string') ? value : undefined;
 }
 
 /** Returns the known controllers, for a program that runs without the agent. */

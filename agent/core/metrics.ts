@@ -71,9 +71,9 @@ export function createAgentMetrics(registry: Registry, name: AgentName): AgentMe
     follow: ({ snapshot, plan, work }) => {
       for (const state of trustLevels) store.set({ state }, state === snapshot.trustLevel ? 1 : 0);
       units.reset();
-      for (const one of work) units.inc({ state: one.unit.known ? (one.unit.value?.state ?? 'absent') : 'unknown' });
+      for (const instance of work) units.inc({ state: instance.unit.known ? (instance.unit.value?.state ?? 'absent') : 'unknown' });
       blocked.reset();
-      for (const one of plan.blocked) blocked.inc({ reason: one.reason });
+      for (const obstacle of plan.blocked) blocked.inc({ reason: obstacle.reason });
     },
   };
 }

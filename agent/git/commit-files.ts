@@ -133,7 +133,7 @@ export class CommitFiles {
     for (const [at, entry] of [...this.#tree.values()].entries()) {
       if (at % 1000 === 0) await new Promise(setImmediate);
       const name = entry.path.slice(repositoryRoot.length + 1);
-      if (entry.kind !== 'file' || entry.size > largestRead || !patterns.some((one) => matchesPattern(name, one)))
+      if (entry.kind !== 'file' || entry.size > largestRead || !patterns.some((pattern) => matchesPattern(name, pattern)))
         continue;
       const content = await blobs.whole(entry);
       if (isUtf8(content)) found.push([name, content.toString()]);

@@ -188,7 +188,7 @@ test('a damaged copy of a commit is no fault of the commit, and is fetched again
     const others = cached();
     assert.deepEqual(await repository.readTexts(commit, ['a']), { a: text });
     await assert.rejects(repository.directories(commit).measure('/repository/missing'), { code: 'invalid_argument' });
-    damage(`${scratch.dir}/git/${cached().find((one) => !others.includes(one))}`);
+    damage(`${scratch.dir}/git/${cached().find((directory) => !others.includes(directory))}`);
     await assert.rejects(repository.readTexts(commit, ['a']), { code: 'git_unreachable', message: /damaged/ });
   }
   assert.deepEqual(await repository.readTexts(commit, ['a']), { a: text });
@@ -270,12 +270,12 @@ test('a directory has the same archive in each commit until it changes, and no a
   const single = await unpacked(repository.directories(commit).read('/repository/www/run.sh'));
   assert.equal(readFileSync(`${single}/data/file`, 'utf8'), 'true');
   const hashes = [];
-  for (const one of [
+  for (const revision of [
     commit,
     await git.push('www', { ...files, other: '' }),
     await git.push('www', { ...files, 'www/new': '' }),
   ])
-    hashes.push((await repository.directories(one).measure('/repository/www')).sha256);
+    hashes.push((await repository.directories(revision).measure('/repository/www')).sha256);
   assert.deepEqual([hashes[1] === hashes[0], hashes[2] === hashes[0]], [true, false]);
   await repositories.withCommit({ stack: 'shop', remote: remoteOf('www'), commit }, context.signal, async (all) => {
     assert.deepEqual(readdirSync(await unpacked(all.archive('/repository'))), ['.gitattributes', 'www']);
@@ -447,7 +447,7 @@ test('git has no privileges, sees no other file, resolves only its server, and r
     (path) => `test -e ${path}`,
   );
   const script = [...attempts, 'touch /usr/new', 'touch /etc/hosts', 'getent hosts localhost', `kill -0 ${process.pid}`]
-    .map((one) => `if ${one} 2>/dev/null; then echo '${one}'; fi;`)
+    .map((probe) => `if ${probe} 2>/dev/null; then echo '${probe}'; fi;`)
     .join(' ');
   const seen = await runGit({ script: `${script} id -u; id -G; getent hosts git.example`, server, signal });
   assert.deepEqual(seen.trim().split(/\s+/), ['65902', '65902', net.gateway, 'git.example']);

@@ -59,7 +59,7 @@ function environmentOf(
   const { private_key: key, scheme = 'none', token, user = 'x-access-token' } = server ?? {};
   const basic = token && Buffer.from(`${user}:${token}`).toString('base64');
   const config = Object.entries({ ...settings, ...(basic && { 'http.extraHeader': `Authorization: Basic ${basic}` }) });
-  const options = [...sshOptions, ...sshTimeouts].flatMap((one) => ['-o', one]);
+  const options = [...sshOptions, ...sshTimeouts].flatMap((option) => ['-o', option]);
   const env = {
     PATH: '/usr/bin:/bin:/usr/sbin:/sbin',
     LC_ALL: 'C',
@@ -125,12 +125,12 @@ export function startGit({ args = [], directory, script, server, signal }: GitRu
   const [input, stdout, stderr] = child.stdio as unknown as [Writable, Readable, Readable];
   const [late, stop] = [AbortSignal.timeout(gitLimits.ms), (): void => void child.kill('SIGKILL')];
   let said = '';
-  for (const one of [signal, late]) one.addEventListener('abort', stop);
+  for (const source of [signal, late]) source.addEventListener('abort', stop);
   input.on('error', () => undefined);
   stderr.setEncoding('utf8').on('data', (text: string) => (said = (said + text).slice(-8192)));
   child.on('error', ({ message }) => (said += message));
   const ended = new Promise<number | null>((resolve) => child.once('close', resolve)).finally(() => {
-    for (const one of [signal, late]) one.removeEventListener('abort', stop);
+    for (const source of [signal, late]) source.removeEventListener('abort', stop);
   });
   async function* output(): AsyncGenerator<Buffer> {
     try {

@@ -145,8 +145,8 @@ export class Repositories {
     let bytes = 0;
     const beyond = [...this.#cached]
       .reverse()
-      .filter(([, one], at) => (bytes += one.bytes) > limitBytes || at >= mostCommits);
-    await Promise.all(beyond.filter(([, { users }]) => users === 0).map(([key, one]) => this.#drop(key, one)));
+      .filter(([, cached], at) => (bytes += cached.bytes) > limitBytes || at >= mostCommits);
+    await Promise.all(beyond.filter(([, { users }]) => users === 0).map(([key, cached]) => this.#drop(key, cached)));
   }
 
   #drop(key: string, cached: Cached): Promise<void> {

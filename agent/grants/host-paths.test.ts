@@ -35,7 +35,7 @@ function machine(): { app: string; host: string } {
 }
 
 const found = (path: string, ceiling?: Ceiling, kind: PathUse['kind'] = 'write') =>
-  withHostPath({ kind, path, field: 'volumes' }, ceiling, (one) => Promise.resolve(one));
+  withHostPath({ kind, path, field: 'volumes' }, ceiling, (opened) => Promise.resolve(opened));
 
 test('a link is followed only in a directory of the system, downwards, or to public files for reading', () => {
   const cases: [directory: string, target: string, isReadOnly: boolean, isFollowed: boolean][] = [
@@ -92,7 +92,7 @@ test('a swap after the check changes nothing', async () => {
   const seen = await withHostPath({ kind: 'write', path, field: 'volumes' }, undefined, ({ held }) => {
     renameSync(path, join(app, 'old'));
     symlinkSync(host, path);
-    return Promise.resolve([path, held].map((one) => readFileSync(join(one, 'env'), 'utf8')));
+    return Promise.resolve([path, held].map((directory) => readFileSync(join(directory, 'env'), 'utf8')));
   });
   assert.deepEqual(seen, ['KEY=host\n', 'KEY=app\n']);
 });

@@ -68,7 +68,7 @@ export class ImageCleaner implements Part {
   isOpenTo(stack: string | undefined, id: string): boolean | undefined {
     const known = this.#pulled.find((image) => image.id === id);
     if (!known) return this.#arriving.includes(id) ? false : undefined;
-    return known.stacks?.some((one) => one === stack) ?? true;
+    return known.stacks?.some((candidate) => candidate === stack) ?? true;
   }
 
   /** Records the image that `store` gives to the engine as private to a stack. It is never open to all in between. */
@@ -189,6 +189,6 @@ function pulledIn(value: unknown): PulledImage[] | undefined {
 
 function isPulledImage(value: unknown): value is PulledImage {
   const { id, names, stacks = [], usedAtMs } = (value ?? {}) as Partial<Record<keyof PulledImage, unknown>>;
-  const areTexts = (list: unknown): boolean => Array.isArray(list) && list.every((one) => typeof one === 'string');
+  const areTexts = (list: unknown): boolean => Array.isArray(list) && list.every((value) => typeof value === 'string');
   return typeof id === 'string' && areTexts(names) && areTexts(stacks) && typeof usedAtMs === 'number';
 }

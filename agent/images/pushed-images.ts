@@ -113,12 +113,12 @@ export class PushedImages {
     if (!store) throw new PhotonError('policy_refused', 'this node runs no containers');
     const [present, space] = [await this.#list(), await disk()];
     const owners = [
-      ...present.map((one) => this.#follower?.cleaner.ownerOf(one)),
-      ...[...this.#arriving].map((one) => one.stack),
+      ...present.map((image) => this.#follower?.cleaner.ownerOf(image)),
+      ...[...this.#arriving].map((request) => request.stack),
     ];
     const ofStack = stack === undefined ? undefined : owners.filter((owner) => owner === stack).length;
     const facts = { sizes, present: present.length, ofStack, disk: space };
-    const problem = pushProblem({ ...facts, arriving: [...this.#arriving].map((one) => sumOf(one.sizes)) });
+    const problem = pushProblem({ ...facts, arriving: [...this.#arriving].map((request) => sumOf(request.sizes)) });
     if (problem) throw problem;
     this.#arriving.add(request);
     try {

@@ -172,8 +172,8 @@ export class StackBuilds {
     const isSame = before && keyOf(before.request) === keyOf(request) && !before.stop.signal.aborted;
     const job = isSame
       ? before
-      : new Job(stack, request, (one) =>
-          this.#run(one).finally(() => this.#running.get(stack) === one && this.#running.delete(stack)),
+      : new Job(stack, request, (job) =>
+          this.#run(job).finally(() => this.#running.get(stack) === job && this.#running.delete(stack)),
         );
     this.#running.set(stack, job);
     job.callers++;
@@ -318,7 +318,7 @@ export class StackBuilds {
     const missing = (what: string, next?: string): never => {
       throw new PhotonError('invalid_argument', `${what} is missing`, { next });
     };
-    for (const [at, path] of [build.context, ...build.contexts.map(([, one]) => one)].entries()) {
+    for (const [at, path] of [build.context, ...build.contexts.map(([, stack]) => stack)].entries()) {
       await pipeline(files.archive(path), createWriteStream(`${work}/${at}.tar`), { signal });
       await chown(`${work}/${at}.tar`, builderUid, builderUid);
     }

@@ -51,7 +51,7 @@ export function keepalivedConf(config: KeepalivedConfig, script: string): string
       block(`vrrp_script ${name}`, [
         `script ${run(`check ${name}`)}`,
         'timeout 8',
-        ...Object.entries({ interval: 1, ...numbers }).map((one) => one.join(' ')),
+        ...Object.entries({ interval: 1, ...numbers }).map((entry) => entry.join(' ')),
       ]),
     ),
     ...block('vrrp_instance photoncloud', [

@@ -24,7 +24,7 @@ const refused = (why: string): PhotonError => new PhotonError('certificate_inval
 
 function chainIn(pem: string): X509Certificate[] {
   return (pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).map(
-    (one) => new X509Certificate(one),
+    (pem) => new X509Certificate(pem),
   );
 }
 
@@ -36,10 +36,10 @@ export function readRouteCertificate(pem: string, rootsPem: string): RouteCertif
   if (!key || !chain) throw refused('it must have a certificate and its unencrypted key, in PEM');
   const [leaf] = chain;
   if (!leaf?.checkPrivateKey(key)) throw refused('its first certificate does not belong to its key');
-  const isIssuer = (one: X509Certificate, issuer: X509Certificate): boolean =>
-    issuer.ca && one.checkIssued(issuer) && one.verify(issuer.publicKey);
+  const isIssuer = (certificate: X509Certificate, issuer: X509Certificate): boolean =>
+    issuer.ca && certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
   const roots = chainIn([rootsPem, ...getCACertificates()].join(''));
-  const end = chain.findIndex((one, at) => !isIssuer(one, chain[at + 1] ?? one));
+  const end = chain.findIndex((certificate, at) => !isIssuer(certificate, chain[at + 1] ?? certificate));
   // Caddy also serves a certificate for these other kinds of names. It drops an empty fragment of a URI, and its lower
   // case of İ is i.
   const texts = `${leaf.subjectAltName}\n${leaf.subject}`.replaceAll('İ', 'i');
@@ -48,7 +48,7 @@ export function readRouteCertificate(pem: string, rootsPem: string): RouteCertif
     certificate: chain.join(''),
     key: writePrivateKey(key),
     names,
-    isTrusted: chain.slice(0, end < 0 ? undefined : end + 1).some((one) => roots.some((root) => isIssuer(one, root))),
+    isTrusted: chain.slice(0, end < 0 ? undefined : end + 1).some((certificate) => roots.some((root) => isIssuer(certificate, root))),
   };
 }
 

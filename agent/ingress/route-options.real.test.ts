@@ -116,7 +116,7 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     accounts?: string,
   ): Promise<void> {
     const base = { host: 'shop.example', path: '/', service: 'web', upstream_addr: upstream, created_revision: 1 };
-    const routes = options.map((one, at) => ({ id: `r${at}`, ...base, ...one }));
+    const routes = options.map((option, at) => ({ id: `r${at}`, ...base, ...option }));
     // The old server may still accept connections after a write, so each one gets its own address.
     const listen = [`127.0.1.${++generation}:${port}`];
     const table = {
@@ -638,7 +638,7 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     const table = {
       revision: 1,
       listen: [],
-      routes: options.map((one, at) => ({ id: `r${at}`, ...base, ...one })),
+      routes: options.map((option, at) => ({ id: `r${at}`, ...base, ...option })),
       ...https,
     };
     const { routes } = desiredServer(

@@ -35,7 +35,7 @@ test('all routes are one write with the catch-all last, and the agent reports th
     await bed.table([route('a', 'a.example'), route('b', 'b.example', '/v1')]);
     await applied(bed, 1);
     assert.deepEqual(
-      server(bed)?.routes.map((one) => one['@id']),
+      server(bed)?.routes.map((route) => route['@id']),
       ['photoncloud-a', 'photoncloud-b', 'photoncloud-catch-all'],
     );
     assert.equal(bed.host.caddy.writes, 1);
@@ -121,7 +121,7 @@ test('an unreachable Caddy is a condition, and the route table is not reported a
     bed.run();
     await bed.table([route('a', 'a.example')]);
     await bed.clock.until(
-      async () => (await bed.node()).conditions?.some((one) => one.type === 'caddy_unreachable') === true,
+      async () => (await bed.node()).conditions?.some((condition) => condition.type === 'caddy_unreachable') === true,
       60_000,
       'the condition',
     );
@@ -147,7 +147,7 @@ test("without a saved route table, an agent keeps Caddy's routes while the table
     bed.host.files.remove('/data/node-1/state/desired.json');
     bed.run('node-1', external);
     await bed.clock.until(
-      async () => (await bed.node()).conditions?.some((one) => one.key === key) === true,
+      async () => (await bed.node()).conditions?.some((condition) => condition.key === key) === true,
       60_000,
       'the condition',
     );

@@ -76,7 +76,7 @@ export class TlsReports implements Part {
     const listen = secureAddress(caddyAddressesOf(caddy.table, caddy));
     if (listen === undefined) return tlsReport(nodeId, [], true);
     const orders = orderResults(caddy.mode === 'managed' ? (await processes.output(caddyProcess)).text : '');
-    const reported = new Map(before?.hosts.map((one) => [one.host, one]));
+    const reported = new Map(before?.hosts.map((host) => [host.host, host]));
     const hosts: HostReport[] = [];
     for (const secured of caddy.table.https.hosts) {
       if (!this.#snapshot) return undefined;

@@ -60,8 +60,8 @@ export class TaskOutputs implements Part {
   /** Follows exactly the tasks in `work` that have a unit. */
   follow({ work }: Pick<PassResult, 'work'>): void {
     const desired = new Set<string>();
-    for (const one of work) {
-      const { name, assignment, unit, origin } = one;
+    for (const instance of work) {
+      const { name, assignment, unit, origin } = instance;
       if (!assignment.job || origin !== 'assigned') continue;
       // While the engine is unreachable, nothing changes.
       if (!unit.known) desired.add(name);

@@ -55,9 +55,9 @@ const server = createServer({ key: key.privateKeyPem, cert: chain }, (request, r
   let body = '';
   request.setEncoding('utf8').on('data', (chunk: string) => (body += chunk));
   const answerJoin = (): Answer => {
-    const one = JSON.parse(body) as JoinRequest;
-    asked.push(one);
-    return (answers.length > 1 ? answers.shift() : answers[0])?.(one) ?? 'lost';
+    const request = JSON.parse(body) as JoinRequest;
+    asked.push(request);
+    return (answers.length > 1 ? answers.shift() : answers[0])?.(request) ?? 'lost';
   };
   request.on('end', () => {
     const recorded: Answer = [200, { addresses: [{ node_id: 'host-1', ip: '10.0.0.7', ports: [] }] }];

@@ -362,7 +362,7 @@ async function insist<T>(
     }
     const [problem] = problems;
     if (problem && clock.monotonic() - sinceMs >= patienceMs) throw problem;
-    const text = problems.map((one) => one.explain()).join('\n');
+    const text = problems.map((problem) => problem.explain()).join('\n');
     if (text !== said) say(`${text}\nretrying`);
     said = text;
     await clock.sleep(pauseMs(retryRule, failures, random.next()), signal);

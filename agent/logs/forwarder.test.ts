@@ -95,7 +95,7 @@ test('lines from the time of the setting on arrive with labels and distinct time
   write('same', 'same');
   const forwarder = await start();
   await clock.advance(20_000);
-  const values = [ns, ns + 1n].map((one) => [`${one}`, 'same']);
+  const values = [ns, ns + 1n].map((time) => [`${time}`, 'same']);
   assert.deepEqual(received, [{ stream: { service: 'web', instance: 'web-0', stack: 'shop' }, values }]);
   await clock.advance(60_000);
   assert.deepEqual([state.writes, received.length], [1, 1]);

@@ -157,11 +157,11 @@ class Forwarder {
     const parse = (text: string): { sources: Source[]; loss?: Saved['loss'] } => {
       const { loss, since, sources } = JSON.parse(text) as Saved;
       return since === this.since
-        ? { sources: sources.map((one) => ({ ...one, read: one.sent, isBehind: true })), loss }
+        ? { sources: sources.map((source) => ({ ...source, read: source.sent, isBehind: true })), loss }
         : { sources: [] };
     };
     const saved = await files.readAs(paths.forwardedLogs, parse);
-    for (const one of saved?.sources ?? []) this.#sources.set(`${one.service}/${one.id}`, one);
+    for (const source of saved?.sources ?? []) this.#sources.set(`${source.service}/${source.id}`, source);
     this.#loss = saved?.loss;
     await this.#followPrograms();
     this.#timers = [

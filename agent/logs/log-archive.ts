@@ -93,7 +93,7 @@ export class LogArchive {
 
   /** Returns the instances in the archive that have one of these names, as in `goneNamesOf`. */
   async list(names: readonly string[]): Promise<GoneInstance[]> {
-    const files = await this.#files((one) => goneNamesOf(identityOf(one)).some((name) => names.includes(name)));
+    const files = await this.#files((archived) => goneNamesOf(identityOf(archived)).some((name) => names.includes(name)));
     const found = new Map<string, GoneInstance>();
     for (const file of files) {
       const { endedMs, instanceId, startedMs } = file;
@@ -211,7 +211,7 @@ export class LogArchive {
 
   #filesOf({ instanceId, service, stack }: Archived): Promise<ArchivedFile[]> {
     return this.#files(
-      (one) => one.service === service && one.instanceId === instanceId && (stack === undefined || one.stack === stack),
+      (archived) => archived.service === service && archived.instanceId === instanceId && (stack === undefined || archived.stack === stack),
     );
   }
 

@@ -356,7 +356,7 @@ test('a full disk is a condition of the node until there is space again', () =>
     bed.run();
     await bed.assign('web-0');
     const has = async (): Promise<boolean> =>
-      (await bed.node()).conditions?.some((one) => one.type === 'disk_full') === true;
+      (await bed.node()).conditions?.some((condition) => condition.type === 'disk_full') === true;
     await bed.clock.until(has, 30_000, 'the condition');
     bed.host.docker.diskFull = false;
     await bed.untilState('web-0', 'ready');
@@ -389,7 +389,7 @@ test('an unreachable engine is a condition, and its instances keep running with 
     bed.host.docker.up = false;
     await bed.delete(keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0'));
     const has = async (): Promise<boolean> =>
-      (await bed.node()).conditions?.some((one) => one.type === 'engine_unreachable') === true;
+      (await bed.node()).conditions?.some((condition) => condition.type === 'engine_unreachable') === true;
     await bed.clock.until(has, 60_000, 'the condition');
     await bed.clock.advance(120_000);
     assert.deepEqual(bed.units(), ['web-0 running']);
@@ -454,7 +454,7 @@ test('an invalid assignment freezes its instance, even after a restart of the ag
     const key = keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0');
     await bed.hand.transact([], [{ type: 'put', key, value: '{"desired": 7' }]);
     const has = async (): Promise<boolean> =>
-      (await bed.node()).conditions?.some((one) => one.type === 'invalid_assignment' && one.key === key) === true;
+      (await bed.node()).conditions?.some((condition) => condition.type === 'invalid_assignment' && condition.key === key) === true;
     await bed.clock.until(has, 60_000, 'the condition');
     first.life.end();
     bed.run();
@@ -481,7 +481,7 @@ test('a certificate is renewed in time; if the renewal fails, the previous one s
     bed.host.gate.plan('signer.sign', { kind: 'fail' }, 6);
     bed.clock.jumpWall(70 * 86_400_000);
     const failed = async (): Promise<boolean> =>
-      (await bed.node()).conditions?.some((one) => one.type === 'certificate_failed') === true;
+      (await bed.node()).conditions?.some((condition) => condition.type === 'certificate_failed') === true;
     await bed.clock.until(failed, 60_000, 'the condition');
     assert.equal(bed.host.files.read(path), first);
     await bed.clock.until(() => bed.host.files.read(path) !== first, 60_000, 'the new certificate');
@@ -671,7 +671,7 @@ test('with isolation per service, each service has its own sidecar, and a node w
     assert.deepEqual(
       bed.host.processes
         .all()
-        .map((one) => one.name)
+        .map((observed) => observed.name)
         .sort(),
       ['mesh-agent-api', 'mesh-agent-web'],
     );
@@ -733,7 +733,7 @@ test('a sidecar that keeps crashing is a condition, and restarts with growing pa
     bed.host.behaviour = (name) => (name === 'mesh-agent' ? { exitAfterMs: 50, exitCode: 1 } : {});
     bed.run();
     const has = async (): Promise<boolean> =>
-      (await bed.node()).conditions?.some((one) => one.type === 'sidecar_down') === true;
+      (await bed.node()).conditions?.some((condition) => condition.type === 'sidecar_down') === true;
     await bed.clock.until(has, 60_000, 'the condition');
     // Wait for its event.
     await bed.clock.advance(1000);

@@ -210,7 +210,7 @@ export class NodeReports implements Part {
       this.#warnings = { value: value ?? this.#warnings?.value, atMs: now };
     }
     const { liveRestore = true, missingLimits: limits = [] } = this.#warnings.value ?? {};
-    const unlimited = assignments.filter((one) => ignoredLimits(one, limits).length > 0);
+    const unlimited = assignments.filter((assignment) => ignoredLimits(assignment, limits).length > 0);
     const services = [...new Set(unlimited.map(({ service }) => service))].sort().slice(0, mostServices);
     return [
       ...(liveRestore ? [] : [{ type: 'live_restore_off', ...explain('live_restore_off') }]),

@@ -200,7 +200,7 @@ export class Observer {
       if (ids) alive[driver] = ids;
     }
     const secondWriters = await listEngines(this.#interfaces.engines)
-      .find((one) => one.secondWriters)
+      .find((engine) => engine.secondWriters)
       ?.secondWriters?.list();
     return {
       engines: Object.fromEntries(engines),
@@ -219,8 +219,8 @@ export class Observer {
     const all = answers.flatMap((answer) => (answer.known ? answer.value : []));
     if (all.length < answers.length) return undefined;
     return {
-      liveRestore: all.every((one) => one.liveRestore),
-      missingLimits: [...new Set(all.flatMap((one) => one.missingLimits))],
+      liveRestore: all.every((engine) => engine.liveRestore),
+      missingLimits: [...new Set(all.flatMap((engine) => engine.missingLimits))],
     };
   }
 

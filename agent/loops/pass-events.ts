@@ -24,7 +24,7 @@ export class PassEvents implements Part {
   follow({ snapshot, work }: PassResult): void {
     this.#events.note(eventsOfPass(this.#previous, snapshot, work));
     this.#events.note(brokenFileEvents({ kind: 'node', id: snapshot.nodeId }, this.#interfaces.files.takeBroken()));
-    for (const one of newCrashes(this.#previous, work)) void this.#noteCrash(one, snapshot);
+    for (const instance of newCrashes(this.#previous, work)) void this.#noteCrash(instance, snapshot);
     this.#previous = lastPassOf(this.#previous, snapshot, work);
   }
 

@@ -206,12 +206,12 @@ export class SnapshotMaker {
     const { packetFilter } = this.#context.interfaces;
     if (!packetFilter) return [];
     const [free, inUse] = [new Map<string, boolean>(), [] as NewPort[]];
-    for (const one of newPortsOf(snapshot)) {
-      const name = `${one.key} ${one.address} ${one.port}`;
+    for (const port of newPortsOf(snapshot)) {
+      const name = `${port.key} ${port.address} ${port.port}`;
       // A running action may have taken the port since the snapshot was made, or need it now.
-      const previous = snapshot.busy.has(one.key) ? this.#freePorts.get(name) : undefined;
-      free.set(name, previous ?? (await packetFilter.isFree(one.port, one.address)));
-      if (!free.get(name)) inUse.push(one);
+      const previous = snapshot.busy.has(port.key) ? this.#freePorts.get(name) : undefined;
+      free.set(name, previous ?? (await packetFilter.isFree(port.port, port.address)));
+      if (!free.get(name)) inUse.push(port);
     }
     this.#freePorts = free;
     return inUse;
@@ -239,7 +239,7 @@ export class SnapshotMaker {
       return { process, running, isTaken: lasts && running !== undefined && this.#taken.includes(running), isActive };
     });
     const assignments = [...desired.assignments, ...desired.leaving];
-    const users = assignments.flatMap((one) => processUserOf(processUsers, one) ?? []);
+    const users = assignments.flatMap((assignment) => processUserOf(processUsers, assignment) ?? []);
     const table = tableOf(config.cluster.cluster_id, config.node.node_id);
     const cgroups = assignments
       .filter(({ run }) => run?.network === 'host')
@@ -283,25 +283,25 @@ export class SnapshotMaker {
     const { interfaces, config, paths, mesh, sidecarNames } = this.#context;
     const { files, certificates, previous, kept } = await mesh.view(full);
     const sidecars = (all: readonly ObservedProcess[]): ObservedProcess[] =>
-      all.filter((one) => one.spec.labels?.['role'] === sidecarLabels['role']);
+      all.filter((observed) => observed.spec.labels?.['role'] === sidecarLabels['role']);
     const services = config.mesh.isolation === 'node' ? [undefined] : [...files.keys()];
     const specs = new Map(
       services
         .map((service) => sidecarProcess(config, paths, service, interfaces, sidecarNames))
         .map((spec) => [spec.name, spec]),
     );
-    const sidecarView = (one: ObservedProcess): ProcessView => {
-      const spec = specs.get(one.name);
+    const sidecarView = (observed: ObservedProcess): ProcessView => {
+      const spec = specs.get(observed.name);
       return {
-        ...this.#processView(one),
-        isLeaving: one.isLeaving ?? false,
-        isOutdated: spec !== undefined && !sameJson(spec, one.spec),
+        ...this.#processView(observed),
+        isLeaving: observed.isLeaving ?? false,
+        isOutdated: spec !== undefined && !sameJson(spec, observed.spec),
         // Without a user of its own, it runs as root, or as the agent.
-        hasOtherUser: one.spec.uid !== undefined && one.spec.uid !== spec?.uid,
+        hasOtherUser: observed.spec.uid !== undefined && observed.spec.uid !== spec?.uid,
       };
     };
     const processes: Observed<ReadonlyMap<string, ProcessView>> = machine.processes.known
-      ? { known: true, value: new Map(sidecars(machine.processes.value).map((one) => [one.name, sidecarView(one)])) }
+      ? { known: true, value: new Map(sidecars(machine.processes.value).map((sidecar) => [sidecar.name, sidecarView(sidecar)])) }
       : machine.processes;
     const socketOf = new Map([...files.keys()].map((service) => [service, adminSocket(config, paths, service)]));
     const running = processes.known && [...processes.value.values()].some((view) => view.state === 'running');
@@ -389,7 +389,7 @@ export class SnapshotMaker {
   }
 
   #namedProcess(all: readonly ObservedProcess[], name: string): ProcessView {
-    const found = all.find((one) => one.name === name);
+    const found = all.find((observed) => observed.name === name);
     return found ? this.#processView(found) : { state: 'absent' };
   }
 

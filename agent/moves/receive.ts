@@ -59,7 +59,7 @@ export class Receiver implements OrderHandler {
   /** Answers a request below `copiesPath`. Calls `onPeer` once the caller is known. Never rejects. */
   async answer(request: IncomingMessage, response: ServerResponse, onPeer: (nodeId: string) => void): Promise<void> {
     const socket = request.socket as TLSSocket;
-    for (const one of [request, response]) one.on('error', () => undefined);
+    for (const stream of [request, response]) stream.on('error', () => undefined);
     try {
       const [id = '', source] = (request.url ?? '').slice(copiesPath.length).split('/');
       const order = this.#receiving(id);
@@ -67,7 +67,7 @@ export class Receiver implements OrderHandler {
         return refuse(response, 401, 'api_denied', 'it has no such order for this certificate');
       onPeer(order.peer.node_id);
       if (source === undefined) return await this.#answerState(order, request.method === 'POST', response);
-      const volume = order.volumes.find((one) => encodeURIComponent(one.source) === source);
+      const volume = order.volumes.find((volume) => encodeURIComponent(volume.source) === source);
       if (!volume || request.headers.upgrade !== 'rsync')
         return refuse(response, 409, 'conflict', 'its order does not name this volume');
       await this.#serve(id, volume, socket);

@@ -37,7 +37,7 @@ export function sendHandler(options: SenderOptions): OrderHandler {
     run: async (run) => {
       const { node_id: node, order_id: order, step, volumes } = run.order;
       if (step === 'commit' || step === 'abort') {
-        for (const { source } of volumes.filter((one) => marks.has({ ...one, state: 'leaving', order })))
+        for (const { source } of volumes.filter((volume) => marks.has({ ...volume, state: 'leaving', order })))
           await (step === 'abort' ? marks.remove(source) : marks.set({ source, state: 'outdated', order }));
         return undefined;
       }

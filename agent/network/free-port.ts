@@ -17,8 +17,8 @@ export async function checkPortFree(desired: MachinePort): Promise<Error | undef
   const { addr, port, protocol } = desired;
   const problem = await listenProblem(addr, port, protocol);
   if (!problem) return undefined;
-  const socket = boundPorts(protocol).find((one) =>
-    isSamePort(desired, { addr: normalizedIp(one.address) ?? one.address, port: one.port, protocol }),
+  const socket = boundPorts(protocol).find((port) =>
+    isSamePort(desired, { addr: normalizedIp(port.address) ?? port.address, port: port.port, protocol }),
   );
   // An agent that is not root can't bind a port below 1024, and has only the table.
   if (!socket && problem.code !== 'EADDRINUSE') return problem;

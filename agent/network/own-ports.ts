@@ -40,8 +40,8 @@ export function ownPortsOf(
   const addresses = {
     'the store': members
       .filter(isHere)
-      .flatMap((one) => (members.length > 1 ? [one, `:${installPorts.storePeers}`] : [one])),
-    'the controller': apis.flatMap((one) => [one, controllerHealth]),
+      .flatMap((member) => (members.length > 1 ? [member, `:${installPorts.storePeers}`] : [member])),
+    'the controller': apis.flatMap((api) => [api, controllerHealth]),
     'the agent': [...(api.enabled ? [api.listen] : []), health.listen],
     'the sidecar': [mesh.health_listen],
     WireGuard: wireguard?.directRanges() ? [`:${wireguardPort}`] : [],

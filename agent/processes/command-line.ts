@@ -2,5 +2,5 @@
 
 /** Quotes a command so that a POSIX shell reads exactly these arguments. */
 export function commandLine(command: readonly string[]): string {
-  return command.map((one) => (/^[\w@%+=:,./-]+$/.test(one) ? one : `'${one.replaceAll("'", `'\\''`)}'`)).join(' ');
+  return command.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`)).join(' ');
 }

@@ -178,8 +178,8 @@ export class LogFiles {
   #chunk({ extent, file, name }: Source, position: number): Promise<Chunk> {
     return this.#turns.take(name, async () => {
       const { previousSize, from } = extent;
-      const read = async (one: FileHandle, start: number, at: number, most = chunkBytes): Promise<Chunk> => {
-        const { buffer, bytesRead } = await one.read({
+      const read = async (file: FileHandle, start: number, at: number, most = chunkBytes): Promise<Chunk> => {
+        const { buffer, bytesRead } = await file.read({
           buffer: Buffer.allocUnsafe(Math.min(most, chunkBytes)),
           position: at - start,
         });
@@ -252,7 +252,7 @@ export class LogFiles {
   async #writeTimes(name: string, extent: Extent, marks: readonly Mark[]): Promise<void> {
     const { previousSize, from } = extent;
     const text = [[previousSize, from], ...marks.filter(([end]) => end > previousSize)]
-      .map((one) => `${one.join(' ')}\n`)
+      .map((mark) => `${mark.join(' ')}\n`)
       .join('');
     const path = this.#path(name, 'times');
     // A crash may have left it, and a repair of the disk may have changed its type.

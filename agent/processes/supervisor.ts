@@ -220,7 +220,7 @@ export class LocalStarter implements ProcessStarter {
         for (const pid of this.#units.members(state.spec, state.pid)) tryKill(pid);
     }
     this.#seen = new Map(
-      found.filter(({ state, isLeaving }) => state === 'running' && !isLeaving).map((one) => [one.name, one]),
+      found.filter(({ state, isLeaving }) => state === 'running' && !isLeaving).map((observed) => [observed.name, observed]),
     );
     return found;
   }

@@ -104,7 +104,7 @@ export class TransientUnits {
 
   /** Returns the directories of the unit's cgroup; empty once the unit has ended, and for a detached process. */
   groups(spec: Named): string[] {
-    return hierarchies.map((one) => this.#group(one, spec)).filter((group) => existsSync(group));
+    return hierarchies.map((hierarchy) => this.#group(hierarchy, spec)).filter((group) => existsSync(group));
   }
 
   oomKills(spec: Named): number {
@@ -158,7 +158,7 @@ export class TransientUnits {
       mkdirSync(directory, { recursive: true, mode: 0o700 });
       writeFileSync(this.#file(name, 'start'), script, { mode: 0o600 });
       writeFileSync(this.#file(name, 'stop'), this.#stopScript(run), { mode: 0o600 });
-      const properties = this.#properties(run.spec).map((one) => `--property=${one}`);
+      const properties = this.#properties(run.spec).map((property) => `--property=${property}`);
       // Not by its variable: systemd 252 saves a `$` with an escape that it can't read after a reload.
       const command = ['/bin/sh', `/run/credentials/${this.unitOf(name)}/start`];
       await this.#systemdRun(['--quiet', `--unit=${this.unitOf(name)}`, ...properties, '--', ...command]);

@@ -29,7 +29,7 @@ async function rauc(args: readonly string[], signal?: AbortSignal): Promise<stri
 
 async function readSlot(): Promise<BootedSlot & { hash: string | undefined }> {
   const { booted: name, slots } = JSON.parse(await rauc(['status', '--detailed', '--output-format=json'])) as Status;
-  const own = slots.flatMap((one) => Object.values(one)).find(({ state }) => state === 'booted');
+  const own = slots.flatMap((slot) => Object.values(slot)).find(({ state }) => state === 'booted');
   if (!own) throw new Error('RAUC knows no booted slot');
   return {
     name,

@@ -58,7 +58,7 @@ export class Reboots implements Part {
       ...(at === undefined || problem === undefined ? [] : [explain('reboot_refused', { problem, requested_at: at })]),
       ...(this.#routes === 'missing' ? [explain('reboot_routes')] : []),
     ];
-    return reasons.map((one) => ({ type: one.reason, ...one }));
+    return reasons.map((reason) => ({ type: reason.reason, ...reason }));
   }
 
   async #reboot(): Promise<void> {

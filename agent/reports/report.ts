@@ -221,14 +221,14 @@ export class Reporter {
   /** Reads records that are not cached yet, a few at a time. */
   async #readMissing(view: ReportView): Promise<void> {
     const now = this.#options.clock.monotonic();
-    const names = new Set(view.work.map((one) => one.name));
+    const names = new Set(view.work.map((instance) => instance.name));
     for (const name of this.#instances.keys()) if (!names.has(name)) this.#instances.delete(name);
-    const due = view.work.filter((one) => {
-      const known = this.#instances.get(one.name);
-      return one.origin !== 'leaving' && (!known || (!known.instance && now - known.readAtMs >= missingAgainMs));
+    const due = view.work.filter((instance) => {
+      const known = this.#instances.get(instance.name);
+      return instance.origin !== 'leaving' && (!known || (!known.instance && now - known.readAtMs >= missingAgainMs));
     });
     for (let at = 0; at < due.length; at += readsAtOnce)
-      await Promise.all(due.slice(at, at + readsAtOnce).map((one) => this.#readInstance(one, now)));
+      await Promise.all(due.slice(at, at + readsAtOnce).map((instance) => this.#readInstance(instance, now)));
   }
 
   async #readInstance(
@@ -259,22 +259,22 @@ export class Reporter {
 
   #instanceWrites(view: ReportView): Pending[] {
     this.#heldUntilMs = Number.POSITIVE_INFINITY;
-    return view.work.flatMap((one) => {
-      const known = one.origin === 'leaving' ? undefined : this.#instances.get(one.name);
-      return known?.instance ? this.#instanceWrite(view, one, known, known.instance) : [];
+    return view.work.flatMap((instance) => {
+      const known = instance.origin === 'leaving' ? undefined : this.#instances.get(instance.name);
+      return known?.instance ? this.#instanceWrite(view, instance, known, known.instance) : [];
     });
   }
 
-  #instanceWrite(view: ReportView, one: LocalInstance, known: Known, before: ServiceInstance): Pending[] {
-    const { assignment, name } = one;
+  #instanceWrite(view: ReportView, local: LocalInstance, known: Known, before: ServiceInstance): Pending[] {
+    const { assignment, name } = local;
     const { snapshot } = view;
     const nowMs = this.#options.clock.monotonic();
-    const unit = one.unit.known ? one.unit.value : undefined;
+    const unit = local.unit.known ? local.unit.value : undefined;
     const after = instanceAfter(
       before,
-      instanceVerdictOf(snapshot, view.plan, one, before),
+      instanceVerdictOf(snapshot, view.plan, local, before),
       unit,
-      this.#factsOf(view, one, before),
+      this.#factsOf(view, local, before),
     );
     const isAsked = assignment.restored_at !== undefined;
     const report = instanceReport({ before, after, last: known.last.record, isAsked }, snapshot.nowMs);

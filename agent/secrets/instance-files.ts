@@ -29,7 +29,7 @@ export class InstanceFiles {
   async view(full: boolean): Promise<ReadonlyMap<string, WrittenSecrets>> {
     if (this.#known && !full) return this.#known;
     const [found, changes] = [new Map<string, WrittenSecrets>(), this.#changes];
-    for (const name of (await this.#memory.list()).map((one) => one.replace('_', '/')))
+    for (const name of (await this.#memory.list()).map((entry) => entry.replace('_', '/')))
       found.set(name, await this.#read(name));
     if (changes === this.#changes) this.#known = found;
     return found;
@@ -48,7 +48,7 @@ export class InstanceFiles {
       await this.#memory.makeDirectory(directory, isContainer ? 0o700 : 0o711);
       await this.#writeJson(directory, stateFile, during);
       for (const [at, { use, value }] of secrets.entries()) {
-        const file = files.find((one) => one.at === at);
+        const file = files.find((file) => file.at === at);
         if (!file) continue;
         for (const parent of parentsOf(file.path)) await this.#memory.makeDirectory(`${directory}/${parent}`, 0o755);
         const mode = Number.parseInt(use.mode ?? '0444', 8);

@@ -23,7 +23,7 @@ export function takeoverHandlers({ config: { policy }, oldContainers, pushed }: 
     take_over: {
       run: async ({ order: { containers = [] }, signal }) => {
         check('takeover');
-        for (const image of new Set(containers.flatMap((one) => one.image ?? []))) {
+        for (const image of new Set(containers.flatMap((container) => container.image ?? []))) {
           check('push');
           await pushed?.adopt(image);
         }

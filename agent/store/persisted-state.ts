@@ -121,17 +121,17 @@ export async function readDesiredState(
     !Array.isArray(desired.broken)
   )
     return undefined;
-  const runOf = (one: Assignment): Run | undefined =>
-    one.spec_id === undefined ? undefined : value?.runs?.[one.spec_id];
+  const runOf = (assignment: Assignment): Run | undefined =>
+    assignment.spec_id === undefined ? undefined : value?.runs?.[assignment.spec_id];
   if (
     [...desired.assignments, ...desired.leaving].some(
-      (one) => !isObject(one) || (one.spec_id !== undefined && !runOf(one)),
+      (assignment) => !isObject(assignment) || (assignment.spec_id !== undefined && !runOf(assignment)),
     )
   )
     return undefined;
-  const joined = withEach(desired as DesiredState, (one) => {
-    const run = runOf(one);
-    return run ? { ...one, run } : one;
+  const joined = withEach(desired as DesiredState, (assignment) => {
+    const run = runOf(assignment);
+    return run ? { ...assignment, run } : assignment;
   });
   return { desired: joined, sameBoot: value?.boot_id === bootId };
 }
@@ -139,15 +139,15 @@ export async function readDesiredState(
 /** Returns the content of the file. Like the store, it has each run spec once. */
 export function desiredStateText(bootId: string, whole: DesiredState): string {
   const runs: Record<string, Run> = {};
-  const desired = withEach(whole, (one) => {
-    const { run, ...stored } = one;
-    if (!run || one.spec_id === undefined) return one;
-    runs[one.spec_id] = run;
+  const desired = withEach(whole, (assignment) => {
+    const { run, ...stored } = assignment;
+    if (!run || assignment.spec_id === undefined) return assignment;
+    runs[assignment.spec_id] = run;
     return stored;
   });
   return `${JSON.stringify({ boot_id: bootId, desired, runs } satisfies KeptDesiredState)}\n`;
 }
 
-function withEach(desired: DesiredState, change: (one: Assignment) => Assignment): DesiredState {
+function withEach(desired: DesiredState, change: (assignment: Assignment) => Assignment): DesiredState {
   return { ...desired, assignments: desired.assignments.map(change), leaving: desired.leaving.map(change) };
 }

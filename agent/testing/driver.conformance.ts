@@ -242,8 +242,8 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
           ...spec,
           volumes: [{ source: 'conformance-data', target: '/data', readOnly: false }],
         });
-        const ofNode = async (one: Engine, ...names: string[]) =>
-          (await one.volumes?.list(new Set(names)))?.map(({ isOwn, name }) => [name, isOwn]);
+        const ofNode = async (engine: Engine, ...names: string[]) =>
+          (await engine.volumes?.list(new Set(names)))?.map(({ isOwn, name }) => [name, isOwn]);
         assert.deepEqual(await ofNode(engine), [['conformance-data', true]]);
         assert.deepEqual(await ofNode(other), []);
         assert.deepEqual(await ofNode(other, 'conformance-data'), [['conformance-data', false]]);
@@ -268,8 +268,8 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
         ]);
         assert.deepEqual(again, network);
         assert.equal(new Set([network.subnet, other.subnet, elsewhere.subnet]).size, 3);
-        assert.deepEqual((await networks.list()).map((one) => one.service).sort(), ['net-other', 'net-service']);
-        for (const one of await networks.list()) await networks.remove(one.name);
+        assert.deepEqual((await networks.list()).map((network) => network.service).sort(), ['net-other', 'net-service']);
+        for (const network of await networks.list()) await networks.remove(network.name);
         await networks.remove(network.name);
         // The network of another node must stay.
         await networks.remove(elsewhere.name);

@@ -25,9 +25,9 @@ export function starterConformance(name: string, make: () => StarterUnderTest): 
   describe(`process starter ${name}`, () => {
     const end = async (test: StarterUnderTest, ...names: string[]): Promise<void> => {
       const starter = test.starter();
-      for (const one of names) {
-        await test.finish(starter.stop(one, 'SIGKILL', 0));
-        await starter.remove(one);
+      for (const name of names) {
+        await test.finish(starter.stop(name, 'SIGKILL', 0));
+        await starter.remove(name);
       }
       assert.deepEqual(
         (await starter.list()).filter((process) => names.includes(process.name)),
@@ -71,7 +71,7 @@ export function starterConformance(name: string, make: () => StarterUnderTest): 
       // The previous agent still runs in this test and saves its child's exit: wait for that, or the file would return
       // after its removal.
       const notified: string[] = [];
-      const subscription = previous.subscribe((one) => notified.push(one));
+      const subscription = previous.subscribe((changed) => notified.push(changed));
       await test.finish(next.stop('adopted', 'SIGKILL', 0));
       await test.until('the previous agent to report the end', () => Promise.resolve(notified.includes('adopted')));
       subscription.cancel();
@@ -82,7 +82,7 @@ export function starterConformance(name: string, make: () => StarterUnderTest): 
       const test = make();
       const starter = test.starter();
       const notified: string[] = [];
-      const subscription = starter.subscribe((one) => notified.push(one));
+      const subscription = starter.subscribe((changed) => notified.push(changed));
       try {
         const { pid } = await starter.start(test.spec('crashing'));
         test.crash('crashing', pid);
@@ -101,7 +101,7 @@ export function starterConformance(name: string, make: () => StarterUnderTest): 
       const next = test.starter();
       const notified: string[] = [];
       await next.list();
-      const subscription = next.subscribe((one) => notified.push(one));
+      const subscription = next.subscribe((changed) => notified.push(changed));
       try {
         test.crash('foreign', pid);
         await test.until('the exit to be reported', () => Promise.resolve(notified.includes('foreign')));

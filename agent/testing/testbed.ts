@@ -241,8 +241,8 @@ export class Bed {
   /** Writes the record of the authorities: all generations are trusted, one signs. */
   async authorities(): Promise<void> {
     const { generations, signing } = this.authority;
-    const authorities = generations.flatMap((one) =>
-      recordsOf(generationFacts(one), one === signing ? 'signing' : 'published', this.clock.now()),
+    const authorities = generations.flatMap((generation) =>
+      recordsOf(generationFacts(generation), generation === signing ? 'signing' : 'published', this.clock.now()),
     );
     await this.put(keyOf(cluster, 'ca'), { authorities });
   }

@@ -69,7 +69,7 @@ export class StartedCopies {
         source.startsWith('/tmp/') && origin === undefined ? [] : source,
       );
       const sources = [...mounted, ...(unit.imageVolumes ?? [])].filter(
-        (one) => !isMachineFile(one) && !harmlessFiles.includes(one),
+        (source) => !isMachineFile(source) && !harmlessFiles.includes(source),
       );
       if (sources.length === 0) continue;
       const { read = new Map<string, string>(), readAtAgeMs = 0, sinceMs = monotonicMs } = before.get(name) ?? {};

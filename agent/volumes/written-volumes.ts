@@ -28,12 +28,12 @@ export class WrittenVolumes {
   /** Returns the instances that may be reported now. */
   follow(work: readonly LocalInstance[]): LocalInstance[] {
     const watched = work.filter(isWatched);
-    for (const name of this.found.keys()) if (!work.some((one) => one.name === name)) this.found.delete(name);
-    const changed = watched.filter((one) => this.#checked.get(one.name) !== phaseKey(one));
+    for (const name of this.found.keys()) if (!work.some((instance) => instance.name === name)) this.found.delete(name);
+    const changed = watched.filter((instance) => this.#checked.get(instance.name) !== phaseKey(instance));
     if (this.#isRunning) this.#isBehind ||= changed.length > 0;
     else if (changed.length > 0 || (watched.length > 0 && this.#options.clock.monotonic() >= this.#dueMs))
       void this.#check(watched);
-    return work.filter((one) => !(changed.includes(one) && isRemoved(one)));
+    return work.filter((instance) => !(changed.includes(instance) && isRemoved(instance)));
   }
 
   async #check(watched: readonly LocalInstance[]): Promise<void> {
@@ -41,7 +41,7 @@ export class WrittenVolumes {
     [this.#isRunning, this.#isBehind] = [true, false];
     const startMs = clock.monotonic();
     const before = JSON.stringify([[...this.#checked], [...this.found]]);
-    const states = new Map(watched.map((one) => [one.name, phaseKey(one)]));
+    const states = new Map(watched.map((instance) => [instance.name, phaseKey(instance)]));
     try {
       const written = await store.withData((volume) =>
         watched.some(({ assignment }) => isImageVolume(volume, assignment)),
@@ -58,14 +58,14 @@ export class WrittenVolumes {
   }
 }
 
-function isWatched(one: LocalInstance): boolean {
-  const { assignment, unit } = one;
+function isWatched(instance: LocalInstance): boolean {
+  const { assignment, unit } = instance;
   if (assignment.run?.image_volumes === undefined || assignment.job || !unit.known) return false;
-  return isRemoved(one) || unit.value?.imageVolumes !== undefined;
+  return isRemoved(instance) || unit.value?.imageVolumes !== undefined;
 }
 
-function isRemoved(one: LocalInstance): boolean {
-  return isLeaving(one) && one.unit.known && one.unit.value === undefined;
+function isRemoved(instance: LocalInstance): boolean {
+  return isLeaving(instance) && instance.unit.known && instance.unit.value === undefined;
 }
 
 /** Returns a text that changes with the state and readiness of an instance: most apps write before they are ready. */

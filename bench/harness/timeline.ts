@@ -78,7 +78,7 @@ function phasesOf(line: Line, at: number, placed: ReadonlyMap<string, number>): 
   const isOurs = (name: string): boolean => placed.has(name.slice(name.lastIndexOf('/') + 1));
   if (msg === 'records changed')
     return keys
-      .filter((one) => one.includes('/assignments/') && !one.includes('/_specs/') && isOurs(one))
+      .filter((key) => key.includes('/assignments/') && !key.includes('/_specs/') && isOurs(key))
       .map(() => ['agent saw it', at]);
   if (msg === 'the probe succeeds' && isOurs(instance)) {
     return [

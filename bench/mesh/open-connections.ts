@@ -23,7 +23,7 @@ async function open({ port, host }: Listener): Promise<Socket> {
 
 /** Memory of the larger sidecar in MiB. */
 function residentOf({ hops }: Proxy): number {
-  return Math.max(...hops.map(({ pid }) => familyOf(pid).reduce((sum, one) => sum + residentMiB(one), 0)));
+  return Math.max(...hops.map(({ pid }) => familyOf(pid).reduce((sum, member) => sum + residentMiB(member), 0)));
 }
 
 /** Resident memory without open connections. */

@@ -150,8 +150,8 @@ test('a refused recipient fails a test, but not an alert that another one has go
     from: 'cluster@example.org',
     to: ['anna@example.org', 'typo@example.org'],
   };
-  const answers = [alert, testAlert('abc123', 0)].map((one) =>
-    sendAlert({ clusterId: 'demo', channel, url, alert: one }),
+  const answers = [alert, testAlert('abc123', 0)].map((message) =>
+    sendAlert({ clusterId: 'demo', channel, url, alert: message }),
   );
   assert.deepEqual(await Promise.all(answers), [undefined, 'it refused 1 recipient']);
 });

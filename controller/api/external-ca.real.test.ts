@@ -66,7 +66,7 @@ before(async () => {
     .map((file) => new X509Certificate(readFileSync(file)));
   ca = await externalGeneration(answer, { clusterId, key: caKey, names: ['127.0.0.1'], now });
   // The controller must start beside a previous CA that has expired.
-  for (const one of [createAuthorities({ clusterId, now: now - 4000 * dayMs }), ca]) await saveAuthorities(caDir, one);
+  for (const authorities of [createAuthorities({ clusterId, now: now - 4000 * dayMs }), ca]) await saveAuthorities(caDir, authorities);
   await addMasterKey(store, clusterId, caDir);
   await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(now) });
   await put(keyOf(clusterId, 'ca'), firstRecord([ca], undefined, now));

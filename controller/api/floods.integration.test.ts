@@ -152,12 +152,12 @@ test('silent connections from hundreds of addresses end no request of a person',
   );
   let flood: Socket[] = [];
   try {
-    await Promise.all(open.map((one) => one.next()));
+    await Promise.all(open.map((follower) => follower.next()));
     flood = await silent(2200, 200);
     // The API accepts this connection after those of the flood.
     assert.equal(await ask({ path: '/v1/ca', localAddress: '127.0.1.1' }), 200);
     for (const response of responses) response.write(live);
-    for (const one of open) assert.deepEqual((await one.next()).value, [{ live: true }]);
+    for (const follower of open) assert.deepEqual((await follower.next()).value, [{ live: true }]);
   } finally {
     gone.abort();
     for (const socket of flood) socket.destroy();

@@ -387,9 +387,9 @@ describe('the API for machines', () => {
         `../${id}.${secret}`,
         `${id}.${secret}.`,
       ];
-      for (const one of wrong) {
-        const { status, body } = await join1({ token: one }, options);
-        assert.deepEqual([status, body['code'], body['message']], [401, 'api_denied', 'denied'], one);
+      for (const input of wrong) {
+        const { status, body } = await join1({ token: input }, options);
+        assert.deepEqual([status, body['code'], body['message']], [401, 'api_denied', 'denied'], input);
       }
       const seen = lines.length;
       const many = await Promise.all(Array.from({ length: 60 }, () => join1({ token: 'aaaaaaaaaa.wrong' }, options)));
@@ -592,7 +592,7 @@ describe('the API for machines', () => {
         await waitFor('its admission', async () => (await ask(nodeAsk(), { ...who, agent })).status === 200);
         const isRetired = ({ ca_id: id }: { ca_id: string }) => id === retired.root.caId;
         await put(key, {
-          authorities: record.authorities.map((one) => (isRetired(one) ? { ...one, state: 'retired' } : one)),
+          authorities: record.authorities.map((authority) => (isRetired(authority) ? { ...authority, state: 'retired' } : authority)),
         });
         await waitFor('its refusal', async () => (await ask(nodeAsk(), { ...who, agent })).status === 401);
         assert.equal((await ask(nodeAsk(), who)).status, 401, 'a new connection');

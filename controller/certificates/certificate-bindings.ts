@@ -58,7 +58,7 @@ export class LatestBindings {
   }
 
   #again(batch: readonly ([string, CertificateBinding] | undefined)[]): void {
-    for (const one of batch) if (one && !this.#latest.has(one[0])) this.#latest.set(one[0], one[1]);
+    for (const entry of batch) if (entry && !this.#latest.has(entry[0])) this.#latest.set(entry[0], entry[1]);
     this.#arm();
   }
 

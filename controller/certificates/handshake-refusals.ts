@@ -70,10 +70,10 @@ export class Refusals {
   note(refused: Refused): void {
     // A sender that varies its data must not fill the memory: further refusals are counted by action and reason only.
     const known = this.#counted.size < maxKinds || this.#counted.has(keyOf(refused));
-    const one = known ? refused : { ...refused, actor: 'anonymous', subject: 'others' };
-    const key = keyOf(one);
+    const refusal = known ? refused : { ...refused, actor: 'anonymous', subject: 'others' };
+    const key = keyOf(refusal);
     const count = (this.#counted.get(key)?.count ?? 0) + (refused.count ?? 1);
-    this.#counted.set(key, { ...one, count });
+    this.#counted.set(key, { ...refusal, count });
     const aheadMs = this.#lastsMs - this.#clock.monotonic();
     this.#timer ??= this.#clock.after(
       Math.max(waitMs, aheadMs - maxBurst * everyMs),
@@ -94,11 +94,11 @@ export class Refusals {
   async #write(all: readonly Required<Refused>[]): Promise<boolean> {
     const outcome = await this.#audit.commit(
       { writes: [] },
-      all.map((one) => ({ ...one, result: 'refused' as const })),
+      all.map((refusal) => ({ ...refusal, result: 'refused' as const })),
     );
     if (outcome.status === 'done') return true;
     this.#log.warn({ status: outcome.status }, 'could not write refusals to the audit log yet');
-    for (const one of all) this.note(one);
+    for (const refusal of all) this.note(refusal);
     return false;
   }
 }

@@ -36,7 +36,7 @@ class Bed {
   async start(...generations: Authorities[]): Promise<() => Promise<string>> {
     const caDir = await mkdtemp(join(tmpdir(), 'photoncloud-ca-'));
     dirs.push(caDir);
-    for (const one of generations) await saveAuthorities(caDir, one);
+    for (const generation of generations) await saveAuthorities(caDir, generation);
     const ports = { clusterId, clock: this.clock, log: silentLog };
     const authorities = await CaDirectory.open({ ...ports, caDir });
     directories.push(authorities);
@@ -110,8 +110,8 @@ test('a deleted record is written again with the last signing CA, if that is not
   const bed = new Bed();
   await bed.issuedBy(bed.theirs);
   assert.equal(await (await bed.start(bed.theirs, bed.ours))(), bed.theirs.issuing.caId);
-  const one = await bed.start(bed.ours);
-  await assert.rejects(one(), foreign);
+  const first = await bed.start(bed.ours);
+  await assert.rejects(first(), foreign);
   await bed.remove(caKey);
-  assert.equal(await one(), bed.ours.issuing.caId);
+  assert.equal(await first(), bed.ours.issuing.caId);
 });

@@ -118,7 +118,7 @@ test('a crash outlasts its event in the store and restarts of the controller, an
   await run();
   assert.deepEqual(await ops.listEvents(context, {}), []);
   const times = async (selection?: EventSelection) =>
-    (await list(selection)).map((one) => `${one.first_at.slice(11, 16)}-${one.last_at.slice(11, 16)} ${one.count}`);
+    (await list(selection)).map((event) => `${event.first_at.slice(11, 16)}-${event.last_at.slice(11, 16)} ${event.count}`);
   assert.deepEqual(await times(), ['00:00-00:01 3', '01:01-01:01 4']);
   assert.deepEqual(
     [await times({ since: '30m' }), await times({ until: '30m' })],
@@ -291,12 +291,12 @@ test('each cause of a problem is an entry with its own times and its worst state
     await clock.advance(minuteMs);
   }
   await clock.advance(hourMs);
-  await eventLog.setProblems(exit('warning', 1).map(({ since: _since, ...one }) => one));
+  await eventLog.setProblems(exit('warning', 1).map(({ since: _since, ...problem }) => problem));
   const found = await ops.listPastProblems(context, { subject: 'web' });
   assert.deepEqual(
     found.map(
-      (one) =>
-        `${one.since.slice(11, 16)}-${one.ended_at?.slice(11, 16)} ${one.severity} ${one.reason}: ${one.message}`,
+      (problem) =>
+        `${problem.since.slice(11, 16)}-${problem.ended_at?.slice(11, 16)} ${problem.severity} ${problem.reason}: ${problem.message}`,
     ),
     [
       '00:00-00:02 warning image_missing: no tag at 00:00',

@@ -136,9 +136,9 @@ export class EventLog {
 
   /** Adds events, and then saves how far their sources have been read. Rejects with SQLite's errors. */
   async add(events: readonly SourcedEvent[], positions: Record<string, number> = {}): Promise<void> {
-    await this.#write(events, (db, one) => {
-      const last = lastOf(db, one.key) as (EventEntry & Row) | undefined;
-      const write = planEvent(one, last, this.#options.clock.now());
+    await this.#write(events, (db, source) => {
+      const last = lastOf(db, source.key) as (EventEntry & Row) | undefined;
+      const write = planEvent(source, last, this.#options.clock.now());
       if (write) save(db, 0, write, last);
     });
     await this.#write(Object.entries(positions), (db, saved) =>
@@ -160,10 +160,10 @@ export class EventLog {
     await this.#write(isPartial ? [] : ended, (db, { rowid }) =>
       db.prepare('UPDATE entries SET last_ms = max(first_ms, ?) WHERE rowid = ?').run(nowMs, rowid),
     );
-    await this.#write(changed, (db, one) => {
-      const last = lastOf(db, one.key) as (ProblemEntry & Row) | undefined;
-      const recent = lastEndedOf(db, subjectKeyOf(one.problem));
-      const write = planProblem(one, { last, endedMs: recent[0]?.last_ms ?? 0 }, nowMs);
+    await this.#write(changed, (db, change) => {
+      const last = lastOf(db, change.key) as (ProblemEntry & Row) | undefined;
+      const recent = lastEndedOf(db, subjectKeyOf(change.problem));
+      const write = planProblem(change, { last, endedMs: recent[0]?.last_ms ?? 0 }, nowMs);
       const displaced = write.replaces ? undefined : displacedOf(recent, nowMs);
       if (displaced) remove(db, displaced);
       save(db, 1, write, last);

@@ -28,7 +28,7 @@ export async function placeInMesh(
     });
   const peers = peersIn((await store.list(prefixOf(clusterId, 'peer'))).kvs.map((kv) => parseEntry(clusterId, kv)));
   const { record, expect } = assignAddress(range, peers, { type: 'node', name: nodeId, public_key: key, endpoint });
-  const others = peers.valid.flatMap((one) => (one.record.address === record.address ? [] : [one.record]));
+  const others = peers.valid.flatMap((entry) => (entry.record.address === record.address ? [] : [entry.record]));
   return {
     write: { key: keyOf(clusterId, 'peer', record.address), value: encodeRecord(record), expect },
     answer: { range, address: record.address, peers: [...others, record].sort(byAddress) },

@@ -196,7 +196,7 @@ export class KeyApi {
     }
     for (const id of this.#shares.keys()) if (keyring.get(id) || !sealed.includes(id)) this.#shares.delete(id);
     const needed = sealed.map((id) => (keyring.get(id) ? 0 : sharesNeeded - (this.#shares.get(id)?.size ?? 0)));
-    return { shares_needed: needed.reduce((sum, one) => sum + one, 0) };
+    return { shares_needed: needed.reduce((sum, count) => sum + count, 0) };
   }
 
   async #commit(writes: readonly Write[], act: Omit<Act, 'result'>): Promise<void> {

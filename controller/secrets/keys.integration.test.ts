@@ -149,7 +149,7 @@ test('a value that is encrypted before a switch of the key, and written after it
   await waitFor('both to read it', async () => JSON.stringify(await ports.store.list('')).split(key.id).length === 3);
   const written: string[] = [];
   hooks.before = async (operations) => {
-    const late = operations.find((one) => one.key.startsWith(prefixOf(clusterId, 'secret-value', '_', 'late')));
+    const late = operations.find((operation) => operation.key.startsWith(prefixOf(clusterId, 'secret-value', '_', 'late')));
     if (late?.type !== 'put' || operations.length === 1) return;
     if (written.push((JSON.parse(late.value) as SecretValue).key_id) === 1)
       await putAs(context, keyOf(clusterId, 'master-keys'), { current: key.id, previous });

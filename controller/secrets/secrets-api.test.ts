@@ -238,12 +238,12 @@ test("a node gets a login only for the image of an instance that is assigned to 
   // Without a port, no registry is asked.
   const [registry, other] = ['localhost', 'other.localhost'];
   await as('operator', async (secrets) => {
-    for (const one of [
+    for (const login of [
       loginOf(registry, 'shop', 'of shop'),
       loginOf(registry, undefined, 'of all'),
       loginOf(other, undefined),
     ])
-      await secrets.put(one);
+      await secrets.put(login);
   });
   const instance = { service: 'app', instance_id: 'app-0' };
   const key = keyOf(clusterId, 'assignment', 'node-1', 'app', 'app-0');

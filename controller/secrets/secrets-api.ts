@@ -162,7 +162,7 @@ export class SecretsApi {
     const [node, order, owner] = found.map(({ kv }) => kv && parseEntry(clusterId, kv));
     const ordered = node && order?.ok && order.kind === 'volume-order' ? order.entry.record : undefined;
     const images = ordered ? imagesOfOrder(ordered) : [];
-    const { image, image_digest: digest } = images.find((one) => one.service === service) ?? {};
+    const { image, image_digest: digest } = images.find((image) => image.service === service) ?? {};
     const stored = owner?.ok && owner.kind === 'service' ? owner.entry.record : undefined;
     // A deployment pulls before it creates the service, and must not get the login of a stack that has its name.
     const stack = ordered?.app?.stack ?? stored?.stack;

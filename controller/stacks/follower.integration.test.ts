@@ -140,7 +140,7 @@ async function bed(t: TestContext, controllers = 1) {
   /** Reports that the rollout of a service has ended. */
   async function report(name: string, hasFailed = false): Promise<void> {
     const { modRevision, record } =
-      (await readEntries(api, 'service')).find((one) => one.record.name === name) ?? assert.fail();
+      (await readEntries(api, 'service')).find((entry) => entry.record.name === name) ?? assert.fail();
     const revision = revisionOf(record);
     await api.put(keyOf('demo', 'service-status', name), {
       ...(await readRecord(api, 'service-status', ['shop-web'])),

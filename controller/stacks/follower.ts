@@ -63,7 +63,7 @@ export class Follower {
   /** Ends all work. The next leader continues it. */
   async close(): Promise<void> {
     this.#timer.cancel();
-    await Promise.all([...this.#stacks.values()].map((one) => one.stop()));
+    await Promise.all([...this.#stacks.values()].map((stack) => stack.stop()));
   }
 
   #round(): void {
@@ -74,11 +74,11 @@ export class Follower {
       return new Map([...(lead?.entries(prefix) ?? [])].map((kv) => [kv.key.slice(prefix.length), kv]));
     };
     const [stacks, statuses] = [byName('stack'), byName('stack-status')];
-    for (const [name, one] of this.#stacks) {
+    for (const [name, following] of this.#stacks) {
       const kv = stacks.get(name);
-      if (lead?.fence && lead.term === one.term && sameJson(kv && this.#stackIn(kv)?.source?.git, one.git)) continue;
+      if (lead?.fence && lead.term === following.term && sameJson(kv && this.#stackIn(kv)?.source?.git, following.git)) continue;
       // Its successor starts only after its last write.
-      if (!one.isStopped) void one.stop().then(() => this.#stacks.delete(name));
+      if (!following.isStopped) void following.stop().then(() => this.#stacks.delete(name));
     }
     if (!lead?.fence) return;
     for (const [stack, kv] of stacks) {

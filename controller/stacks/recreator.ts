@@ -89,7 +89,7 @@ export class Recreator {
       const request = entry?.record.source?.git?.request;
       if (!entry || request === undefined) continue;
       // That commit brings its own images, and a second build of the stack would cancel its build.
-      const status = statuses.find((one) => one.stack === stack);
+      const status = statuses.find((status) => status.stack === stack);
       if (dueCommit({ record: entry.record, revision: entry.modRevision, status }, undefined) !== undefined) continue;
 
       this.#run(lead, `images of ${stack}`, async (stop) => {

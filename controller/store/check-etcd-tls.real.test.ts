@@ -22,7 +22,7 @@ test('etcd accepts the next CA after a start with its root; a store without TLS 
   const certificates = new StoreCertificates(clusterId);
   const previous = certificates.authorities;
   const next = createAuthorities({ clusterId, now: Date.now() });
-  for (const one of [previous, next]) await saveAuthorities(caDir, one);
+  for (const authorities of [previous, next]) await saveAuthorities(caDir, authorities);
   const authorities = await CaDirectory.open({ caDir, clusterId, clock: systemClock, log: silentLog });
   const both = {
     authorities: [

@@ -93,7 +93,7 @@ export class EtcdTlsCheck {
     const ca = generations.map(({ root }) => root.certPem).join('');
     const takes: string[] = [];
     let server: X509Certificate | undefined;
-    for (const { issuing } of generations.filter((one) => isUnexpired(one, this.#options.clock.now()))) {
+    for (const { issuing } of generations.filter((generation) => isUnexpired(generation, this.#options.clock.now()))) {
       const handshake = await testHandshake(endpoint, { ...this.#certificateOf(issuing), ca });
       if (handshake.answer === 'none') return;
       if (handshake.answer !== 'accepted') continue;

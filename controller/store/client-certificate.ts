@@ -30,9 +30,9 @@ export function ownCertificates({
     const { privateKey, privateKeyPem } = generateKey();
     const request = { clusterId, client: { kind: 'controller' }, publicKey: privateKey, now, lifetimeMs } as const;
     const { certPem, notAfter } = issueStoreCertificate(issuer, request);
-    const one = { cert: certPem + authorities.chainPem(issuer), key: privateKeyPem, untilMs: (now + notAfter) / 2 };
-    made.set(issuer.caId, one);
-    return one;
+    const certificate = { cert: certPem + authorities.chainPem(issuer), key: privateKeyPem, untilMs: (now + notAfter) / 2 };
+    made.set(issuer.caId, certificate);
+    return certificate;
   };
 }
 

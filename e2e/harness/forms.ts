@@ -27,9 +27,9 @@ export async function submit(page: Page, action: string, result?: string | RegEx
   // discard that click.
   await waitFor(`the button ${action}`, async () => {
     await button.click({ trial: true });
-    return button.evaluate((one: { disabled: boolean; click(): void }) => {
-      if (one.disabled) return false;
-      one.click();
+    return button.evaluate((element: { disabled: boolean; click(): void }) => {
+      if (element.disabled) return false;
+      element.click();
       return true;
     });
   });

@@ -75,7 +75,7 @@ async function createRepository({ api, dir, host: { ip, netns }, origin }: Serve
   const env = { PATH: process.env['PATH'], GIT_SSL_CAINFO: join(dir, 'ca.pem'), GIT_CONFIG_NOSYSTEM: '1' };
   const git = async (...args: string[]): Promise<string> =>
     (
-      await execute(enter, [where, 'git', ...settings.flatMap((one) => ['-c', one]), ...args], { cwd: work, env })
+      await execute(enter, [where, 'git', ...settings.flatMap((setting) => ['-c', setting]), ...args], { cwd: work, env })
     ).stdout.trim();
   mkdirSync(work);
   await git('init', '--initial-branch=main');

@@ -126,7 +126,7 @@ function notedIn(dir: string): string[] {
 
 /** Pids of running processes that were started for a directory, found by their saved pids or their environment. */
 export function processesOf(dir: string): number[] {
-  const noted = notedIn(dir).flatMap((one) => (isRunning(one) ? [Number(one.split(' ')[0])] : []));
+  const noted = notedIn(dir).flatMap((line) => (isRunning(line) ? [Number(line.split(' ')[0])] : []));
   const marked = processesNaming(...directoryVariables).flatMap(({ process: { pid }, value }) =>
     `${value}/`.startsWith(`${dir}/`) ? [pid] : [],
   );

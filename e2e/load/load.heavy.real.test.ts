@@ -101,16 +101,16 @@ async function replicated(): Promise<KillableStore> {
 }
 
 async function alone(): Promise<KillableStore> {
-  const one = await startStore();
+  const etcd = await startStore();
   return {
-    endpoints: one.endpoints,
+    endpoints: etcd.endpoints,
     killDuring: async (work) => {
-      await one.kill();
+      await etcd.kill();
       await load.more(30);
-      await one.restart();
+      await etcd.restart();
       await work();
     },
-    stop: () => one.stop(),
+    stop: () => etcd.stop(),
   };
 }
 

@@ -184,12 +184,12 @@ if (options.streamsPerSecond > 0) {
 const persistent = Array.from({ length: options.persistent }, () => {
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   const original = agent.createConnection.bind(agent);
-  const one = { agent, connections: 0 };
+  const client = { agent, connections: 0 };
   agent.createConnection = (...args) => {
-    one.connections++;
+    client.connections++;
     return original(...args);
   };
-  return one;
+  return client;
 });
 if (persistent.length > 0) {
   steadily(1000, (turn, dueAt) => {
@@ -205,7 +205,7 @@ parentPort?.once('message', () => {
   for (const timer of timers) clearInterval(timer);
   void (async () => {
     while (pending.size > 0) await Promise.all(pending);
-    for (const agent of [fresh, kept, ...persistent.map((one) => one.agent)]) agent.destroy();
+    for (const agent of [fresh, kept, ...persistent.map((client) => client.agent)]) agent.destroy();
     parentPort?.postMessage({ sent, reconnected: persistent.filter(({ connections }) => connections > 1).length });
     parentPort?.close();
   })();

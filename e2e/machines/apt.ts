@@ -90,7 +90,7 @@ export async function aptPostgresImport({
     yield* createReadStream(root);
   }
   return {
-    args: ['import', ...instructions.map((one) => `--change=${one}`), '-', aptPostgresImage],
+    args: ['import', ...instructions.map((instruction) => `--change=${instruction}`), '-', aptPostgresImage],
     input: Readable.from(joined()),
   };
 }

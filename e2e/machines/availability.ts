@@ -166,7 +166,7 @@ interface Others {
 export const faults = {
   'loses its power': async (machine: Machine) => machine.cutPower().then(() => () => machine.boot()),
   'loses its power while the store is down': async (machine: Machine, { others, writer }: Others) => {
-    await onAll([machine, ...others], (one) => one.must('systemctl stop photoncloud-etcd'));
+    await onAll([machine, ...others], (machine) => machine.must('systemctl stop photoncloud-etcd'));
     const [list, doctor] = await Promise.all(
       ['control-plane list', 'doctor store'].map((line) => machine.run(`photoncloud-ctl ${line}`)),
     );
@@ -175,7 +175,7 @@ export const faults = {
     await writer.writesAgain();
     await machine.cutPower();
     await writer.writesAgain();
-    await onAll(others, (one) => one.must('systemctl start --no-block photoncloud-etcd'));
+    await onAll(others, (machine) => machine.must('systemctl start --no-block photoncloud-etcd'));
     return () => machine.boot();
   },
   'is cut off': async (machine: Machine) => machine.disconnect().then(() => () => machine.reconnect()),
@@ -206,7 +206,7 @@ export async function openShop(name: string, prepare?: (cluster: InstalledCluste
   const [apt, address] = [await serveApt(net.gateway), net.address(100)];
   const started: Writer[] = [];
   const stop = async (): Promise<void> => {
-    for (const one of started) one.stop();
+    for (const writer of started) writer.stop();
     await Promise.all([apt.stop(), cluster.stop()]);
   };
   const healed = async (): Promise<void> => {
@@ -237,7 +237,7 @@ export async function openShop(name: string, prepare?: (cluster: InstalledCluste
       const inside = startWriter(machine.ip, (command) => machine.commandLine(['node', ...command.slice(1)]));
       started.push(inside);
       const [primary] = await Promise.all([operatorOn(first).redundant(), inside.writesAgain()]);
-      const [from, others] = [writer.acknowledged.length - 1, machines.filter((one) => one !== machine)];
+      const [from, others] = [writer.acknowledged.length - 1, machines.filter((candidate) => candidate !== machine)];
       const cause = (): Promise<() => Promise<unknown>> => faults[fault](machine, { others, writer });
       const repair = await (plannedFaults.includes(fault) && primary === machine.name
         ? switchingOver(machine, cause)

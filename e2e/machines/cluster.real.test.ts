@@ -86,7 +86,7 @@ test("a container stops with its image's signal, unless run.stop_signal names on
   const outputs = ['unnamed', 'named'].map((name) =>
     cluster.first.start(`docker logs --follow "$(docker ps --quiet --filter label=photoncloud.service=${name})"`),
   );
-  await waitFor('both outputs', () => outputs.every((one) => one.output() === 'ready\n'));
+  await waitFor('both outputs', () => outputs.every((output) => output.output() === 'ready\n'));
   await deployer.apply(services.map((service) => ({ ...service, replicas: 0 })));
   assert.deepEqual(await Promise.all(outputs.map(async ({ ended }) => (await ended).stdout)), [
     'ready\nUSR1\n',

@@ -87,7 +87,7 @@ export async function write(slot: number): Promise<boolean> {
 /** Waits until one of these members acknowledges a write, and returns its slot once it has all earlier ones. */
 export async function primaryAmong(candidates = slots): Promise<number> {
   const { slot } = await waitFor('a primary', async () => {
-    for (const one of candidates) if (await write(one)) return { slot: one };
+    for (const candidate of candidates) if (await write(candidate)) return { slot: candidate };
     return undefined;
   });
   assert.equal(
@@ -109,7 +109,7 @@ export async function rejectStandbys(primary: number): Promise<() => Promise<voi
   return () => editRules('1d');
 }
 
-export const without = (slot: number): number[] => slots.filter((one) => one !== slot);
+export const without = (slot: number): number[] => slots.filter((candidate) => candidate !== slot);
 
 async function buildImage(): Promise<void> {
   const apt = await serveApt(await docker(['network', 'inspect', id, '--format={{(index .IPAM.Config 0).Gateway}}']));

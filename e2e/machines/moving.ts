@@ -33,7 +33,7 @@ export async function startOn(
   service: Manifest,
   ...flags: string[]
 ): Promise<void> {
-  const others = cluster.machines.filter((one) => one !== machine);
+  const others = cluster.machines.filter((candidate) => candidate !== machine);
   for (const { name } of others) await mustCtl(cluster, 'node', 'cordon', name);
   await cluster.admin.apply([service], '--wait', ...flags);
   for (const { name } of others) await mustCtl(cluster, 'node', 'uncordon', name);

@@ -56,7 +56,7 @@ export const systemNames = Object.keys(systems) as SystemName[];
 /** Returns the system that `SYSTEM` names, by default Debian 13. Throws for an unknown name. */
 export function chosenSystem(): SystemName {
   const name = process.env['SYSTEM'] || 'debian-13';
-  const found = systemNames.find((one) => one === name);
+  const found = systemNames.find((candidate) => candidate === name);
   if (found === undefined) throw new Error(`SYSTEM=${name} is unknown: choose one of ${systemNames.join(', ')}`);
   return found;
 }

@@ -8,7 +8,7 @@ const heavy = ['mesh-agent/a.heavy.real.test.ts', 'mesh-agent/b.heavy.real.test.
 const failovers = ['e2e/machines/b.failover.real.test.ts', 'e2e/machines/c.failover.real.test.ts'];
 const group = (...files: string[]): Group[] =>
   groupsOf(files, (file) => (file.includes('hiding') ? 'continueAfterExceptions(log)' : ''));
-const filesOf = (...files: string[]): string[][] => group(...files).map((one) => one.files);
+const filesOf = (...files: string[]): string[][] => group(...files).map((group) => group.files);
 
 test('unit tests of a folder share a process', () => {
   const files = ['agent/a.test.ts', 'agent/store/b.test.ts'];

@@ -43,7 +43,7 @@ export function sampleOf(root: number): Sample {
     // and 13th.
     threads
       .map((thread) => wordsOf(`/proc/${pid}/task/${thread}/stat`))
-      .map((all) => all.slice(all.findLastIndex((one) => one.endsWith(')')) + 1)),
+      .map((all) => all.slice(all.findLastIndex((field) => field.endsWith(')')) + 1)),
   );
   return {
     atMs: performance.now(),

@@ -40,7 +40,7 @@ export function summarize(files: readonly string[], outcomes: readonly Outcome[]
   const everFailed = new Set(outcomes.filter(({ passed }) => !passed).map(({ name }) => name));
 
   const slowest = latest
-    .toSorted((one, other) => other.seconds - one.seconds)
+    .toSorted((outcome, other) => other.seconds - outcome.seconds)
     .slice(0, shown.slowest)
     .map(({ name, seconds }) => `${seconds.toFixed(0).padStart(5)} s  ${name}`);
   const repeated = latest.filter(({ name, passed }) => passed && everFailed.has(name)).map(({ name }) => name);

@@ -33,10 +33,10 @@ export function numbersIn(output: string): Map<string, Printed> {
     const [, id = '', pid = '', number, end] =
       /^(\S+) +\| (\d+) (\d+)( end)?$/.exec(line) ?? assert.fail(`unexpected: ${line}`);
     const name = `${id} ${pid}`;
-    const one = found.get(name) ?? { numbers: [], hasEnded: false };
-    one.numbers.push(Number(number));
-    one.hasEnded ||= end !== undefined;
-    found.set(name, one);
+    const output = found.get(name) ?? { numbers: [], hasEnded: false };
+    output.numbers.push(Number(number));
+    output.hasEnded ||= end !== undefined;
+    found.set(name, output);
   }
   return found;
 }

@@ -144,7 +144,7 @@ function ofUnits(history: History, node: SimulatedNode): string[] {
   const isProcess = ({ run = {} }: Assignment): boolean => !abilitiesOf(run).isContainer;
   const units = ownUnits(node);
   const running = new Map(units.map((unit) => [unit.labels.instance, unit]));
-  for (const assignment of managed.filter((one) => !isProcess(one))) {
+  for (const assignment of managed.filter((assignment) => !isProcess(assignment))) {
     const unit = running.get(assignment.instance_id);
     running.delete(assignment.instance_id);
     if (unit?.state !== 'running')
@@ -153,7 +153,7 @@ function ofUnits(history: History, node: SimulatedNode): string[] {
       found.push(`${node.id}: ${assignment.instance_id} runs another revision`);
   }
   for (const id of running.keys()) found.push(`${node.id}: the container of ${id} has no assignment`);
-  const expected = managed.filter(isProcess).map((one) => one.instance_id);
+  const expected = managed.filter(isProcess).map((assignment) => assignment.instance_id);
   const processes = node.host.processes.all().flatMap(({ name }) => (name.startsWith('app-') ? [name.slice(4)] : []));
   const stored = node.host.files.list(`/data/${node.id}/units`).map((name) => name.replace(/\.json$/, ''));
   for (const [what, list] of [

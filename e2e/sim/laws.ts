@@ -168,9 +168,9 @@ export class Laws {
     };
     const [before, after] = [parse(previous.value), parse(value)];
     if (!before || !after) return;
-    const { last_heartbeat: one, ...rest } = before;
+    const { last_heartbeat: heartbeat, ...rest } = before;
     const { last_heartbeat: other, ...next } = after;
-    if (typeof one !== 'string' || typeof other !== 'string' || canonicalJson(rest) !== canonicalJson(next)) return;
+    if (typeof heartbeat !== 'string' || typeof other !== 'string' || canonicalJson(rest) !== canonicalJson(next)) return;
     // A record that the operator repaired may have an old heartbeat.
     if (this.#history.wasEditedWithin(key, this.#history.clock.monotonic() - previous.writtenAtMs)) return;
     // After a change of the node's clock, the heartbeat may be in the past or future.
@@ -178,7 +178,7 @@ export class Laws {
       parseKey(clusterId, key)?.kind === 'node-report' ? parseKey(clusterId, key)?.ids['node_id'] : undefined;
     if (this.#clockSetMs(reporter ?? String(after['node_id'])) >= previous.writtenAtMs - clockSeenMs) return;
     // The heartbeat has the time of the agent's check; a slow connection may delay the write.
-    const checkedMs = (parseTimestamp(other) ?? 0) - (parseTimestamp(one) ?? 0);
+    const checkedMs = (parseTimestamp(other) ?? 0) - (parseTimestamp(heartbeat) ?? 0);
     const apartMs = Math.max(checkedMs, this.#history.clock.monotonic() - previous.writtenAtMs);
     // A new run of an agent writes its heartbeat at once.
     if (reporter !== undefined && this.#history.sessionMs(reporter) <= newRunMs) return;
@@ -275,7 +275,7 @@ export class Laws {
       record,
       alive.map((other) => other.record),
     );
-    const writes = (one: ServiceInstance): boolean => dataVolumes(history.assignmentOf(one)?.run).length > 0;
+    const writes = (instance: ServiceInstance): boolean => dataVolumes(history.assignmentOf(instance)?.run).length > 0;
     const rival = writes(record)
       ? alive.find((other) => other.record.slot === record.slot && writes(other.record))
       : undefined;
@@ -293,7 +293,7 @@ export class Laws {
       history.wasEditedWithin(keyOf(clusterId, 'service', record.service), viewAgeMs)
     )
       return;
-    const own = others.filter((one) => one.revision === revision && (one.desired ?? 'running') === 'running');
+    const own = others.filter((instance) => instance.revision === revision && (instance.desired ?? 'running') === 'running');
     if (new Set([record, ...own].map(({ slot }) => slot)).size > canary.instances)
       this.#violate(`${key} was created in addition to ${own.length} canaries; ${canary.instances} are desired`);
   }
@@ -438,10 +438,10 @@ function isLost({ reason_code: code }: ServiceInstance): boolean {
 }
 
 /** Whether two texts contain the same record, regardless of formatting. */
-export function sameText(one: string, other: string): boolean {
-  if (one === other) return true;
+export function sameText(a: string, b: string): boolean {
+  if (a === b) return true;
   try {
-    return canonicalJson(JSON.parse(one)) === canonicalJson(JSON.parse(other));
+    return canonicalJson(JSON.parse(a)) === canonicalJson(JSON.parse(b));
   } catch {
     return false;
   }

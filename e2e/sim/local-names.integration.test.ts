@@ -64,7 +64,7 @@ test('after each fault one fit node announces the name, and it does not move wit
     current = await announcer();
     assert.notEqual(current.id, previous.id, name);
     await fault(previous, false);
-    world.controllers.find((one) => one.name === history.leader())?.run?.life.end();
+    world.controllers.find((controller) => controller.name === history.leader())?.run?.life.end();
     assert.equal((await announcer()).id, current.id, name);
   }
 

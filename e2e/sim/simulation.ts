@@ -72,7 +72,7 @@ export class SimulationFailure extends Error {
     const { options, at, what, trace } = failure;
     const replay = `replay: ${replayOf(options.seed, options.steps, options.only)}`;
     super(
-      [`seed ${options.seed} failed at ${at}:`, ...what.map((one) => `  ${one}`), 'trace:', ...trace, replay].join(
+      [`seed ${options.seed} failed at ${at}:`, ...what.map((line) => `  ${line}`), 'trace:', ...trace, replay].join(
         '\n',
       ),
     );

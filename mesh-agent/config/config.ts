@@ -116,12 +116,12 @@ export function parseServiceConfig(content: string, file: string): ServiceConfig
       service.control_addr === undefined ? undefined : addressOf(service.control_addr, file, '$.service.control_addr'),
     allow: service.control_allow.map((subnet, at) => checkSubnet(subnet, file, `$.service.control_allow[${at}]`)),
     forwardsDns: service.forward_dns,
-    instances: [...single, ...found.instance].flatMap((one, at) =>
-      portsOf(one, service.protocol, { file, path: `$.instance[${at}]` }),
+    instances: [...single, ...found.instance].flatMap((instance, at) =>
+      portsOf(instance, service.protocol, { file, path: `$.instance[${at}]` }),
     ),
-    upstreams: found.upstream.map((one, at) => ({
-      ...one,
-      bind: localAddressOf(one.bind, file, `$.upstream[${at}].bind`),
+    upstreams: found.upstream.map((upstream, at) => ({
+      ...upstream,
+      bind: localAddressOf(upstream.bind, file, `$.upstream[${at}].bind`),
     })),
     streams: found.stream,
     cluster: { ...cluster, chainfire_endpoint: [cluster.chainfire_endpoint].flat() },
@@ -168,13 +168,13 @@ function portsOf(
     app: addressOf(app_addr, file, `${at}.app_addr`),
     bind: addressOf(mesh_bind_addr, file, `${at}.mesh_bind_addr`),
   });
-  const others = extra.map((one, at) => ({
+  const others = extra.map((extraPort, at) => ({
     ...shared,
-    port: one.port,
-    protocol: one.protocol,
-    ...addresses(one, `${path}.extra_port[${at}]`),
+    port: extraPort.port,
+    protocol: extraPort.protocol,
+    ...addresses(extraPort, `${path}.extra_port[${at}]`),
   }));
-  const except = others.flatMap((one) => (one.protocol === 'tcp' ? [] : [one.app.port]));
+  const except = others.flatMap((extraPort) => (extraPort.protocol === 'tcp' ? [] : [extraPort.app.port]));
   return [{ ...shared, protocol, ...addresses(main, path), ...(hasEveryPort && { everyPort: { except } }) }, ...others];
 }
 
@@ -220,8 +220,8 @@ function checkListeners(config: ServiceConfig): void {
     seen.set(key, path);
   };
   claim(config.control, '$.service.control_addr');
-  for (const one of config.instances) claim(one.bind, `$.instance[${inboundName(one)}].mesh_bind_addr`);
-  for (const [at, one] of config.upstreams.entries()) claim(one.bind, `$.upstream[${at}].bind`);
+  for (const instance of config.instances) claim(instance.bind, `$.instance[${inboundName(instance)}].mesh_bind_addr`);
+  for (const [at, upstream] of config.upstreams.entries()) claim(upstream.bind, `$.upstream[${at}].bind`);
   const ids = new Set(config.instances.map(inboundName));
   if (ids.size < config.instances.length)
     throw refused(

@@ -392,7 +392,7 @@ export class Discovery {
     const called = [...this.#watched].filter(([, { pinned }]) => pinned === 0);
     if (called.length < maxTargets) return true;
 
-    called.sort(([, one], [, other]) => one.usedAt - other.usedAt);
+    called.sort(([, watched], [, other]) => watched.usedAt - other.usedAt);
     const displaced = called.find((entry) => this.#isUseless(...entry)) ?? this.#oldestOfLargestStack(called, caller);
     if (displaced) this.#forget(...displaced);
     return displaced !== undefined;
@@ -417,7 +417,7 @@ export class Discovery {
       called,
       ([service, watched]) => this.#targetOf(service, watched).stack ?? stackOfCaller(watched.caller),
     );
-    const [largest = []] = [...byStack.values()].sort((one, other) => other.length - one.length);
+    const [largest = []] = [...byStack.values()].sort((a, b) => b.length - a.length);
     const own = byStack.get(stackOfCaller(caller)) ?? [];
     return largest.length > own.length + 1 ? largest[0] : undefined;
   }
@@ -465,7 +465,7 @@ export class Discovery {
     // If the default is unreadable, networks and policies show it: if one allows a call, others may be denied.
     if (
       this.#base.isBroken(key) &&
-      (this.#networks.size > 0 || this.#policies.some((one) => statedAccessOf(one) === 'allow'))
+      (this.#networks.size > 0 || this.#policies.some((policy) => statedAccessOf(policy) === 'allow'))
     )
       return 'deny';
     return meshAccessOf(this.#base.get(key)?.record as ClusterMeta | undefined);
@@ -550,9 +550,9 @@ function describeTarget(records: Records, key: string): Target {
     .filter(({ kind }) => kind === 'instance')
     .map(({ record }) => record as ServiceInstance);
   // The file may be from the shutdown of this machine, and the ready instances may be off by now.
-  const hasReturned = (one: ServiceInstance): boolean =>
-    records.isFromFile && one.state === 'unhealthy' && one.reason_code === 'rebooting';
-  const instances = saved.map((one): ServiceInstance => (hasReturned(one) ? { ...one, state: 'ready' } : one));
+  const hasReturned = (instance: ServiceInstance): boolean =>
+    records.isFromFile && instance.state === 'unhealthy' && instance.reason_code === 'rebooting';
+  const instances = saved.map((instance): ServiceInstance => (hasReturned(instance) ? { ...instance, state: 'ready' } : instance));
   // An instance can arrive before the record of its service, which may require mTLS.
   const isUnknown = record
     ? record.invalid === true
@@ -560,7 +560,7 @@ function describeTarget(records: Records, key: string): Target {
   const hasPort = found === undefined || calledProtocolOf(found) !== undefined;
   const isExact = found?.every_port === true;
   const callable = instances.filter(
-    (one) => (hasPort || isExact) && !one.has_no_port && (one.desired ?? 'running') === 'running',
+    (instance) => (hasPort || isExact) && !instance.has_no_port && (instance.desired ?? 'running') === 'running',
   );
   const endpointsAt = (port?: number): Endpoint[] =>
     found?.subsets ? membersOf(instances, port) : endpointsOf(callable, port);
@@ -611,14 +611,14 @@ function containersOf(instances: readonly ServiceInstance[]): Target['containers
  */
 function membersOf(instances: readonly ServiceInstance[], port: number | undefined): Endpoint[] {
   const living = instances.filter(
-    (one) => one.state !== 'gone' && !one.has_no_port && (port === undefined || extraOf(one, port)),
+    (instance) => instance.state !== 'gone' && !instance.has_no_port && (port === undefined || extraOf(instance, port)),
   );
-  const rank = (one: ServiceInstance): number => (isLeaving(one) ? 2 : Number(one.state !== 'ready'));
-  return living.sort((a, b) => rank(a) - rank(b)).map((one) => endpointOf(one, extraOf(one, port)));
+  const rank = (instance: ServiceInstance): number => (isLeaving(instance) ? 2 : Number(instance.state !== 'ready'));
+  return living.sort((a, b) => rank(a) - rank(b)).map((instance) => endpointOf(instance, extraOf(instance, port)));
 }
 
-function isLeaving(one: ServiceInstance): boolean {
-  return (one.desired ?? 'running') !== 'running' || mayAnswer(one);
+function isLeaving(instance: ServiceInstance): boolean {
+  return (instance.desired ?? 'running') !== 'running' || mayAnswer(instance);
 }
 
 /** Returns what a call reaches: the target at one port, or a subset or a slot of it. */
@@ -651,8 +651,8 @@ function udpPortsOf(
   target: Omit<Target, 'extra'>,
 ): Map<number, Target> {
   const targets = (service.udp_ports ?? []).map((port): [number, Target] => {
-    const endpoints = preferredOf(callable).map((one) => ({
-      ...endpointOf(one, undefined),
+    const endpoints = preferredOf(callable).map((instance) => ({
+      ...endpointOf(instance, undefined),
       namedPort: { port, isUdp: true },
     }));
     return [port, { ...target, hasPort: true, protocol: 'tcp', endpoints, extra: new Map() }];
@@ -672,18 +672,18 @@ function everyPortOf(
     ...extraPortsOf(service).map(({ port, protocol }) => [port, protocol] as const),
   ]);
   const byPort = new Map(declaredPortsOf(service).map((port) => [port, new Set<ServiceInstance>()]));
-  for (const one of callable) {
-    const declared = [main, ...(one.extra_ports ?? []).map(({ port }) => port)].filter((port) => port !== undefined);
-    for (const port of [...declared, ...(one.listening_ports ?? [])])
-      byPort.set(port, (byPort.get(port) ?? new Set()).add(one));
+  for (const instance of callable) {
+    const declared = [main, ...(instance.extra_ports ?? []).map(({ port }) => port)].filter((port) => port !== undefined);
+    for (const port of [...declared, ...(instance.listening_ports ?? [])])
+      byPort.set(port, (byPort.get(port) ?? new Set()).add(instance));
   }
   const targets = [...byPort].map(([port, [...reached]]): [number, Target] => {
-    const listens = (one: ServiceInstance): boolean => one.listening_ports?.includes(port) === true;
+    const listens = (instance: ServiceInstance): boolean => instance.listening_ports?.includes(port) === true;
     // As with Docker, a container answers before its check passes: the checks of two services may call each other.
     const used = [preferredOf(reached), reached.filter(listens)].find((found) => found.length > 0) ?? [];
-    const endpoints = used.map((one) => {
-      const extra = extraOf(one, port);
-      return { ...endpointOf(one, extra), ...(!extra && listens(one) && { namedPort: { port, isUdp: false } }) };
+    const endpoints = used.map((instance) => {
+      const extra = extraOf(instance, port);
+      return { ...endpointOf(instance, extra), ...(!extra && listens(instance) && { namedPort: { port, isUdp: false } }) };
     });
     return [port, { ...target, hasPort: true, protocol: protocols.get(port) ?? 'tcp', endpoints, extra: new Map() }];
   });
@@ -692,32 +692,32 @@ function everyPortOf(
 
 /** Returns the endpoints to call. `port`: an extra one, which instances of another revision may lack. */
 function endpointsOf(callable: readonly ServiceInstance[], port?: number): Endpoint[] {
-  const preferred = preferredOf(port === undefined ? callable : callable.filter((one) => extraOf(one, port)));
+  const preferred = preferredOf(port === undefined ? callable : callable.filter((instance) => extraOf(instance, port)));
   // Until an instance has a new port, its calls reach the main one of earlier instances, as before the change.
   const used = preferred.length > 0 ? preferred : callable.filter(({ state }) => state === 'ready');
-  return used.map((one) => endpointOf(one, extraOf(one, port)));
+  return used.map((instance) => endpointOf(instance, extraOf(instance, port)));
 }
 
 function preferredOf(instances: readonly ServiceInstance[]): ServiceInstance[] {
   const ready = instances.filter(({ state }) => state === 'ready');
   // If the agent of a node is disconnected, its apps may still run: better than no instance.
-  return ready.length > 0 ? ready : instances.filter((one) => isSlow(one) || mayAnswer(one));
+  return ready.length > 0 ? ready : instances.filter((instance) => isSlow(instance) || mayAnswer(instance));
 }
 
 function extraOf({ extra_ports: extra = [] }: ServiceInstance, port: number | undefined): InstancePort | undefined {
-  return extra.find((one) => one.port === port);
+  return extra.find((candidate) => candidate.port === port);
 }
 
-function endpointOf(one: ServiceInstance, extra: InstancePort | undefined): Endpoint {
+function endpointOf(instance: ServiceInstance, extra: InstancePort | undefined): Endpoint {
   return {
-    instanceId: one.instance_id,
-    ip: one.ip,
-    port: extra?.app_port ?? one.port,
-    meshPort: (extra ?? one).mesh_port,
-    nodeId: one.node_id,
-    revision: one.revision,
-    slot: one.slot,
-    isLeaving: isLeaving(one),
-    ...(one.state !== 'ready' && { isUnready: true }),
+    instanceId: instance.instance_id,
+    ip: instance.ip,
+    port: extra?.app_port ?? instance.port,
+    meshPort: (extra ?? instance).mesh_port,
+    nodeId: instance.node_id,
+    revision: instance.revision,
+    slot: instance.slot,
+    isLeaving: isLeaving(instance),
+    ...(instance.state !== 'ready' && { isUnready: true }),
   };
 }

@@ -164,7 +164,7 @@ export class Records {
     if (
       this.#isBehind ||
       !isTrusted ||
-      !updates.every((one) => one.key !== this.#metaKey && this.#isNextMark(one, change.revision))
+      !updates.every((update) => update.key !== this.#metaKey && this.#isNextMark(update, change.revision))
     ) {
       this.#isBehind ||= change.relisted || updates.length > 0;
       if (change.relisted || change.changes.length > 0) void this.#check();
@@ -237,7 +237,7 @@ export class Records {
   #evaluate(before: StoreMemory | undefined, own: readonly Awaited<ReturnType<Store['get']>>[]): void {
     const { clusterId, known, log } = this.#options;
     const read = (key: string): ReturnType<typeof parseEntry> => {
-      const kv = own.find((one) => one.kv?.key === key)?.kv;
+      const kv = own.find((entry) => entry.kv?.key === key)?.kv;
       return kv && parseEntry(clusterId, kv);
     };
     const trust = trustStore(before, viewOfStore(clusterId, Math.min(...own.map(({ revision }) => revision)), read));

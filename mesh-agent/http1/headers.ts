@@ -109,7 +109,7 @@ export class Fields {
 
   count(name: string): number {
     let count = 0;
-    for (const one of this.#names) if (one.lower === name) count++;
+    for (const entry of this.#names) if (entry.lower === name) count++;
     return count;
   }
 
@@ -156,8 +156,8 @@ const isBlank = (code: number): boolean => code === 0x20 || code === 0x09;
 export function tokensOf(value: string | undefined): string[] {
   return (value ?? '')
     .split(',')
-    .map((one) => trimmed(one).toLowerCase())
-    .filter((one) => one !== '');
+    .map((token) => trimmed(token).toLowerCase())
+    .filter((token) => token !== '');
 }
 
 const notInTrailers = [

@@ -105,7 +105,7 @@ function read(pieces: readonly Buffer[], payload = false): Seen {
 /** Splits bytes at random places. */
 const cut = (text: string, at: readonly number[]): Buffer[] => {
   const bytes = Buffer.from(text, 'latin1');
-  const places = [0, ...at.map((one) => one % (bytes.length + 1)).sort((a, b) => a - b), bytes.length];
+  const places = [0, ...at.map((offset) => offset % (bytes.length + 1)).sort((a, b) => a - b), bytes.length];
   return places.slice(1).map((end, index) => bytes.subarray(places[index], end));
 };
 
@@ -125,10 +125,10 @@ describe('messages', () => {
             const bytes = Buffer.from(data).toString('latin1');
             return { bytes, framed: `${bytes.length.toString(16)}${extension}\r\n${bytes}\r\n` };
           });
-          const framed = body.map((one) => one.framed).join('');
+          const framed = body.map((chunk) => chunk.framed).join('');
           text += `POST /x HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n${framed}0\r\n${trailers}\r\n`;
           expected.heads.push('POST /x');
-          expected.bodies.push(payload ? body.map((one) => one.bytes).join('') : `${framed}0\r\n`);
+          expected.bodies.push(payload ? body.map((chunk) => chunk.bytes).join('') : `${framed}0\r\n`);
           expected.trailers.push(trailers);
         }
         assert.deepEqual(read(cut(text, at), payload), expected);
@@ -212,5 +212,5 @@ async function readByNode(text: string): Promise<string[]> {
   socket.push(Buffer.from(text, 'latin1'));
   for (let turn = 0; turn < 12; turn++) await new Promise((resolve) => setImmediate(resolve));
   socket.destroy();
-  return seen.filter((one) => one !== '');
+  return seen.filter((text) => text !== '');
 }

@@ -44,7 +44,7 @@ class Unread extends Duplex {
 
 const all: Unread[] = [];
 after(() => {
-  for (const one of all) one.destroy();
+  for (const connection of all) connection.destroy();
 });
 
 const clock = new SimulatedClock();
@@ -167,7 +167,7 @@ test('above the limit of a client, a forwarded connection ends, and those of oth
 
 test('a response may trickle for longer than idleMs, and is cut after idleMs without a byte', async () => {
   const { near, far } = await ask(new Backlog(1_000_000, clock), 'GET / HTTP/1.1\r\nHost: a\r\n\r\n');
-  for (const one of [near, far]) one.readAll();
+  for (const connection of [near, far]) connection.readAll();
   for (const part of ['HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n', 'a', 'b']) {
     far.push(part);
     await clock.advance(defaultLimits.idleMs - 1);

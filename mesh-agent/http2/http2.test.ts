@@ -344,11 +344,11 @@ describe('HTTP/2 through the mesh', () => {
       client.destroy();
       await waitFor(
         'all resets to reach the app',
-        () => [...resets.values()].reduce((sum, one) => sum + one, 0) >= (caller === 0 ? 190 : 210),
+        () => [...resets.values()].reduce((sum, reset) => sum + reset, 0) >= (caller === 0 ? 190 : 210),
       );
     }
     assert.deepEqual(
-      [...resets.values()].filter((one) => one > 0),
+      [...resets.values()].filter((reset) => reset > 0),
       [190, 20],
     );
     client = undefined;
@@ -463,7 +463,7 @@ describe('HTTP/2 through the mesh', () => {
     stream.on('data', () => stream.close(constants.NGHTTP2_CANCEL));
     await waitFor('the reset at the app', () => codes.length > 0);
     assert.deepEqual(codes, [constants.NGHTTP2_CANCEL]);
-    handler = (one) => one.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    handler = (stream) => stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
     const answer = await call('askinggrpc');
     assert.deepEqual([answer.headers[':status'], answer.code], [undefined, constants.NGHTTP2_ENHANCE_YOUR_CALM]);
   });

@@ -77,7 +77,7 @@ export class Sessions {
   #inherit({ limits }: Connection, newOwner: Own): Session | undefined {
     for (const [caller, own] of this.#callers) {
       if (!caller.socket.destroyed || caller.limits !== limits) continue;
-      const session = [...own.sessions].find((one) => one.isIdle && one.hasRoom && one.canBeInherited);
+      const session = [...own.sessions].find((session) => session.isIdle && session.hasRoom && session.canBeInherited);
       if (!session) continue;
       own.sessions.delete(session);
       this.#forget(caller, own);

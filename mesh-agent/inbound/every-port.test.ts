@@ -105,10 +105,10 @@ const udpConnections = (): number => mesh.agent.connections('shop-mq', 'mq-0')?.
 test('datagrams of any size return whole to their client, and many clients keep a limited number of connections', async () => {
   const clients = await Promise.all([udpClient(), udpClient()]);
   for (const size of [0, 1, 1500, 65_000])
-    await Promise.all(clients.map((one, at) => echoed(one, Buffer.alloc(size, at))));
+    await Promise.all(clients.map((client, at) => echoed(client, Buffer.alloc(size, at))));
   for (let at = 0; at < 260; at++) await echoed(await udpClient(), Buffer.from('query'));
   await waitFor('the oldest connections to end', () => udpConnections() === 256);
-  for (const one of clients) await echoed(one, Buffer.from('again'));
+  for (const client of clients) await echoed(client, Buffer.from('again'));
 });
 
 test('a caller can name no port whose requests are parsed, and none of a service outside of a stack', async () => {

@@ -50,9 +50,9 @@ before(async () => {
   main = { id: 'back-0', app: await web('main'), mesh: await freePort(), extra };
   await mesh.service('back', { extra_ports: extra.map(({ port, protocol }) => ({ port, protocol })) });
   const known = extra.map(
-    ({ app, mesh: port, ...one }): InstancePort => ({
-      port: one.port,
-      protocol: one.protocol,
+    ({ app, mesh: port, ...extraPort }): InstancePort => ({
+      port: extraPort.port,
+      protocol: extraPort.protocol,
       app_port: app,
       mesh_port: port,
     }),
@@ -176,7 +176,7 @@ test('an instance accepts calls only while all its ports are open, and a drain c
   await mesh.place({ name: 'back', instances: [{ ...main, draining: true }] });
   await mesh.agent.reload();
   await clock.advance(defaultLimits.drainOpenMs);
-  const ports = [main.mesh, ...main.extra.map((one) => one.mesh)];
+  const ports = [main.mesh, ...main.extra.map((port) => port.mesh)];
   for (const port of ports) assert.match(await talk('127.0.0.1', port), /ECONNREFUSED/);
   await clock.advance(defaultLimits.drainLateMs);
   await waitFor('idle connections to close', () => mesh.agent.connections('back', 'back-0')?.inbound === 0);

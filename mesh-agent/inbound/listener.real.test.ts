@@ -394,7 +394,7 @@ describe('open connections', () => {
     assert.notEqual(fresh.getPeerX509Certificate()?.fingerprint256, before);
     socket.write('y');
     assert.equal(String(await new Promise((resolve) => socket.once('data', resolve))), 'y');
-    for (const one of [socket, fresh]) one.destroy();
+    for (const connection of [socket, fresh]) connection.destroy();
   });
 
   it('certificates of ten seconds over three renewals, then a failed one: each new handshake uses the last valid one', async () => {

@@ -22,7 +22,7 @@ const join = (name: keyof typeof addresses, fields: Partial<ServiceAddress> = {}
 const call = (source: string): Promise<Ending> =>
   clients.tcp({ port: ports.get(source) ?? 0, service: 'shop-db', framing: 'sized', deadlineMs: patienceMs });
 const ruleFor = (source: string): string | undefined =>
-  mesh.agent.policies('shop-db').pairs.find((one) => one.side === 'inbound' && one.source === source)?.access_rule;
+  mesh.agent.policies('shop-db').pairs.find((pair) => pair.side === 'inbound' && pair.source === source)?.access_rule;
 const isIdentified = (source: string): boolean => mesh.agent.live(source).some(({ side }) => side === 'inbound');
 
 before(async () => {

@@ -25,7 +25,7 @@ describe('the connections that close in a step of the drain', () => {
       const stepMs = step % 50 === 49 ? 400 : 100;
       const done = connectionsToClose(open, { ...moment, hasOther, leftMs: 20_000 - atMs, stepMs }, carried);
       carried = done.carried;
-      open = open.filter((one) => !done.ending.includes(one));
+      open = open.filter((connection) => !done.ending.includes(connection));
       order.push(...done.ending.map(({ quietMs }) => quietMs));
       atMs += stepMs;
       ended.push([atMs / 20_000, order.length / 500]);
@@ -40,7 +40,7 @@ describe('the connections that close in a step of the drain', () => {
     assert.equal(order.length, 500);
     assert.deepEqual(
       order,
-      order.toSorted((one, other) => other - one),
+      order.toSorted((a, b) => b - a),
     );
   });
 

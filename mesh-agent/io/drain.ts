@@ -41,8 +41,8 @@ export function connectionsToClose<T extends Use>(
 }
 
 /** Sorts the longest idle first, and those whose callers wait for a response last. */
-function byUse(one: Use, other: Use): number {
-  return Number(one.isAwaited) - Number(other.isAwaited) || other.quietMs - one.quietMs;
+function byUse(a: Use, b: Use): number {
+  return Number(a.isAwaited) - Number(b.isAwaited) || b.quietMs - a.quietMs;
 }
 
 export interface DrainOptions {

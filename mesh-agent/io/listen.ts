@@ -155,10 +155,10 @@ async function bindPath({ server, path, mode }: OnPath, details: ErrorDetails): 
 
 /** Listens again on paths that a failed successor had taken. */
 export async function reclaimPaths(): Promise<void> {
-  for (const one of onPaths.values()) {
-    if (!one.server.listening || (await answers(one.path))) continue;
-    one.server.close();
-    await bindPath(one, { where: one.path });
+  for (const path of onPaths.values()) {
+    if (!path.server.listening || (await answers(path.path))) continue;
+    path.server.close();
+    await bindPath(path, { where: path.path });
   }
 }
 

@@ -46,9 +46,9 @@ for (const [state, bring] of Object.entries(states)) {
 test('if one side had ended before the connection, the other side ends too', async () => {
   const app = createServer({ allowHalfOpen: true }, (socket) => socket.resume().on('end', () => socket.end('bye')));
   const server = createServer({ allowHalfOpen: true });
-  for (const one of [app, server]) await once(one.listen(0, '127.0.0.1'), 'listening');
-  const to = (one: Server): Socket =>
-    connect({ port: (one.address() as { port: number }).port, host: '127.0.0.1', allowHalfOpen: true });
+  for (const listener of [app, server]) await once(listener.listen(0, '127.0.0.1'), 'listening');
+  const to = (server: Server): Socket =>
+    connect({ port: (server.address() as { port: number }).port, host: '127.0.0.1', allowHalfOpen: true });
   const client = to(server).end();
   const [near] = (await once(server, 'connection')) as [Socket];
   await once(near.resume(), 'end');
@@ -57,7 +57,7 @@ test('if one side had ended before the connection, the other side ends too', asy
   const { end } = await splice(near, far, optionsOn(new SimulatedClock()));
   assert.equal(end, 'done');
   assert.equal((await client.toArray()).join(''), 'bye');
-  for (const one of [app, server]) one.close();
+  for (const listener of [app, server]) listener.close();
 });
 
 test('a pair that must leave ends cleanly, even if neither peer closes its side', async () => {

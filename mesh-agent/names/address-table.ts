@@ -89,9 +89,9 @@ export class AddressTable {
    */
   udpPortsFor(service: string): [address: string, target: string][] {
     if (this.#udpPorts.size === 0) return [];
-    const known = new Set(this.namesIn(this.#inUse.find((one) => one.service === service)?.stack).values());
-    const found = [...known].flatMap((one) => this.#udpPorts.get(one) ?? []);
-    return found.slice(0, mostUdpPorts).map((one) => [one.address, calledName(one)]);
+    const known = new Set(this.namesIn(this.#inUse.find((address) => address.service === service)?.stack).values());
+    const found = [...known].flatMap((name) => this.#udpPorts.get(name) ?? []);
+    return found.slice(0, mostUdpPorts).map((address) => [address.address, calledName(address)]);
   }
 
   /** Returns the service, or its extra port, that has, or had, this address. */
@@ -168,11 +168,11 @@ function stackNames(stack: string, addresses: readonly ServiceAddress[]): StackN
     for (const [name, service] of shortNamesOf(services))
       if (!names.has(name) && isAllowed(name)) names.set(name, service);
   };
-  const own = addresses.filter((one) => one.stack === stack);
+  const own = addresses.filter((address) => address.stack === stack);
   add(own, () => true);
   const joined = new Set(own.flatMap(joinedNetworksOf));
   const services = new Set(addresses.map(({ service }) => service));
-  const neighbours = addresses.filter((one) => joinedNetworksOf(one).some((network) => joined.has(network)));
+  const neighbours = addresses.filter((address) => joinedNetworksOf(address).some((network) => joined.has(network)));
   const ownServices = new Set(own.map(({ service }) => service));
   add(neighbours, (name) => !name.includes('.') && !services.has(name) && !ownServices.has(name.replace(/-\d+$/, '')));
   return names;

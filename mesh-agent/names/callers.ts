@@ -46,7 +46,7 @@ export class Callers {
       }
     }
     this.#named = named;
-    this.#subnets = [...bySize].sort(([one], [other]) => one - other);
+    this.#subnets = [...bySize].sort(([uid], [other]) => uid - other);
   }
 
   /** Returns the tables of all clusters that the callers belong to. */

@@ -36,14 +36,14 @@ export class ComposeNames {
   readonly #networks = new Map<string, ReadonlyMap<string, string>>();
 
   constructor(addresses: readonly ServiceAddress[]) {
-    this.#services = new Map(addresses.filter(({ stack }) => stack !== undefined).map((one) => [one.service, one]));
+    this.#services = new Map(addresses.filter(({ stack }) => stack !== undefined).map((address) => [address.service, address]));
   }
 
   /** Returns what a host name means to a calling service; undefined if it is not such a name. */
   find(host: string, caller: string): ComposeName | undefined {
     const [name, own] = [normalizeHost(host), this.#services.get(caller) ?? { stack: undefined }];
     if (own.stack === undefined) return this.#container(name);
-    for (const network of joinedNetworksOf(own).filter((one) => name.endsWith(`.${normalizeHost(one)}`))) {
+    for (const network of joinedNetworksOf(own).filter((network) => name.endsWith(`.${normalizeHost(network)}`))) {
       const first = name.slice(0, -normalizeHost(network).length - 1);
       const names = this.#namesOn(network, own.stack);
       const [service, container] = [names.get(first), this.#container(first)];
@@ -59,7 +59,7 @@ export class ComposeNames {
   #container(name: string): ComposeName | undefined {
     const [, first = '', number] = /^([^.]+)-(0|[1-9]\d{0,5})$/.exec(name) ?? [];
     // The record of `immich-server` in the stack `immich` has the name of the stack only once.
-    const service = [first, first.replace(/^(.+-)\1/, '$1')].find((one) => this.#services.has(one));
+    const service = [first, first.replace(/^(.+-)\1/, '$1')].find((candidate) => this.#services.has(candidate));
     return service === undefined ? undefined : { service, slot: Math.max(0, Number(number) - 1) };
   }
 
@@ -71,8 +71,8 @@ export class ComposeNames {
     const key = `${stack} ${network}`;
     const known = this.#networks.get(key);
     if (known) return known;
-    const members = [...this.#services.values()].filter((one) => joinedNetworksOf(one).includes(network));
-    const { own = [], others = [] } = Object.groupBy(members, (one) => (one.stack === stack ? 'own' : 'others'));
+    const members = [...this.#services.values()].filter((service) => joinedNetworksOf(service).includes(network));
+    const { own = [], others = [] } = Object.groupBy(members, (member) => (member.stack === stack ? 'own' : 'others'));
     const all = [
       ...shortNamesOf(own),
       ...members.map(({ service }) => [service, service] as const),

@@ -48,11 +48,11 @@ before(async () => {
   mesh = await Mesh.create();
   resolverPort = await freePort();
   dns = { address: '127.211.0.1', port: await freePort() };
-  for (const [at, one] of resolvers.entries()) {
-    const resolver = await startResolver(one, resolverPort, (...args) => replies[at]?.(...args));
+  for (const [at, address] of resolvers.entries()) {
+    const resolver = await startResolver(address, resolverPort, (...args) => replies[at]?.(...args));
     mesh.onClose(() => resolver.close());
   }
-  await useResolvers(resolvers.map((one) => `nameserver ${one}\n`).join(''));
+  await useResolvers(resolvers.map((resolver) => `nameserver ${resolver}\n`).join(''));
   await mesh.address('127.211.0.10', 'db');
   await mesh.address('127.211.0.20', 'deleted', { released_at: '2026-01-01T00:00:00Z' });
   await mesh.service('shop-web', { stack: 'shop' });
@@ -199,7 +199,7 @@ test('a missing name of the mesh does not exist, for a second', async () => {
   const { authorities = [] } = decode((await client.ask(queryFor('nope.mesh'))) ?? assert.fail());
   client.close();
   assert.deepEqual(
-    authorities.map((one) => [one.type, 'ttl' in one && one.ttl, one.type === 'SOA' && one.data.minimum]),
+    authorities.map((authority) => [authority.type, 'ttl' in authority && authority.ttl, authority.type === 'SOA' && authority.data.minimum]),
     [['SOA', 1, 1]],
   );
 });

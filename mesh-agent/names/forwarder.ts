@@ -47,7 +47,7 @@ export class Forwarder {
     for (const server of this.#silent.keys()) if (!servers.includes(server)) this.#silent.delete(server);
     const now = this.#options.clock.monotonic();
     const isSilent = (server: string): number => ((this.#silent.get(server) ?? 0) > now ? 1 : 0);
-    const order = servers.toSorted((one, other) => isSilent(one) - isSilent(other));
+    const order = servers.toSorted((server, other) => isSilent(server) - isSilent(other));
     return order.length === 0 ? undefined : this.#askAll(order, question);
   }
 

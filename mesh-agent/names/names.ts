@@ -129,7 +129,7 @@ export class Names {
     const { port } = this.#config;
     if (this.#isClosed || !this.#listeners.has(`${this.#dnsAddress}:${port}`)) return;
     const gateways = this.#followed
-      .flatMap(({ subnets }) => subnets.flatMap((one) => parseSubnet(one) ?? []))
+      .flatMap(({ subnets }) => subnets.flatMap((subnet) => parseSubnet(subnet) ?? []))
       .map(gatewayOf);
     const virtual = this.#followed.flatMap(({ addresses, service }) => addresses.addressOf(service) ?? []);
     const desired = new Map<string, () => Promise<Listener | undefined>>();

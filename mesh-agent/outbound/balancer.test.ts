@@ -74,13 +74,13 @@ describe('balancing', () => {
 
   it('an endpoint at its limit of open calls gets no more', () => {
     const balancer = new Balancer(new SimulatedClock(), seededRandom(9));
-    const one = { max_requests: 1, prefer_local: false };
+    const limits = { max_requests: 1, prefer_local: false };
     const chosen = keys.map(() => {
-      const key = balancer.choose(candidates(), one)?.key ?? '';
+      const key = balancer.choose(candidates(), limits)?.key ?? '';
       balancer.begin(key);
       return key;
     });
-    assert.deepEqual([chosen.sort((a, b) => (a < b ? -1 : 1)), balancer.choose(candidates(), one)], [keys, undefined]);
+    assert.deepEqual([chosen.sort((a, b) => (a < b ? -1 : 1)), balancer.choose(candidates(), limits)], [keys, undefined]);
   });
 
   it('with prefer_local, endpoints on the own node are used while one of them is healthy', () => {
@@ -95,7 +95,7 @@ describe('balancing', () => {
     const balancer = new Balancer(new SimulatedClock(), seededRandom(11));
     const groups = { canaries: candidates(['c']), replicas: candidates(['a', 'b']), near: candidates(['a']) };
     const share = (key: string, preference = usual): number =>
-      Array.from({ length: 3000 }, () => balancer.chooseBySite(groups, preference)).filter((one) => one?.key === key)
+      Array.from({ length: 3000 }, () => balancer.chooseBySite(groups, preference)).filter((chosen) => chosen?.key === key)
         .length / 3000;
     assert.equal(share('b'), 0);
     assert.ok(Math.abs(share('c') - 1 / 3) < 0.05);

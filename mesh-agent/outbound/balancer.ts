@@ -100,7 +100,7 @@ export class Balancer {
   #atLeast<C extends Candidate>(floor: number, healthy: C[], free: readonly C[]): readonly C[] {
     if (healthy.length >= floor) return healthy;
     const until = ({ key }: C): number => this.load(key).ejectedUntil;
-    const others = free.filter((one) => !healthy.includes(one)).sort((a, b) => until(a) - until(b));
+    const others = free.filter((candidate) => !healthy.includes(candidate)).sort((a, b) => until(a) - until(b));
     return [...healthy, ...others.slice(0, floor - healthy.length)];
   }
 

@@ -232,7 +232,7 @@ export class Connections {
       this.#kept.delete(key);
       pool.retire();
       sessions.retire();
-      const isRouted = this.#routing.table(target)?.routes.some((one) => one.key === route.key);
+      const isRouted = this.#routing.table(target)?.routes.some((candidate) => candidate.key === route.key);
       if (!isRouted && route.transport === 'mtls') left.set(route.key, { route, target });
     }
     for (const { route, target } of left.values()) this.#confirmLeaving(target, route).catch(() => undefined);
@@ -291,11 +291,11 @@ export class Connections {
     const { discovery, identity, log } = this.#options;
     // Without a newer certificate the own one stays in use: refusing it is the server's task.
     const replacedOwn = own === identity()?.fingerprintSha256 ? undefined : own;
-    const revoked = [far, replacedOwn].some((one) => one !== undefined && discovery.revoked().has(one));
+    const revoked = [far, replacedOwn].some((fingerprint) => fingerprint !== undefined && discovery.revoked().has(fingerprint));
     const { members, target: found } = this.#routing.table(target) ?? {};
     const hasMeshPort =
       transport !== 'plain' ||
-      found?.endpoints.some((one) => keyOfEndpoint(one) === endpoint && one.meshPort !== undefined);
+      found?.endpoints.some((candidate) => keyOfEndpoint(candidate) === endpoint && candidate.meshPort !== undefined);
     const desired = found && this.#routing.dial(target, found, hasMeshPort === true);
     const weak = desired !== undefined && ('refused' in desired || strength[desired.transport] > strength[transport]);
     if (!revoked && !weak && members?.has(endpoint) !== false) return;

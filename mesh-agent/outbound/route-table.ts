@@ -141,9 +141,9 @@ export class Routing {
     const { discovery, nodeId = '', service } = this.#options;
     const site = sites && discovery.watched(service)?.sites?.get(nodeId);
     if (site === undefined) return undefined;
-    const keysOf = (matches: (one: Endpoint) => boolean): Set<string> =>
+    const keysOf = (matches: (endpoint: Endpoint) => boolean): Set<string> =>
       new Set(endpoints.filter(matches).map(keyOfEndpoint));
-    const here = keysOf((one) => sites?.get(one.nodeId) === site);
+    const here = keysOf((endpoint) => sites?.get(endpoint.nodeId) === site);
     if (here.size === 0 || here.size === endpoints.length) return undefined;
     const tried = keysOf(({ revision }) => canary !== undefined && revision === canary);
     const { canaries = [], replicas = [] } = Object.groupBy(routes, ({ key }) =>

@@ -378,7 +378,7 @@ export class Calls {
     const others = this.#untried(call).filter(({ key }) => key !== first.key);
     if (isSilent) return others;
     const working = others.filter(({ key }) => this.#balancer.load(key).failures === 0);
-    return others.filter((route) => working.some((one) => one !== route));
+    return others.filter((route) => working.some((candidate) => candidate !== route));
   }
 
   #shortcutTo(target: string, route: Route): Shortcut | undefined {

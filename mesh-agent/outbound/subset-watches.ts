@@ -55,7 +55,7 @@ export class SubsetWatches {
       const endpoints = target?.subset === undefined ? undefined : target.endpoints;
       for (const [id, watch] of watches) {
         const { host, port } = watch.address;
-        if (endpoints?.some((one) => one.instanceId === id && one.ip === host && one.meshPort === port)) continue;
+        if (endpoints?.some((endpoint) => endpoint.instanceId === id && endpoint.ip === host && endpoint.meshPort === port)) continue;
         watches.delete(id);
         watch.close();
       }

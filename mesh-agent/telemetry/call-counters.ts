@@ -69,7 +69,7 @@ export class CallTally {
         () => [...this.#series.values()].map(({ labels, count }) => ({ labels, value: count })),
       ),
       this.#metric(seconds, 'histogram', 'Seconds until the response to a call starts.', () =>
-        [...this.#series.values()].flatMap((one) => histogram(seconds, one)),
+        [...this.#series.values()].flatMap((series) => histogram(seconds, series)),
       ),
     ];
     for (const metric of all) registry.registerMetric(metric);

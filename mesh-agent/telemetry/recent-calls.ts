@@ -16,6 +16,6 @@ export class RecentCalls {
   }
 
   all(now: number): CallView[] {
-    return [...this.#calls.values()].filter((one) => now - one.last_seen < dayMs);
+    return [...this.#calls.values()].filter((call) => now - call.last_seen < dayMs);
   }
 }

@@ -306,7 +306,7 @@ const good: AnswerRow[] = [
     'informational responses',
     passed(({ interim }) =>
       assert.deepEqual(
-        interim.map((one) => valueOf(one, ':status')),
+        interim.map((fields) => valueOf(fields, ':status')),
         ['100', '103'],
       ),
     ),

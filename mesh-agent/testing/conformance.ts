@@ -984,11 +984,11 @@ const entry = (name: string, bytes: number): Buffer =>
   literal(name, 'v'.repeat(bytes - 32 - name.length), 'incremental');
 const block = (t: Trial, ...parts: Buffer[]): Buffer => Buffer.concat([t.ask(), ...parts]);
 /** Requests on streams 1, 3, 5 and so on. */
-const inTurn = (...blocks: Buffer[]): Buffer[] => blocks.map((one, at) => headers(2 * at + 1, one));
+const inTurn = (...blocks: Buffer[]): Buffer[] => blocks.map((block, at) => headers(2 * at + 1, block));
 
 const writtenAs = (name: string, written: Field['written']) =>
   served(({ fields: sent }) => {
-    const field = sent.find((one) => one.name === name);
+    const field = sent.find((field) => field.name === name);
     assert.deepEqual([field?.value, field?.written], ['secret', written]);
   });
 
@@ -1106,7 +1106,7 @@ const compression: Row[] = [
 ];
 
 const allCharacters = `a${Array.from({ length: 256 }, (_, at) => String.fromCodePoint(at))
-  .filter((one) => /[\t\x20-\x7e\x80-\xff]/.test(one))
+  .filter((character) => /[\t\x20-\x7e\x80-\xff]/.test(character))
   .join('')}z`;
 
 export const rows: readonly Row[] = [

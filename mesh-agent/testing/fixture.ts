@@ -341,7 +341,7 @@ export class Mesh {
           (everyPort ? '\nevery_port = true' : '') +
           (sendsPeer ? '\npeer_id = true' : '') +
           extra.map(extraPortToml).join('') +
-          subsets.map((one) => `\n[[instance.subset]]\n${stringify(one)}`).join(''),
+          subsets.map((subset) => `\n[[instance.subset]]\n${stringify(subset)}`).join(''),
       ),
       ...upstreams.map(
         ({ called, service, port }) =>

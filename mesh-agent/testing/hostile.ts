@@ -138,16 +138,16 @@ const streamOf = (at: number): number => at * 2 + 1;
 
 export const attacks: Record<string, Attack> = {
   'fuzzed heads': async (doors, random) => {
-    const one = (door: Door) => () =>
+    const attack = (door: Door) => () =>
       shout(door, pieces(mutate(pick(random, requests), random), random), { random, staysMs: 50 });
-    await Promise.all(Object.values(doors).flatMap((door: Door) => many(20, one(door))));
+    await Promise.all(Object.values(doors).flatMap((door: Door) => many(20, attack(door))));
   },
   'fuzzed frames': async ({ control, mesh, upstream }, random) => {
-    const one = (door: Door) => () => {
+    const attack = (door: Door) => () => {
       const start = random.next() < 0.9 ? preface : mutate(preface, random);
       return shout(door, [start, ...many(1 + below(random, 30), () => randomFrame(random))], { random, staysMs: 50 });
     };
-    await Promise.all([control, mesh, upstream].flatMap((door) => many(20, one(door))));
+    await Promise.all([control, mesh, upstream].flatMap((door) => many(20, attack(door))));
   },
   'fuzzed TLS': async ({ mesh }, random) => {
     const record = (): Buffer => Buffer.from(`160301${random.hex(2)}01${random.hex(below(random, 600))}`, 'hex');

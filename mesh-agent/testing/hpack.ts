@@ -183,7 +183,7 @@ let next = 0;
 let before = 0;
 for (const [bits, printable, others = ''] of lengths) {
   const symbols = [...Buffer.from(printable, 'latin1'), ...others.split(' ').filter(Boolean).map(Number)];
-  for (const symbol of symbols.sort((one, other) => one - other)) {
+  for (const symbol of symbols.sort((symbol, other) => symbol - other)) {
     next *= 2 ** (bits - before);
     words.set(next.toString(2).padStart(bits, '0'), symbol);
     before = bits;

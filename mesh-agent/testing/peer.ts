@@ -300,7 +300,7 @@ export class Peer {
       if (kind === kinds.headers && !this.#isServer) this.#lastStream = Math.max(this.#lastStream, stream);
       if (kind === kinds.settings && (flags & ack) === 0 && payload.length % 6 === 0) {
         const at = Array.from({ length: payload.length / 6 }, (_, index) => index * 6);
-        this.#announced.push(at.map((one) => [payload.readUInt16BE(one), payload.readUInt32BE(one + 2)]));
+        this.#announced.push(at.map((offset) => [payload.readUInt16BE(offset), payload.readUInt32BE(offset + 2)]));
       }
       if (kind === kinds.windowUpdate && payload.length === 4) this.#granted.move(stream, payload.readUInt32BE());
       if (kind === kinds.data) this.credit.take(stream, payload.length);

@@ -74,7 +74,7 @@ function section(command: Command): string[] {
       ? [lines.length > 1 ? 'Examples:' : 'Example:', `\`\`\`sh\n${lines.join('\n\n')}\n\`\`\``]
       : []),
     ...(guides.length > 0 ? [`${guides.length > 1 ? 'Guides' : 'Guide'}: ${guides.map(guideLink).join(', ')}.`] : []),
-    ...subcommands.flatMap((one) => [`## ${wordsOf(one)}`, ...section(one)]),
+    ...subcommands.flatMap((subcommand) => [`## ${wordsOf(subcommand)}`, ...section(subcommand)]),
   ];
 }
 

@@ -78,8 +78,8 @@ const all = descendants(root.resolveAll());
 const source = `${[
   "// Generated from etcd's .proto files by `make generate` (schemas/generators/etcd-messages.ts). Do not edit.",
   "import { message } from './protobuf.ts';\n",
-  ...all.filter((one) => one instanceof protobuf.Enum).map(enumSource),
-  ...new Set(all.filter((one) => one instanceof protobuf.Type).map(messageSource)),
+  ...all.filter((declaration) => declaration instanceof protobuf.Enum).map(enumSource),
+  ...new Set(all.filter((declaration) => declaration instanceof protobuf.Type).map(messageSource)),
 ].join('\n')}\n`;
 
 const path = `${import.meta.dirname}/../../${out}`;

@@ -7,7 +7,7 @@ import { allMetrics } from './metrics.ts';
 const root = join(import.meta.dirname, '../..');
 
 test('each metric says what it counts, with its unit', () => {
-  for (const { name, help } of allMetrics.filter((one) => one.name.startsWith('photoncloud_'))) {
+  for (const { name, help } of allMetrics.filter((metric) => metric.name.startsWith('photoncloud_'))) {
     assert.match(help, /^[A-Z0-9].*\.$/, name);
     const unit = /_(seconds|bytes)(_total)?$/.exec(name)?.[1];
     if (unit !== undefined) assert.match(help, new RegExp(unit, 'i'), name);

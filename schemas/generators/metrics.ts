@@ -24,7 +24,7 @@ function metricsOf(fill: (registry: Registry) => Registry | void): MetricInfo[] 
 }
 
 const shared = metricsOf(() => undefined);
-const isOwn = ({ name }: MetricInfo): boolean => !shared.some((one) => one.name === name);
+const isOwn = ({ name }: MetricInfo): boolean => !shared.some((info) => info.name === name);
 
 const programs: readonly { title: string; about: string; address: string; metrics: MetricInfo[] }[] = [
   {

@@ -122,8 +122,8 @@ function inputsModule(): string {
     properties?: Record<string, { properties: { input: object } }>;
   };
   // Operations with the same input share their code.
-  const groups = Map.groupBy(Object.entries(properties ?? {}), ([, one]) =>
-    JSON.stringify(one.properties.input, (key, value) =>
+  const groups = Map.groupBy(Object.entries(properties ?? {}), ([, operation]) =>
+    JSON.stringify(operation.properties.input, (key, value) =>
       key === 'description' && typeof value === 'string' ? undefined : value,
     ),
   );

@@ -109,7 +109,7 @@ export function parseHistoryPath(text: string): HistoryQuery | undefined {
   const query: HistoryQuery = { sinceMs: numberOf('since'), untilMs: numberOf('until'), stepMs: numberOf('step') };
   for (const name of ['stack', 'service', 'route'] as const) if (search.has(name)) query[name] = search.get(name) ?? '';
   const { sinceMs, stepMs, untilMs } = query;
-  return resolutions.some((one) => one.stepMs === stepMs) && untilMs - sinceMs <= mostPoints * stepMs
+  return resolutions.some((resolution) => resolution.stepMs === stepMs) && untilMs - sinceMs <= mostPoints * stepMs
     ? query
     : undefined;
 }
@@ -140,8 +140,8 @@ export function networkPath(peers: readonly string[]): string {
 }
 
 export function arePeers(peers: unknown): peers is string[] {
-  const isPeer = (one: unknown): boolean =>
-    typeof one === 'string' && /^[a-z0-9][a-z0-9.-]{0,62}(\/[a-z0-9-]{1,63}\/[a-z0-9-]{1,100})?$/.test(one);
+  const isPeer = (value: unknown): boolean =>
+    typeof value === 'string' && /^[a-z0-9][a-z0-9.-]{0,62}(\/[a-z0-9-]{1,63}\/[a-z0-9-]{1,100})?$/.test(value);
   return Array.isArray(peers) && peers.length <= mostPeers && peers.every(isPeer);
 }
 

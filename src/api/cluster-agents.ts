@@ -158,7 +158,7 @@ export class ClusterAgents {
     const found: InstanceCalls[] = [];
     const ask = (request: AgentRequest) => readCalls({ ...request, answerMs: usageAnswerMs });
     // A hostile node could send lines without end.
-    for await (const one of this.#ask(nodeId, callsPath(service), signal, ask)) if (found.push(one) >= 1000) break;
+    for await (const instance of this.#ask(nodeId, callsPath(service), signal, ask)) if (found.push(instance) >= 1000) break;
     return found;
   }
 

@@ -184,6 +184,6 @@ function requestOf(action: SecretsRequest['action'], content: SecretContent): Se
 
 function errorOf(api: string, { fields, status }: ApiAnswer): PhotonError {
   const { code, message = `the controller answered ${status}`, next } = fields as Partial<Record<string, string>>;
-  const known = finalCodes.find((one) => one === code);
+  const known = finalCodes.find((candidate) => candidate === code);
   return new PhotonError(known ?? 'api_unreachable', message, { where: known ? undefined : api, next });
 }

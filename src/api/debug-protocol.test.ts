@@ -21,7 +21,7 @@ test('requests, changes and ends are accepted only if all of their fields are va
     { terminal: { columns: 0, rows: 24, type: 'xterm' } },
   ];
   for (const text of ['', 'sh', 'null', '1']) assert.equal(parseDebugRequest(text), undefined, text);
-  for (const one of invalid) assert.equal(parseDebugRequest(JSON.stringify(one)), undefined, JSON.stringify(one));
+  for (const input of invalid) assert.equal(parseDebugRequest(JSON.stringify(input)), undefined, JSON.stringify(input));
   assert.deepEqual(parseDebugChange('{"columns":1,"rows":10000}'), { columns: 1, rows: 10_000 });
   assert.equal(parseDebugChange('{"end":true}'), 'end');
   for (const text of ['', 'null', '[]', '{"columns":1}', '{"columns":1,"rows":10001}', '{"columns":1.5,"rows":1}'])

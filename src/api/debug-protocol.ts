@@ -133,7 +133,7 @@ export function parseDebugEnd(text: string): DebugEnd | undefined {
 
 function isCommand(value: unknown): value is string[] {
   if (!Array.isArray(value) || value.length === 0 || value.length > mostArguments) return false;
-  return value.every((one) => typeof one === 'string' && one.length <= longestArgument && !one.includes('\0'));
+  return value.every((value) => typeof value === 'string' && value.length <= longestArgument && !value.includes('\0'));
 }
 
 function isText(value: unknown, pattern: RegExp): boolean {

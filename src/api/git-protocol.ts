@@ -53,7 +53,7 @@ const isTexts = (value: unknown, most: number): boolean =>
 
 export function isGitRemote(value: unknown): value is GitRemote {
   const { host_key: hostKey, private_key: key = '', token = '', url } = isObject(value) ? value : {};
-  const isSecret = (one: unknown): boolean => isText(one) && one.length <= 16_384 && !one.includes('\0');
+  const isSecret = (value: unknown): boolean => isText(value) && value.length <= 16_384 && !value.includes('\0');
   return isText(url) && isSecret(key) && isSecret(token) && (hostKey === undefined || isHostKey(hostKey));
 }
 
@@ -115,7 +115,7 @@ export async function* askGit(
     channel.terminate();
   }
   if (end?.['state'] === 'done') return;
-  const code = [...codes, ...moreCodes].find((one) => one === end?.['code']) ?? 'api_unreachable';
+  const code = [...codes, ...moreCodes].find((code) => code === end?.['code']) ?? 'api_unreachable';
   // The dashboard makes actions of the commands in advice. These only lead to a page.
   const next = shown(end?.['next']);
   const isSafe = !/photoncloud-ctl(?! (image push|registry login|stack set-env) )/i.test(next ?? '');

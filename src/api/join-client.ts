@@ -62,7 +62,7 @@ function readWaiting({ fields }: ApiAnswer): JoinOutcome {
 function readFacts(api: string, { fields }: ApiAnswer): { nodeId: string; cluster: ClusterFacts } {
   const { node_id: nodeId, cluster_id, environment, endpoints, controllers } = fields;
   const texts = (value: unknown): value is string[] =>
-    Array.isArray(value) && value.every((one) => typeof one === 'string');
+    Array.isArray(value) && value.every((value) => typeof value === 'string');
   if (
     typeof nodeId === 'string' &&
     typeof cluster_id === 'string' &&

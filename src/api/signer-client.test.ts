@@ -229,15 +229,15 @@ describe('signer', () => {
         }),
       );
       try {
-        for (const one of servers) await once(one.listen(0, '127.0.0.1'), 'listening');
+        for (const server of servers) await once(server.listen(0, '127.0.0.1'), 'listening');
         await use(
-          servers.map((one) => `https://127.0.0.1:${(one.address() as AddressInfo).port}`),
+          servers.map((server) => `https://127.0.0.1:${(server.address() as AddressInfo).port}`),
           asked,
         );
       } finally {
-        for (const one of servers) {
-          one.closeAllConnections();
-          one.close();
+        for (const server of servers) {
+          server.closeAllConnections();
+          server.close();
         }
       }
     }

@@ -102,7 +102,7 @@ function readNeededImages(api: string, answer: ApiAnswer): string[] {
 function readSecrets(api: string, answer: ApiAnswer): Awaited<ReturnType<Signer['secrets']>> {
   const { next, secrets } = answer.fields as Partial<InstanceSecretsAnswer> & { next?: unknown };
   if (answer.status === 200 && Array.isArray(secrets))
-    return secrets.map((one) => ({ ...one, value: Buffer.from(one.value, 'base64') }));
+    return secrets.map((secret) => ({ ...secret, value: Buffer.from(secret.value, 'base64') }));
   const { code, message } = controllerError(api, answer);
   throw new PhotonError(code, message, { where: api, ...(typeof next === 'string' && { next: next.slice(0, 500) }) });
 }
@@ -195,7 +195,7 @@ function sign(
 export function askStoreEndpoints(options: SignerOptions): Promise<string[]> {
   return ask(options, paths.cluster, undefined, (api, answer) => {
     const { endpoints } = fieldsOf(api, answer) as Partial<ClusterFacts>;
-    if (Array.isArray(endpoints) && endpoints.every((one) => /^https?:\/\/[^/]+:\d+$/.test(one))) return endpoints;
+    if (Array.isArray(endpoints) && endpoints.every((endpoint) => /^https?:\/\/[^/]+:\d+$/.test(endpoint))) return endpoints;
     throw new PhotonError('api_unreachable', 'the response does not follow the API', {
       where: api,
       expected: 'endpoints of the store',
@@ -237,7 +237,7 @@ async function ask<T>(
 
 function controllersIn({ fields: { controllers } }: ApiAnswer): string[] {
   return Array.isArray(controllers)
-    ? controllers.filter((one): one is string => typeof one === 'string' && /^https:\/\/[^/]+$/.test(one))
+    ? controllers.filter((controller): controller is string => typeof controller === 'string' && /^https:\/\/[^/]+$/.test(controller))
     : [];
 }
 

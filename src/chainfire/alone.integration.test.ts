@@ -56,7 +56,7 @@ test('a key that is too long is refused with the limit, and the other writes of 
 
 test('reads and watches continue while the data file is rewritten', async () => {
   const first = (await put('defrag/0')).header?.revision ?? 0;
-  for (let at = 0; at < 20; at++) await many(200, (one) => put(`defrag/${one}`, 'value'));
+  for (let at = 0; at < 20; at++) await many(200, (index) => put(`defrag/${index}`, 'value'));
   const over = new AbortController();
   const reading = (async () => {
     while (!over.signal.aborted) assert.equal((await read({ key: Buffer.from('defrag/7') })).kvs.length, 1);
@@ -112,7 +112,7 @@ test('a response may be longer than the limit for a client, and a client may req
   try {
     const whole = await ask([1, 2, 3].map(() => ({ request_txn: { success: copies(100) } })));
     const lengths = whole.responses.map(
-      (one) => one.response_txn?.responses.map((inner) => inner.response_range?.kvs[0]?.length ?? 0) ?? [],
+      (response) => response.response_txn?.responses.map((inner) => inner.response_range?.kvs[0]?.length ?? 0) ?? [],
     );
     assert.deepEqual([lengths.flat().length, lengths.flat().every((length) => length > 1_000_000)], [300, true]);
     const parts = await many(120, () => ask(copies(3)));
@@ -216,11 +216,11 @@ for (const [name, removeAll] of Object.entries(removals)) {
     if (before.length > 0)
       assert.equal(new Set(before.map((kv) => wire.KeyValue.decode(kv).key.toString())).size, manyKeys);
     assert.ok(
-      seen.filter((one) => one === '1 at 0').length > 1,
+      seen.filter((state) => state === '1 at 0').length > 1,
       `no other request was answered in the meantime: ${seen.join(', ')}`,
     );
     assert.deepEqual(
-      seen.filter((one) => !['1 at 0', '0 at 1', '0 at 2'].includes(one)),
+      seen.filter((state) => !['1 at 0', '0 at 1', '0 at 2'].includes(state)),
       [],
     );
     assert.equal((await later).header?.revision, revision + 2);
@@ -233,8 +233,8 @@ for (const [name, removeAll] of Object.entries(removals)) {
     }
     assert.equal(events.get(0)?.length, 1);
     assert.ok((events.get(1)?.length ?? 0) > 1);
-    for (const one of events.get(0)?.[0] ?? []) {
-      const event = wire.Event.decode(one);
+    for (const bytes of events.get(0)?.[0] ?? []) {
+      const event = wire.Event.decode(bytes);
       assert.deepEqual(
         [event.type, wire.KeyValue.decode(event.kv).mod_revision],
         [wire.eventTypes.delete, revision + 1],
@@ -264,7 +264,7 @@ test('long ranges in a transaction show the state between its changes', async ()
   const [before, deleted, after] = answer.responses;
   const count = deleted?.response_delete_range?.deleted ?? 0;
   assert.deepEqual(
-    [before, after].map((one) => [one?.response_range?.count, one?.response_range?.kvs.length]),
+    [before, after].map((response) => [response?.response_range?.count, response?.response_range?.kvs.length]),
     [
       [10_000, 10_000],
       [10_000 - count, 10_000 - count],
@@ -286,7 +286,7 @@ test('requests that wait for the client to read a long response are answered whe
     unread: Draft<wire.RangeRequest>[],
     request: Draft<wire.RangeRequest>,
   ): Promise<number> => {
-    const streams = unread.map((one) => ask(one).stream.pause());
+    const streams = unread.map((query) => ask(query).stream.pause());
     await Promise.all(streams.map((stream) => once(stream, 'response')));
     const next = ask(request);
     await once(next.stream, 'finish');
@@ -296,7 +296,7 @@ test('requests that wait for the client to read a long response are answered whe
     return (await next.next()).kvs.length;
   };
   for (let at = 0; at < 10; at++) await put(`given-up/${at}`, 'x'.repeat(1_000_000));
-  const [one, all] = [
+  const [single, all] = [
     { key: Buffer.from('given-up/1') },
     { key: Buffer.from('given-up/'), range_end: Buffer.from('given-up0') },
   ];
@@ -304,8 +304,8 @@ test('requests that wait for the client to read a long response are answered whe
   // With the last of these, the unread bytes exceed the limit.
   assert.equal(
     await answeredAfter(
-      Array.from({ length: 68 }, () => one),
-      one,
+      Array.from({ length: 68 }, () => single),
+      single,
     ),
     1,
   );
@@ -356,7 +356,7 @@ test('requests on a stream that were answered no longer count toward the memory 
 
 test('a client with thousands of watches that are behind gets all events, and does not block others', async () => {
   const first = (await put('old/0')).header?.revision ?? 0;
-  for (let at = 0; at < 20; at++) await many(500, (one) => put(`old/${one}`));
+  for (let at = 0; at < 20; at++) await many(500, (index) => put(`old/${index}`));
   const greedy = new Client(server.url);
   try {
     const behind = watch(greedy);

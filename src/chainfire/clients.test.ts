@@ -56,8 +56,8 @@ test('a client gets no more open requests than its limit; others do', async () =
   const client = from('127.0.0.3');
   const open = () => client.open('Lease/LeaseKeepAlive', wire.LeaseKeepAliveRequest, wire.LeaseKeepAliveResponse);
   const all = Array.from({ length: count }, open);
-  for (const one of all) one.send({ ID: 1n });
-  await Promise.all(all.map((one) => one.next()));
+  for (const stream of all) stream.send({ ID: 1n });
+  await Promise.all(all.map((stream) => stream.next()));
   const tooMany = (thrown: unknown): boolean =>
     thrown instanceof RefusedCall &&
     thrown.status.code === codes.resourceExhausted &&
@@ -73,7 +73,7 @@ test('a client gets no more open requests than its limit; others do', async () =
 test('a client that reads no events loses a connection when too many wait; others get all events', async () => {
   const deaf = Array.from({ length: 4 }, () => from('127.0.0.4'));
   const unread = deaf.flatMap((client) => Array.from({ length: 5 }, () => watch(client)));
-  for (const one of unread) assert.equal(await tryWatch(one), undefined);
+  for (const stream of unread) assert.equal(await tryWatch(stream), undefined);
   const closed = unread.map(({ stream }) => new Promise((resolve) => stream.pause().once('close', resolve)));
   const reader = watch(other);
   assert.equal(await tryWatch(reader), undefined);

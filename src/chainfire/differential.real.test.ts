@@ -131,13 +131,13 @@ function normal(answer: unknown): unknown {
   if (Array.isArray(answer)) return answer.map(normal);
   if (typeof answer !== 'object' || answer === null) return answer;
   return Object.fromEntries(
-    Object.entries(answer).map(([name, one]: [string, unknown]) => {
-      if (name === 'header') return [name, (one as wire.ResponseHeader | undefined)?.revision];
+    Object.entries(answer).map(([name, field]: [string, unknown]) => {
+      if (name === 'header') return [name, (field as wire.ResponseHeader | undefined)?.revision];
       if (name === 'prev_kv' || name === 'kv')
-        return [name, (one as Buffer).length > 0 ? normal(wire.KeyValue.decode(one as Buffer)) : undefined];
+        return [name, (field as Buffer).length > 0 ? normal(wire.KeyValue.decode(field as Buffer)) : undefined];
       if (name === 'kvs' || name === 'prev_kvs')
-        return [name, (one as Buffer[]).map((kv) => normal(wire.KeyValue.decode(kv)))];
-      return [name, normal(one)];
+        return [name, (field as Buffer[]).map((kv) => normal(wire.KeyValue.decode(kv)))];
+      return [name, normal(field)];
     }),
   );
 }
@@ -216,10 +216,10 @@ test('Chainfire answers ranges, puts, deletions, transactions and compactions li
     fc.asyncProperty(fc.array(act, { minLength: 1, maxLength: 25 }), async (acts) => {
       const [first, second] = clients as [Client, Client];
       await beginAlike(first, second);
-      for (const one of acts) {
+      for (const act of acts) {
         const newest = await revisionOf(first);
-        const [expected, found] = [await answerOf(first, one, newest), await answerOf(second, one, newest)];
-        assert.deepEqual(found, expected, one.kind);
+        const [expected, found] = [await answerOf(first, act, newest), await answerOf(second, act, newest)];
+        assert.deepEqual(found, expected, act.kind);
       }
     }),
     { numRuns: runs },

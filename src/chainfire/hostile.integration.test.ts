@@ -113,7 +113,7 @@ test('floods of pings, settings and resets, and endless header blocks', async ()
     // A client that floods the server reads nothing.
     socket.pause();
     for (let at = 0; at < 50_000 && !socket.destroyed; at += 1000) {
-      socket.write(Buffer.concat(Array.from({ length: 1000 }, (_, one) => flood(at + one))));
+      socket.write(Buffer.concat(Array.from({ length: 1000 }, (_, offset) => flood(at + offset))));
       await checkOthers();
     }
     socket.destroy();

@@ -70,9 +70,9 @@ test(`after ${kills} kills no acknowledged write is missing`, async () => {
     );
     await Promise.race([isLoaded, ...writing]);
     await program?.stop('SIGKILL');
-    for (const one of (await Promise.all(writing)).flat()) {
-      assert.ok(!acknowledged.has(one.revision), `two writes got revision ${one.revision}`);
-      acknowledged.set(one.revision, one);
+    for (const write of (await Promise.all(writing)).flat()) {
+      assert.ok(!acknowledged.has(write.revision), `two writes got revision ${write.revision}`);
+      acknowledged.set(write.revision, write);
     }
   }
   const last = await start();

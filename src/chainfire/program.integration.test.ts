@@ -135,7 +135,7 @@ test('a stop ends open watches and lease streams with the status that makes clie
   alive.send({ ID: 1n });
   await alive.next();
   const ends = Promise.all(
-    [watch, alive].map((one) => assert.rejects(one.next(), /^Error: 14: etcdserver: server stopped$/)),
+    [watch, alive].map((stream) => assert.rejects(stream.next(), /^Error: 14: etcdserver: server stopped$/)),
   );
   await stopped.stop('SIGTERM');
   await ends;

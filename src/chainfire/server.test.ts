@@ -13,7 +13,7 @@ test('the store presents a renewed certificate without a restart', async (t) => 
   const server = await startChainfire({ tls: { cert: own.certFile, key: own.keyFile } });
   t.after(async () => {
     await server.stop();
-    for (const one of [first, next]) one.close();
+    for (const certificates of [first, next]) certificates.close();
   });
   const presents = async (file: string): Promise<boolean> => {
     const { hostname: host, port } = new URL(server.url);

@@ -77,7 +77,7 @@ function finished<T extends object>(
 ): Draft<T> | LongAnswer<T> {
   if (rest.length === 0) return withHeader(store, answer as object) as Draft<T>;
   const steps = function* (): Steps<Draft<T>> {
-    for (const one of rest) yield* one;
+    for (const steps of rest) yield* steps;
     return withHeader(store, answer as object) as Draft<T>;
   };
   return new LongAnswer(steps(), store.readers.hold(revision));

@@ -91,8 +91,8 @@ export function readSettings(args: readonly string[]): Settings | undefined {
 function settingsOf(flags: Flags): Settings {
   const given = listed(flags.listenClientUrls ?? flags.listenClientUrl);
   const urls = given.map(readUrl);
-  const isSecure = urls.every((one) => one.isSecure);
-  if (!isSecure && urls.some((one) => one.isSecure))
+  const isSecure = urls.every((url) => url.isSecure);
+  if (!isSecure && urls.some((url) => url.isSecure))
     throw wrong('--listen-client-url', flags.listenClientUrl, 'http for all URLs, or https for all');
   const keep = readKeep(flags.autoCompaction);
   const exposed = flags.sameUser ? undefined : exposedEndpoint(given);
@@ -118,12 +118,12 @@ function settingsOf(flags: Flags): Settings {
 }
 
 function oneOf<T extends string>(flag: string, value: string, known: readonly T[]): T {
-  const found = known.find((one) => one === value);
+  const found = known.find((choice) => choice === value);
   if (found === undefined) throw wrong(flag, value, known.join(' or '));
   return found;
 }
 
-const listed = (text: string): string[] => text.split(',').map((one) => one.trim());
+const listed = (text: string): string[] => text.split(',').map((part) => part.trim());
 
 function readUrl(text: string): { listen: Address; isSecure: boolean } {
   const [, scheme, address] = /^(https?):\/\/([^/]+)\/?$/.exec(text) ?? [];
@@ -143,7 +143,7 @@ function refuseExposed(exposed: string): never {
 function withOwnFiles(flags: Flags): Flags {
   const { certFile, keyFile, clientCaFile, trustedCaFile, dataDir } = flags;
   const own = (name: string): string => join(dataDir, storeFilesDir, name);
-  const isNamed = [certFile, keyFile, clientCaFile, trustedCaFile].some((one) => one !== undefined);
+  const isNamed = [certFile, keyFile, clientCaFile, trustedCaFile].some((file) => file !== undefined);
   if (isNamed || !existsSync(own(storeFiles.cert))) return flags;
   return { ...flags, certFile: own(storeFiles.cert), keyFile: own(storeFiles.key), clientCaFile: own(storeFiles.ca) };
 }
@@ -153,7 +153,7 @@ function readTls(
   isSecure: boolean,
 ): TlsFiles | undefined {
   const clientCa = clientCaFile ?? trustedCaFile;
-  const given = [cert, key, clientCa].filter((one) => one !== undefined).length;
+  const given = [cert, key, clientCa].filter((file) => file !== undefined).length;
   if (isSecure ? cert === undefined || key === undefined : given > 0) {
     throw new PhotonError(
       'invalid_argument',

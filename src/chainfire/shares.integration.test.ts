@@ -124,7 +124,7 @@ test('however a node writes, it is refused at its share; others write, and compa
   const [root, evil, honest] = [await as('root'), await as('evil'), await as('honest')];
   const lease = await grant(evil);
   const many = (at: number) =>
-    Array.from({ length: 100 }, (_, one) => ({ request_put: { key: Buffer.from(own(`${at}/${one}`)) } }));
+    Array.from({ length: 100 }, (_, index) => ({ request_put: { key: Buffer.from(own(`${at}/${index}`)) } }));
   const attacks: Record<string, (at: number) => Promise<unknown>> = {
     'new keys': (at) => put(evil, own(`junk/${at}`), 20_000),
     overwrites: () => put(evil, own('node'), 20_000),

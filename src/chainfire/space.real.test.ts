@@ -138,8 +138,8 @@ test('a disk that is full of keys without values has room to delete all of them 
   onSmallDisk('48m', async (client) => {
     const keys = 120;
     const add = (_: Client, at: number): Promise<unknown> => {
-      const success = Array.from({ length: keys }, (_, one) => ({
-        request_put: { key: Buffer.from(`fill/${one}/${at}`.padEnd(1000, '.')) },
+      const success = Array.from({ length: keys }, (_, index) => ({
+        request_put: { key: Buffer.from(`fill/${index}/${at}`.padEnd(1000, '.')) },
       }));
       return client.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, { success });
     };

@@ -95,9 +95,9 @@ test('differences name each change, and are empty exactly if two values are equa
     ...lines,
     added,
   ]);
-  for (const one of [{}, { run: {} }])
+  for (const fields of [{}, { run: {} }])
     assert.match(
-      differences(one, { run: { env: before } })
+      differences(fields, { run: { env: before } })
         .map(describeDifference)
         .join(),
       /"DB_PASSWORD":"\(hidden\)","MODE":"a"/,

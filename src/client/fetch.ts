@@ -37,7 +37,7 @@ export async function meshFetch(input: string | URL | Request, init?: RequestIni
   );
   const headers = new Headers();
   for (const [name, value] of Object.entries(answer.headers))
-    for (const one of [value ?? []].flat()) headers.append(name, one);
+    for (const item of [value ?? []].flat()) headers.append(name, item);
   if (bodiless.has(answer.status)) answer.discard();
   const stream = bodiless.has(answer.status)
     ? null

@@ -12,7 +12,7 @@ function convert(services: string, ...routes: AddedRoute[]) {
   return {
     ...result,
     refused,
-    routes: Object.fromEntries(result.services.flatMap((one) => (one.routes ? [[one.name, one.routes]] : []))),
+    routes: Object.fromEntries(result.services.flatMap((service) => (service.routes ? [[service.name, service.routes]] : []))),
   };
 }
 

@@ -88,7 +88,7 @@ const flags: Readonly<Record<string, Flags>> = {
   pull: when('--pull'),
   shm_size: (part, scope) => [`--shm-size=${bytesOf(part, 'build.shm_size', scope)}`],
   extra_hosts: (part) =>
-    [...fieldsOf(part)].flatMap(([name, given]) => itemsOf(given).map((one) => `--add-host=${name}:${textOf(one)}`)),
+    [...fieldsOf(part)].flatMap(([name, given]) => itemsOf(given).map((item) => `--add-host=${name}:${textOf(item)}`)),
   ulimits: named('--ulimit', (part) =>
     ['soft', 'hard'].map((key) => textOf(fieldsOf(part).get(key) ?? part)).join(':'),
   ),

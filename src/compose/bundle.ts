@@ -127,7 +127,7 @@ export function packBundle(
     ),
     ...[...variables.keys()].map((name) => `the environment variable ${name}`),
     ...builds.flatMap(({ args }) =>
-      args.flatMap((one) => (/^--(build-arg|label|platform|tag|target)=/.test(one) ? [] : `${one} for a build`)),
+      args.flatMap((arg) => (/^--(build-arg|label|platform|tag|target)=/.test(arg) ? [] : `${arg} for a build`)),
     ),
   ];
   return {
@@ -183,7 +183,7 @@ export function convertPacked(
 const isText = (value: unknown): value is string => typeof value === 'string';
 const isTexts = (value: unknown): boolean => Array.isArray(value) && value.every(isText);
 const isPath = (value: unknown): boolean => isText(value) && value.startsWith('/');
-const isMapOf = (isValid: (one: unknown) => boolean) => (value: unknown) =>
+const isMapOf = (isValid: (value: unknown) => boolean) => (value: unknown) =>
   isObject(value) && Object.values(value).every(isValid);
 
 function isFile(value: unknown): boolean {

@@ -39,7 +39,7 @@ export function compareBundles(stack: string, before: Side | undefined, after: S
     if (old?.value === next?.value) return [];
     const options = { context: 3, maxEditLength, headerOptions: FILE_HEADERS_ONLY };
     const patch =
-      [old, next].every((one) => !one || one.isShown) &&
+      [old, next].every((item) => !item || item.isShown) &&
       createTwoFilesPatch(name, name, old?.value ?? '', next?.value ?? '', undefined, undefined, options);
     return [{ name, action: !old ? 'added' : next ? 'changed' : 'removed', ...(patch && { patch }) }];
   });
@@ -63,13 +63,13 @@ function itemsOf(
     const isEnvFile = /(^|\.)env(\.|$)/.test(path.split('/').at(-1) ?? '');
     const isShown =
       text !== undefined &&
-      (sources.includes(path) || (plain.has(text) && !isEnvFile && !secrets.some((one) => one.path === path)));
+      (sources.includes(path) || (plain.has(text) && !isEnvFile && !secrets.some((secret) => secret.path === path)));
     const value = isShown ? text : (base64 ?? text);
     if (value !== undefined) items.set(nameOf(path), { value, isShown });
     // Only names that a shell accepts: the lines of a key without quotes would look like others.
     const context = { variables: { get: (name: string) => `\${${name}}` }, refuse: ignore, missing: ignore };
-    for (const [name, one] of isEnvFile && !isShown ? parseEnvFile(text ?? '', context) : [])
-      if (/^[A-Z_][A-Z\d_]*$/.test(name)) items.set(`${nameOf(path)}: variable ${name}`, { value: one });
+    for (const [name, value] of isEnvFile && !isShown ? parseEnvFile(text ?? '', context) : [])
+      if (/^[A-Z_][A-Z\d_]*$/.test(name)) items.set(`${nameOf(path)}: variable ${name}`, { value });
   }
   for (const [name, value] of Object.entries(bundle.variables)) items.set(`variable ${name} of the shell`, { value });
   for (const name of usedVariables) items.set(`variable ${name} of the cluster`, { value: variables[name] ?? '' });

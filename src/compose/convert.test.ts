@@ -456,7 +456,7 @@ services:
 test('ports are published in every spelling, and one that is listed twice counts once', () => {
   const published = (list: string): string[] => {
     const { services } = convert({ 'compose.yaml': `services: { web: { image: a, ports: [${list}] } }` });
-    return (services[0]?.run?.publish ?? []).map((one) => Object.values(one).join(' '));
+    return (services[0]?.run?.publish ?? []).map((publication) => Object.values(publication).join(' '));
   };
   assert.deepEqual(published('"8080:80", "8080:80", "8080:80/tcp", { target: 80, published: 8080 }, "8081:80"'), [
     '8080 80',

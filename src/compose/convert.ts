@@ -266,8 +266,8 @@ function draftsOf(project: Project, input: ComposeInput, backup: Service['backup
   return finished.map((draft) => {
     const [record, owner] = [withJoined(draft.record, records), ownerRecordOf(draft.scope)];
     if (owner === undefined) return { ...draft, record };
-    const group = finished.flatMap((one) =>
-      one.record.name === owner || ownerRecordOf(one.scope) === owner ? one.record : [],
+    const group = finished.flatMap((converted) =>
+      converted.record.name === owner || ownerRecordOf(converted.scope) === owner ? converted.record : [],
     );
     return { ...draft, record: asHook(record, owner, group) };
   });
@@ -375,7 +375,7 @@ function checkRecord({ origins, record, scope }: Draft): void {
   for (const problem of result.ok ? [] : result.problems) {
     const path = problem.path.replace('$.', '');
     const [field, from] =
-      [...origins].find(([one]) => path.startsWith(one) && !/\w/.test(path.charAt(one.length))) ?? [];
+      [...origins].find(([taken]) => path.startsWith(taken) && !/\w/.test(path.charAt(taken.length))) ?? [];
     scope.report(
       'refused',
       from?.part ?? scope.at,

@@ -37,7 +37,7 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
   const { files: given, variables: ofShell } = composeInputOf(whole);
   const read = packBundle(whole, { home: whole.home ?? '/', variables: ofShell, read: given.read }, stack, variables)
     .bundle.files;
-  const isMounted = (path: string): boolean => relative.some((one) => isWithin(normalizePath(path), one.path));
+  const isMounted = (path: string): boolean => relative.some((relative) => isWithin(normalizePath(path), relative.path));
   const { used = [], unused = [] } = Object.groupBy(
     Object.entries(whole.files).filter(([, file]) => bytesOfFile(file)),
     ([path]) => (bytesOfFile(read[path] ?? { kind: 'other' }) || isMounted(path) ? 'used' : 'unused'),
@@ -57,9 +57,9 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
   );
   const kept = [...files.keys(), ...archives.map(({ path }) => path)];
   let root = directory;
-  for (const path of [...kept, ...relative.map((one) => one.path)])
+  for (const path of [...kept, ...relative.map((relative) => relative.path)])
     while (!isWithin(path, root)) root = normalizePath(`${root}/..`);
-  const lacking = relative.filter(({ kind, path }) => kind !== undefined && !kept.some((one) => isWithin(path, one)));
+  const lacking = relative.filter(({ kind, path }) => kind !== undefined && !kept.some((directory) => isWithin(path, directory)));
   const volumes = `photoncloud-ctl volume list shows where the cluster has it`;
   return {
     directory: relativePath(root, directory),
@@ -68,7 +68,7 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
     warnings: [
       ...lacking.map(({ name }) => `The export lacks ${name}, which is data, large, or a path of a node; ${volumes}`),
       ...relative
-        .filter((one) => one.isWritten && one.kind !== undefined && !lacking.includes(one))
+        .filter((relative) => relative.isWritten && relative.kind !== undefined && !lacking.includes(relative))
         .map(
           ({ name }) =>
             `The export has ${name} as it was first sent, and lacks what containers have written since; ${volumes}`,

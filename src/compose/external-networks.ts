@@ -18,7 +18,7 @@ export function namedNetworksOf({ keys, project }: Scope): NamedNetwork[] {
       ? { name: dockerName(key, declared.get(key), project.name), isExternal }
       : [];
   });
-  return [...new Map(named.map((one) => [one.name, one])).values()];
+  return [...new Map(named.map((network) => [network.name, network])).values()];
 }
 
 /**
@@ -45,7 +45,7 @@ export function attachmentFieldsOf(record: Piece, scope: Scope): Piece {
   // With Docker Compose, the container has one address. Of two, Traefik takes either, and does not reach the service's
   // bridge.
   const needsLabel =
-    only !== undefined && labels.some((one) => one.startsWith('traefik.')) && !labels.includes(traefikNetworkLabel);
+    only !== undefined && labels.some((label) => label.startsWith('traefik.')) && !labels.includes(traefikNetworkLabel);
   return {
     ...(!record.placement?.constraints?.includes(constraint) && { placement: { constraints: [constraint] } }),
     run: {

@@ -65,14 +65,14 @@ test('each hook of pre_start becomes a job with the variables, mounts and networ
   const [, first, second, web] = services;
   assert.doesNotMatch(lines, /ignored|refused/);
   assert.deepEqual(
-    [first, second].map((one) => [
-      one?.name,
-      one?.job,
-      one?.after,
-      one?.run?.image,
-      one?.run?.args,
-      one?.run?.user,
-      one?.run?.env,
+    [first, second].map((service) => [
+      service?.name,
+      service?.job,
+      service?.after,
+      service?.run?.image,
+      service?.run?.args,
+      service?.run?.user,
+      service?.run?.env,
     ]),
     [
       [
@@ -101,15 +101,15 @@ test('each hook of pre_start becomes a job with the variables, mounts and networ
     [['shop-db'], web.networks, web.placement],
   );
   assert.deepEqual([second?.aliases, second?.run?.publish, second?.run?.command], [undefined, undefined, undefined]);
-  const [ofHook, ofService] = [first, web].map((one) => one?.run?.volumes?.map(({ source }) => source));
+  const [ofHook, ofService] = [first, web].map((service) => service?.run?.volumes?.map(({ source }) => source));
   assert.deepEqual([ofHook, ofHook?.length], [ofService, 2]);
 });
 
 test('all hooks run again if their service or one of them changes, and not for another number of replicas', () => {
   const revisions = (text: string) =>
-    convert(text).services.flatMap((one) => (one.kind === 'job' ? [revisionOf(one)] : []));
+    convert(text).services.flatMap((service) => (service.kind === 'job' ? [revisionOf(service)] : []));
   const changed = (from: string, to: string) =>
-    revisions(prepared.replace(from, to)).filter((one) => !revisions(prepared).includes(one));
+    revisions(prepared.replace(from, to)).filter((revision) => !revisions(prepared).includes(revision));
   assert.deepEqual(
     [
       changed('[serve]', '[other]'),

@@ -132,7 +132,7 @@ const changeLabel = 'pre-start.definition';
 /** Returns the job of a hook with the service that it stops. `group`: that service, and all its hooks. */
 export function asHook(job: Service, owner: string, group: readonly Service[]): Service {
   // The jobs have the variables themselves, and a digest would let a reader guess them.
-  const revisions = group.map((one) => revisionOf({ ...one, run: { ...one.run, env: {} } }));
+  const revisions = group.map((service) => revisionOf({ ...service, run: { ...service.run, env: {} } }));
   const labels = { [changeLabel]: sha256Hex(revisions.join()).slice(0, 16) };
   return { ...job, job: { ...job.job, stops: owner }, run: { ...job.run, labels } };
 }

@@ -41,14 +41,14 @@ export function withImpliedVolumes(
   const [volumes, files, secrets] = [[...own], [...(run.files ?? [])], [...(run.secrets ?? [])]];
   const targets = (): string[] => [
     ...volumes.map(({ target }) => target),
-    ...secrets.flatMap((one) => secretPathOf(one) ?? []),
+    ...secrets.flatMap((secret) => secretPathOf(secret) ?? []),
     ...[...files, ...(run.tmpfs ?? [])].map(({ path }) => path),
   ];
   const isFree = (target: string): boolean => !targets().map(normalizePath).includes(normalizePath(target));
   const imageOf = ({ run: { image = '' } = {} }: Piece): ImageVolumes => declared.get(image) ?? { paths: [] };
   for (const item of itemsOf(scope.keys.get('volumes_from')).toReversed()) {
     const [name = '', mode] = textOf(item).split(':');
-    const other = all.find((one) => one.scope.service === name);
+    const other = all.find((converted) => converted.scope.service === name);
     if (!other || [...askers, scope.service].includes(name)) {
       const why = other
         ? `${name} takes its volumes from this service`
@@ -75,20 +75,20 @@ export function withImpliedVolumes(
     files.push(...(theirs.files ?? []).filter(({ path }) => isFree(path)));
     // Docker Compose mounts only those with a file.
     const isMount = (secret: string): boolean => scope.project.secrets.get(secret)?.path !== undefined;
-    secrets.push(...(theirs.secrets ?? []).filter((one) => isMount(one.name) && isFree(one.target ?? '')));
+    secrets.push(...(theirs.secrets ?? []).filter((secret) => isMount(secret.name) && isFree(secret.target ?? '')));
   }
   const { keptBy = [], paths } = imageOf(record);
   const wasKept = keptBy.includes(scope.project.names.get(scope.service)?.record ?? '');
   const unmounted = unmountedPaths(paths ?? [], targets());
   // Services run together only if their records name a common volume.
-  const isLent = all.some((one) =>
-    itemsOf(one.scope.keys.get('volumes_from')).some((item) => textOf(item).split(':')[0] === scope.service),
+  const isLent = all.some((converted) =>
+    itemsOf(converted.scope.keys.get('volumes_from')).some((item) => textOf(item).split(':')[0] === scope.service),
   );
   if (isLent) volumes.push(...unmounted.map((target) => slotVolume(target, scope)));
   const isUnnamed = ({ read_only: isReadOnly, source, target }: (typeof volumes)[number]): boolean =>
     !isLent && !isReadOnly && source === slotVolume(target, scope).source;
   const [named, added] = [
-    volumes.filter((one) => !isUnnamed(one)),
+    volumes.filter((volume) => !isUnnamed(volume)),
     volumes.filter(isUnnamed).map(({ target }) => target),
   ];
   const isKept = wasKept || !paths || unmounted.length + added.length > 0;

@@ -25,8 +25,8 @@ function targetOf(keys: Fields, key: Key, project: Project): string | undefined 
 /** Returns the keys of a service, and of those that it joins through this key, directly or through others. */
 function joinChainOf({ keys, project }: Scope, key: Key): Fields[] {
   const way = new Set([keys]);
-  for (const one of way) {
-    const target = servicesOf(project).get(targetOf(one, key, project) ?? '');
+  for (const fields of way) {
+    const target = servicesOf(project).get(targetOf(fields, key, project) ?? '');
     if (target && way.size <= servicesOf(project).size) way.add(fieldsOf(target));
   }
   return [...way];
@@ -49,12 +49,12 @@ function joining(part: Part, key: Key, scope: Scope): Piece {
     return refuse(`${target} is a job, whose container exits; name a service that keeps running`);
   const targetsOf = (name: string): string[] =>
     (['network_mode', 'pid'] as const).flatMap(
-      (one) => targetOf(fieldsOf(servicesOf(project).get(name)), one, project) ?? [],
+      (key) => targetOf(fieldsOf(servicesOf(project).get(name)), key, project) ?? [],
     );
   const cycle = cycleOf(service, targetsOf);
   if (cycle) return refuse(`${cycle.join(' joins ')}, so none of them can start; remove one of these keys`);
   // The namespace of the target is that of the machine, which needs a grant of its own.
-  if (joinChainOf(scope, key).some((one) => textOf(one.get(key)) === 'host'))
+  if (joinChainOf(scope, key).some((fields) => textOf(fields.get(key)) === 'host'))
     return { run: key === 'pid' ? { pid: 'host' } : { network: 'host' } };
   if (new Set(targetsOf(service)).size > 1)
     return refuse('network_mode and pid name different services; name the same in both');
@@ -65,7 +65,7 @@ function joining(part: Part, key: Key, scope: Scope): Piece {
 /** Checks whether a joiner has more to call than its target: another service, a network, an upstream or a database. */
 function mayCallOthers({ keys, project }: Scope): boolean {
   const unjoined = [...servicesOf(project).values()].filter(
-    (one) => !textOf(fieldsOf(one).get('network_mode')).includes(':'),
+    (service) => !textOf(fieldsOf(service).get('network_mode')).includes(':'),
   );
   return unjoined.length > 1 || fieldsOf(project.model).has('networks') || keys.has('x-photoncloud');
 }
@@ -105,11 +105,11 @@ export const pid: Rule = (part, scope) => {
 function withTargets(
   service: Service,
   all: readonly Service[],
-  follows: (one: Service) => boolean = () => true,
+  follows: (service: Service) => boolean = () => true,
 ): Service[] {
   const found = new Set([service]);
-  for (const one of found) {
-    const target = one.run?.join && follows(one) && all.find(({ name }) => name === one.run?.join?.service);
+  for (const service of found) {
+    const target = service.run?.join && follows(service) && all.find(({ name }) => name === service.run?.join?.service);
     if (target) found.add(target);
   }
   return [...found];
@@ -120,7 +120,7 @@ function withTargets(
  * instances.
  */
 function asTarget(service: Service, all: readonly Service[]): Service {
-  const joiners = all.filter((one) => one !== service && one.run?.join && withTargets(one, all).includes(service));
+  const joiners = all.filter((candidate) => candidate !== service && candidate.run?.join && withTargets(candidate, all).includes(service));
   if (joiners.length === 0) return service;
   const constraints = [...new Set([service, ...joiners].flatMap(({ placement }) => placement?.constraints ?? []))];
   const placement = constraints.length > 0 && { placement: { ...service.placement, constraints } };
@@ -133,13 +133,13 @@ function asTarget(service: Service, all: readonly Service[]): Service {
 function runOfJoiner(service: Service, all: readonly Service[]): Run {
   const [, ...targets] = withTargets(service, all, ({ run }) => run?.join?.network === true);
   let { run = {} } = service;
-  for (const { files = [], secrets = [], volumes = [] } of targets.map((one) => one.run ?? {})) {
+  for (const { files = [], secrets = [], volumes = [] } of targets.map((target) => target.run ?? {})) {
     const own = networkFilesOf(run);
     const isNew = (path: string): boolean => isNetworkFile(path) && !own.includes(normalizePath(path));
-    for (const one of files) if (isNew(one.path)) run = { ...run, files: [...(run.files ?? []), one] };
-    for (const one of secrets)
-      if (isNew(secretPathOf(one) ?? '')) run = { ...run, secrets: [...(run.secrets ?? []), one] };
-    for (const one of volumes) if (isNew(one.target)) run = { ...run, volumes: [...(run.volumes ?? []), one] };
+    for (const file of files) if (isNew(file.path)) run = { ...run, files: [...(run.files ?? []), file] };
+    for (const secret of secrets)
+      if (isNew(secretPathOf(secret) ?? '')) run = { ...run, secrets: [...(run.secrets ?? []), secret] };
+    for (const volume of volumes) if (isNew(volume.target)) run = { ...run, volumes: [...(run.volumes ?? []), volume] };
   }
   return run;
 }

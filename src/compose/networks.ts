@@ -64,7 +64,7 @@ export function attachedNetworkOf(
   { project, service }: Scope,
 ): Attachment['networks'][number] | undefined {
   const name = dockerName(key, fieldsOf(fieldsOf(project.model).get('networks')).get(key), project.name);
-  return project.attached.get(project.names.get(service)?.record ?? '')?.networks.find((one) => one.name === name);
+  return project.attached.get(project.names.get(service)?.record ?? '')?.networks.find((network) => network.name === name);
 }
 
 /** Returns the name that Docker Compose gives a network. */

@@ -18,17 +18,17 @@ export function withOverrides<P extends Piece>(
   // A route without a port follows that of the files, which an update may change.
   const port = own[0]?.port;
   const added = routes
-    .filter(({ host }) => !own.some((one) => one.host === host))
-    .map((one) => ({ ...(port && { port }), ...one }));
+    .filter(({ host }) => !own.some((route) => route.host === host))
+    .map((route) => ({ ...(port && { port }), ...route }));
   if (added.length > 0) result.routes = [...(piece.routes ?? []), ...added];
   // Apps come with a default for the URL of their database.
-  const replaced = new Set([...databases.map(({ env }) => env), ...variables.map(([one]) => one)]);
+  const replaced = new Set([...databases.map(({ env }) => env), ...variables.map(([name]) => name)]);
   if (databases.length > 0)
     result.databases = [...(piece.databases ?? []).filter(({ env }) => !replaced.has(env)), ...databases];
   if (replaced.size === 0) return result;
   const { env = {}, unset_env: unset = [], ...run }: NonNullable<Service['run']> = piece.run ?? {};
-  const all = [...Object.entries(env).filter(([one]) => !replaced.has(one)), ...variables];
-  const stillUnset = unset.filter((one) => !replaced.has(one));
+  const all = [...Object.entries(env).filter(([name]) => !replaced.has(name)), ...variables];
+  const stillUnset = unset.filter((name) => !replaced.has(name));
   return {
     ...result,
     run: {

@@ -34,26 +34,26 @@ export function withPorts(record: Service, scope: Scope): Service {
     ...exposed.filter((text) => !text.endsWith('/udp')).flatMap(portsInRange),
     ...routes.flatMap((route) => route.port ?? []),
   ];
-  const all = [...new Set(declared.filter((one) => one > 0))].slice(0, mostPorts);
-  const appOf = (one: number): string => tcp.find(({ app, target }) => target === one && app !== '')?.app ?? '';
+  const all = [...new Set(declared.filter((port) => port > 0))].slice(0, mostPorts);
+  const appOf = (port: number): string => tcp.find(({ app, target }) => target === port && app !== '')?.app ?? '';
   const usual = routes.some((route) => route.port === undefined) ? portForRoutes(record, all, appOf, scope) : undefined;
   const [port, ...others] = all;
   if (port === undefined) return record;
   const routed = new Set(routes.flatMap((route) => route.port ?? usual ?? []));
-  for (const one of routed)
-    if (appOf(one) !== '' && !isHttp(appOf(one)))
-      refuseRoutes(scope, `a route needs plain HTTP, and port ${one} has app_protocol ${appOf(one)}`);
-  const protocolOf = (one: number): 'http' | 'tcp' => (routed.has(one) || isHttp(appOf(one)) ? 'http' : 'tcp');
+  for (const port of routed)
+    if (appOf(port) !== '' && !isHttp(appOf(port)))
+      refuseRoutes(scope, `a route needs plain HTTP, and port ${port} has app_protocol ${appOf(port)}`);
+  const protocolOf = (port: number): 'http' | 'tcp' => (routed.has(port) || isHttp(appOf(port)) ? 'http' : 'tcp');
   // In a record, a route names only an extra port.
   const leading = record.routes?.map((route) => {
     const { port: target = usual, ...fields } = route;
     return isHttpRoute(route) ? { ...fields, ...(target !== undefined && target !== port && { port: target }) } : route;
   });
   const { extra_ports: given = [], name, ports: _ports, protocol: _protocol, ...rest } = record;
-  const found = others.map((one): ExtraPort => ({ port: one, protocol: protocolOf(one) }));
+  const found = others.map((port): ExtraPort => ({ port, protocol: protocolOf(port) }));
   const extra = [
-    ...found.map((one) => ({ ...one, ...given.find((other) => other.port === one.port) })),
-    ...given.filter((one) => !others.includes(one.port)),
+    ...found.map((port) => ({ ...port, ...given.find((other) => other.port === port.port) })),
+    ...given.filter((port) => !others.includes(port.port)),
   ];
   return {
     name,

@@ -114,7 +114,7 @@ export const ports: Rule = (part, scope) => {
   }
   const found = new Map<string, Publication>();
   for (const item of itemsOf(part))
-    for (const one of publicationsOf(mappingOf(item), mostPorts - found.size, scope))
-      found.set(JSON.stringify(one), one);
+    for (const publication of publicationsOf(mappingOf(item), mostPorts - found.size, scope))
+      found.set(JSON.stringify(publication), publication);
   return found.size > 0 ? { run: { publish: [...found.values()] } } : {};
 };

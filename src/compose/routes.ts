@@ -14,7 +14,7 @@ export function withRoutesAtServices(model: Part, report: Report): Part {
   if (!all || added.length === 0) return model;
   const services = new Map(fieldsOf(all));
   const own = new Set([...services.values()].flatMap(routesOf).map(addressOf));
-  for (const route of added.filter((one) => !own.has(addressOf(one)))) {
+  for (const route of added.filter((part) => !own.has(addressOf(part)))) {
     const name = textOf(fieldsOf(route).get('service')) || usualService(services);
     const service = services.get(name ?? '');
     if (name === undefined || !service) {

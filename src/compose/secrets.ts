@@ -161,8 +161,8 @@ function secretVariablesIn(part: Part | undefined, ofCluster: ReadonlySet<string
   );
   const own = names.filter((name) => !/_(FILE|DIR|PATH)$/i.test(name)).map((name): [string, Part] => [name, part]);
   return typeof part.value === 'object'
-    ? [...fieldsOf(part).values(), ...itemsOf(part).filter((one) => one !== part)].flatMap((one) =>
-        secretVariablesIn(one, ofCluster),
+    ? [...fieldsOf(part).values(), ...itemsOf(part).filter((item) => item !== part)].flatMap((part) =>
+        secretVariablesIn(part, ofCluster),
       )
     : own;
 }

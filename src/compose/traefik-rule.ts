@@ -51,8 +51,8 @@ function conjunction(tokens: string[]): Match[] | undefined {
   do {
     const next = operand(tokens);
     if (!next || found.length * next.length > mostMatches) return undefined;
-    if (found.some((one) => next.some((other) => Object.keys(other).some((field) => field in one)))) return undefined;
-    found = found.flatMap((one) => next.map((other) => ({ ...one, ...other })));
+    if (found.some((match) => next.some((other) => Object.keys(other).some((field) => field in match)))) return undefined;
+    found = found.flatMap((match) => next.map((other) => ({ ...match, ...other })));
   } while (take(tokens, '&&'));
   return found;
 }

@@ -53,7 +53,7 @@ export function traefikRoutesOf(drafts: readonly Draft[]): Map<string, TraefikRo
   const all = new Map(labelled.flatMap(({ labels }) => [...labels]));
   const isUnrouted = ({ labels, record }: (typeof labelled)[number]): boolean =>
     labels.size > 0 && !/^(false|f|0)$/i.test(labels.get('enable') ?? '') && !record.routes?.length;
-  return new Map(labelled.filter(isUnrouted).map((one) => [one.record.name, translate(one, one.labels, all)]));
+  return new Map(labelled.filter(isUnrouted).map((labelledService) => [labelledService.record.name, translate(labelledService, labelledService.labels, all)]));
 }
 
 /** Reads `labels`, and `deploy.labels`, which Traefik reads in a Swarm. */
@@ -75,7 +75,7 @@ function namesBelow(labels: Labels, prefix: string): string[] {
   ];
 }
 
-const listOf = (text = ''): string[] => text.split(',').flatMap((one) => one.trim() || []);
+const listOf = (text = ''): string[] => text.split(',').flatMap((part) => part.trim() || []);
 const plainName = (name: string): string => name.toLowerCase().replace(/@(docker|swarm)$/, '');
 
 function routersOf(labels: Labels): Router[] {
@@ -124,11 +124,11 @@ function translate(draft: Draft, labels: Labels, all: Labels): TraefikRoutes {
     all.get(`http.middlewares.${plainName(name)}.redirectscheme.scheme`) === 'https';
   const isSpare = ({ middlewares, rule }: Router): boolean =>
     middlewares.some(isRedirect) && routers.some((other) => other.rule === rule && !other.middlewares.some(isRedirect));
-  for (const router of routers.filter((one) => !isSpare(one))) {
+  for (const router of routers.filter((router) => !isSpare(router))) {
     const port = Number(router.upstream('server.port') ?? declared);
     const isGuessed = port === Number.POSITIVE_INFINITY;
     let routes = routesOf(router, isGuessed ? usualPort : port);
-    for (const name of router.middlewares.filter((one) => !isRedirect(one))) {
+    for (const name of router.middlewares.filter((middleware) => !isRedirect(middleware))) {
       const changed = withMiddleware(routes, `http.middlewares.${plainName(name)}.`, all);
       const [type] = namesBelow(all, `http.middlewares.${plainName(name)}.`);
       if (changed) routes = changed;
@@ -172,11 +172,11 @@ function withMiddleware(routes: readonly Route[], prefix: string, labels: Labels
   if (!only || others.length > 0 || routes.length === 0) return undefined;
   const [setting, values] = [only[0].slice(prefix.length), listOf(only[1])];
   if (/^ip(allow|white)list\.sourcerange$/.test(setting) && !routes[0]?.allow)
-    return routes.map((one) => ({ ...one, allow: values }));
+    return routes.map((route) => ({ ...route, allow: values }));
   const isStripped = ({ path }: Route): boolean =>
     path !== undefined && values.length === 1 && values[0]?.replace(/\/$/, '') === path.replace(/\/$/, '');
   return setting === 'stripprefix.prefixes' && routes.every(isStripped)
-    ? routes.map((one) => ({ ...one, strip_prefix: true }))
+    ? routes.map((route) => ({ ...route, strip_prefix: true }))
     : undefined;
 }
 
@@ -185,7 +185,7 @@ function withMiddleware(routes: readonly Route[], prefix: string, labels: Labels
  * contradicts another.
  */
 function joinRoutes(known: readonly Route[], added: readonly Route[]): Route[] | undefined {
-  const joined = new Map(known.map((one) => [`${one.host}${one.path}`, one]));
+  const joined = new Map(known.map((route) => [`${route.host}${route.path}`, route]));
   for (const route of added) {
     const before = joined.get(`${route.host}${route.path}`);
     if (!sameJson({ ...before, ...route }, { ...route, ...before })) return undefined;

@@ -18,6 +18,6 @@ test('over the limit, the connection that holds much and reads nothing ends', ()
     holder('new', 100, 0),
   ];
   const backlog = new Backlog(1000, clock);
-  for (const one of all) backlog.change(one, one.keptBytes);
+  for (const entry of all) backlog.change(entry, entry.keptBytes);
   assert.deepEqual(ended, ['stopped reader, less data']);
 });

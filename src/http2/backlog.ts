@@ -58,10 +58,10 @@ export class Backlog {
     const now = this.#clock.monotonic();
     const burden = ({ keptBytes, movedAt }: Holder): number => keptBytes * (now - movedAt);
     let worst: Holder | undefined;
-    for (const one of this.#holders) {
+    for (const holder of this.#holders) {
       // A holder with few bytes is not the cause, however long it has been idle.
-      if (one.keptBytes < most * minShareToBlame) continue;
-      if (!worst || burden(one) > burden(worst)) worst = one;
+      if (holder.keptBytes < most * minShareToBlame) continue;
+      if (!worst || burden(holder) > burden(worst)) worst = holder;
     }
     worst?.tooSlow();
   }

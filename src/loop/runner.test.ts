@@ -12,9 +12,9 @@ function setUp(pass: RunnerOptions['pass'], more: Partial<RunnerOptions> = {}) {
     clock,
     random: seededRandom(1),
     log: silentLog,
-    pass: (one) => {
-      passes.push(one);
-      return pass(one);
+    pass: (started) => {
+      passes.push(started);
+      return pass(started);
     },
     ...more,
   });

@@ -28,7 +28,7 @@ test('each package has a checksum, and the six for machines contain the same rel
     assert.equal(new Set(releases.map(({ id }) => id)).size, 1);
     assert.deepEqual(releases.map(({ arch }) => arch).sort(), ['amd64', 'amd64', 'amd64', 'arm64', 'arm64', 'arm64']);
     for (const { arch, dir: release } of releases.filter(
-      (one) => one.arch === (process.arch === 'x64' ? 'amd64' : process.arch),
+      (release) => release.arch === (process.arch === 'x64' ? 'amd64' : process.arch),
     ))
       assert.equal(
         await runProgram('env', ['PATH=/usr/bin:/bin', join(release, 'photoncloud-ctl'), '--version']),

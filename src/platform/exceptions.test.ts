@@ -44,7 +44,7 @@ test('an owner whose destroy throws causes no uncaught exception', () => {
 test('an event whose first argument is the owner destroys that owner', () => {
   continueAfterExceptions(silentLog);
   const owner = createOwner();
-  containEach('fourth', (one: typeof owner, fails: boolean) => (fails ? failing() : one.ended.push('used')))(
+  containEach('fourth', (target: typeof owner, fails: boolean) => (fails ? failing() : target.ended.push('used')))(
     owner,
     false,
   );

@@ -59,7 +59,7 @@ function isAttestation({ annotations }: Fields): boolean {
  */
 export function listedReferrers(index: string): string[] {
   const listed = listOf(parsedObject(index)?.['manifests']);
-  const likely = listed.filter((one) => isOfSigstore(one['artifactType']) && !isAttestation(one));
+  const likely = listed.filter((fields) => isOfSigstore(fields['artifactType']) && !isAttestation(fields));
   return [...new Set([...likely, ...listed].map(({ digest }) => digest).filter(isDigest))];
 }
 
@@ -95,9 +95,9 @@ export async function checkSignatures(
   signatures: AsyncIterable<ImageSignature>,
 ): Promise<Finding> {
   const findings = new Set<Finding>();
-  for await (const one of signatures) {
-    if (one.form === 'skipped') findings.add(one.found);
-    else findings.add(one.form === 'bundle' ? checkBundle(keys, digest, one.text) : checkPayload(keys, digest, one));
+  for await (const signature of signatures) {
+    if (signature.form === 'skipped') findings.add(signature.found);
+    else findings.add(signature.form === 'bundle' ? checkBundle(keys, digest, signature.text) : checkPayload(keys, digest, signature));
     if (findings.has('signed')) return 'signed';
   }
   return ranking.find((finding) => findings.has(finding)) ?? 'none';
@@ -127,7 +127,7 @@ function checkBundle(keys: readonly KeyObject[], digest: string, text: string): 
   if (typeof predicateType === 'string' && predicateType !== signaturePredicate) return 'attestation';
   if (type !== 'https://in-toto.io/Statement/v1' || predicateType !== signaturePredicate) return 'unsupported';
   const [algorithm = '', hex] = digest.split(':');
-  if (hex === undefined || !listOf(subject).some((one) => fieldsOf(one['digest'])[algorithm] === hex))
+  if (hex === undefined || !listOf(subject).some((fields) => fieldsOf(fields['digest'])[algorithm] === hex))
     return 'other_image';
   // DSSE signs the type together with the payload.
   const signed = Buffer.concat([

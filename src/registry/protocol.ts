@@ -102,7 +102,7 @@ export function nextDigest(manifest: string): { kind: 'manifests' | 'blobs'; dig
     digest?: unknown;
     platform?: { os?: unknown } | null;
   } | null)[];
-  const digest = listed.find((one) => one?.platform?.os === 'linux')?.digest;
+  const digest = listed.find((manifest) => manifest?.platform?.os === 'linux')?.digest;
   if (isDigest(digest)) return { kind: 'manifests', digest };
   const own = (config as { digest?: unknown } | null | undefined)?.digest;
   return isDigest(own) ? { kind: 'blobs', digest: own } : undefined;
@@ -119,7 +119,7 @@ export function architecturesIn(text: string): string[] | undefined {
   } | null)[];
   // Attestations have the system `unknown`.
   const platforms = listed
-    .map((one) => one?.platform ?? {})
+    .map((manifest) => manifest?.platform ?? {})
     .filter(({ os }) => typeof os !== 'string' || os === '' || os === 'linux');
   const names = [...new Set(platforms.map(({ architecture: name }) => architectureAliases.get(name) ?? name))];
   const isValid = names.every(

@@ -76,7 +76,7 @@ test('another leader follows a closed one at once, and a disconnected one within
   second.store.setPartition('silent');
   const started = clock.monotonic();
   await clock.until(
-    () => contenders.some((one) => one !== second && one.election.leadership()),
+    () => contenders.some((contender) => contender !== second && contender.election.leadership()),
     60_000,
     'the third leader',
   );

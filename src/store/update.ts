@@ -36,7 +36,7 @@ export async function updateRecord(
   change: (current: KeyValue | undefined) => Decision,
   options: UpdateOptions = {},
 ): Promise<Updated> {
-  const write = options.write ?? ((one) => commitOne(store, { writes: [one] }, ...(options.fence ?? [])));
+  const write = options.write ?? ((write) => commitOne(store, { writes: [write] }, ...(options.fence ?? [])));
   let { kv: before, revision } = await store.get(key);
   for (let attempt = 0; attempt < attempts; attempt++) {
     const decision = change(before);

@@ -31,7 +31,7 @@ const { signal } = new AbortController();
 const people: ClientIdentity[] = [];
 /** What the node has reported, and what happened to the commands. */
 const seen = { reports: [] as DebugReport[], sizes: [] as TerminalSize[], started: 0, removed: 0, sent: 0 };
-let report: (one: DebugReport) => Promise<void>;
+let report: (report: DebugReport) => Promise<void>;
 let api: AgentApi;
 let server: AgentServer;
 
@@ -74,19 +74,19 @@ before(async () => {
     credentials: () => Promise.resolve({ certPem, keyPem, bundlePem: '' }),
     policy: () => policy,
     ...noFunctions,
-    debug: new DebugSessions({ log: silentLog, policy: () => policy, find, report: (one) => report(one) }),
+    debug: new DebugSessions({ log: silentLog, policy: () => policy, find, report: (sent) => report(sent) }),
   });
   server = { name: 'the agent of node-1', host: '127.0.0.1', port: api.port, certificates: [fingerprintSha256] };
 });
 
 after(async () => {
   await api.close();
-  for (const one of people) await one.close();
+  for (const user of people) await user.close();
 });
 
 beforeEach(() => {
   Object.assign(seen, { reports: [], sizes: [], started: 0, removed: 0, sent: 0 });
-  report = (one) => Promise.resolve(void seen.reports.push(one));
+  report = (report) => Promise.resolve(void seen.reports.push(report));
 });
 
 async function person(user: string): Promise<ClientIdentity> {
@@ -177,14 +177,14 @@ test('nothing starts without a record in the audit log', async () => {
 test('a person has few terminals at once; those of a client that disappears are removed', async () => {
   const anna = await person('anna');
   const channels = await Promise.all(Array.from({ length: 4 }, () => open(anna)));
-  for (const one of channels) one.send('{}');
+  for (const channel of channels) channel.send('{}');
   await waitFor('four terminals', () => seen.started === 4);
   await assert.rejects(
     open(await person('anna')),
     refused('api_unreachable', /429: .* 4 open terminals already, 4 of them yours/),
   );
   const other = await open(await person('ben'));
-  for (const one of [...channels, other]) one.terminate();
+  for (const socket of [...channels, other]) socket.terminate();
   await waitFor('their removal', () => seen.removed === 4);
   await waitFor('room for another one', async () => (await open(anna)).terminate() === undefined);
 });

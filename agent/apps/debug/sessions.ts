@@ -57,7 +57,7 @@ export class DebugSessions {
     const refusal = functionRefusal('debug', policy());
     if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
     const { user } = client;
-    const own = [...this.#open].filter((one) => one.user === user).length;
+    const own = [...this.#open].filter((session) => session.user === user).length;
     if (own >= most.ofPerson || this.#open.size >= most.ofAll)
       return refuse(
         response,

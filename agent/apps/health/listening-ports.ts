@@ -44,11 +44,11 @@ export class ListeningPorts implements Part {
   observe(work: readonly LocalInstance[], probes: ReadonlyMap<string, ProbeState>): LocalInstance[] {
     const names = new Set(work.map(({ name }) => name));
     for (const name of this.#watched.keys()) if (!names.has(name)) this.#drop(name);
-    return work.map((one) => {
-      this.#follow(one, probes.get(one.name));
-      const { listening: _previous, ...memory } = one.memory;
-      const listening = this.#watched.get(one.name)?.ports ?? [];
-      return { ...one, memory: listening.length === 0 ? memory : { ...memory, listening } };
+    return work.map((instance) => {
+      this.#follow(instance, probes.get(instance.name));
+      const { listening: _previous, ...memory } = instance.memory;
+      const listening = this.#watched.get(instance.name)?.ports ?? [];
+      return { ...instance, memory: listening.length === 0 ? memory : { ...memory, listening } };
     });
   }
 

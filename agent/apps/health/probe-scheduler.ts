@@ -70,16 +70,16 @@ export class Probes implements Part {
 
   /** Probes exactly the instances in `work`. While an engine is unreachable, existing probes continue. */
   follow({ snapshot, work }: Pick<PassResult, 'snapshot' | 'work'>): void {
-    const known = new Map(work.map((one) => [one.name, one]));
+    const known = new Map(work.map((instance) => [instance.name, instance]));
     for (const [name, probed] of this.#probed) {
-      const one = known.get(name);
-      if (one && !one.unit.known && !isLeaving(one)) continue;
-      if (!one || !desiredOf(snapshot, one)) this.#drop(name, probed);
+      const instance = known.get(name);
+      if (instance && !instance.unit.known && !isLeaving(instance)) continue;
+      if (!instance || !desiredOf(snapshot, instance)) this.#drop(name, probed);
     }
-    for (const one of work) {
-      if (!one.unit.known && this.#probed.has(one.name)) continue;
-      const desired = desiredOf(snapshot, one);
-      if (desired) this.#follow(one.name, desired);
+    for (const instance of work) {
+      if (!instance.unit.known && this.#probed.has(instance.name)) continue;
+      const desired = desiredOf(snapshot, instance);
+      if (desired) this.#follow(instance.name, desired);
     }
   }
 

@@ -57,7 +57,7 @@ export function createProber(): Prober {
  */
 function fromApp({ container, pid, port }: ProbeTarget): Answer {
   if (container !== 'host' || pid === undefined || process.getuid?.() !== 0) return pass;
-  return listenersOf(pid).some((one) => one.port === port) ? pass : fail(`port ${port} is in use by another process`);
+  return listenersOf(pid).some((listener) => listener.port === port) ? pass : fail(`port ${port} is in use by another process`);
 }
 
 /** Adds where the app listens instead. If the app answered, its listeners are not searched. */
@@ -140,7 +140,7 @@ function requestStatus(
       const heads = (rest + readBuffer.toString('latin1', 0, length)).split(/\n\r?\n/);
       rest = heads.pop() ?? '';
       // An interim answer, such as 103, precedes the real one.
-      const head = heads.find((one) => !/^HTTP\/1\.\d 1\d\d/.test(one));
+      const head = heads.find((head) => !/^HTTP\/1\.\d 1\d\d/.test(head));
       const status = Number(/^HTTP\/1\.\d (\d{3})\b/.exec(head ?? '')?.[1]);
       if (status > 0) done({ ok: true, status });
       else if (head !== undefined || !'HTTP/'.startsWith(rest.slice(0, 5))) done(fail('the response is not HTTP/1'));

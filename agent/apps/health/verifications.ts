@@ -39,18 +39,18 @@ export class Verifications implements Part {
 
   /** Probes exactly the instances whose assignments ask for it. While an engine is unreachable, probes continue. */
   follow({ snapshot, work }: Pick<PassResult, 'snapshot' | 'work'>): void {
-    const asked = work.filter((one) => one.assignment.verify && !isLeaving(one) && !hasOwnCheck(one.unit));
+    const asked = work.filter((instance) => instance.assignment.verify && !isLeaving(instance) && !hasOwnCheck(instance.unit));
     const names = new Set(asked.map(({ name }) => name));
     for (const name of this.#all.keys()) if (!names.has(name)) this.#drop(name);
 
-    for (const one of asked) {
-      const current = this.#all.get(one.name);
-      if (current?.state.result === 'passed' || !one.unit.known) continue;
+    for (const instance of asked) {
+      const current = this.#all.get(instance.name);
+      if (current?.state.result === 'passed' || !instance.unit.known) continue;
 
-      const probe = one.assignment.verify;
-      const target = isReadyHere(snapshot, one) ? verifyTargetOf(one) : undefined;
-      if (!probe || !target) this.#drop(one.name);
-      else if (!sameJson(current?.probe, probe)) this.#begin(one.name, probe, target);
+      const probe = instance.assignment.verify;
+      const target = isReadyHere(snapshot, instance) ? verifyTargetOf(instance) : undefined;
+      if (!probe || !target) this.#drop(instance.name);
+      else if (!sameJson(current?.probe, probe)) this.#begin(instance.name, probe, target);
     }
   }
 

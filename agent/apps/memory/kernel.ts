@@ -34,7 +34,7 @@ export function createKernelMemory(drivers: readonly Driver[]): KernelMemory {
     units: async (units) => {
       const found = new Map<Unit, UnitMemory>();
       for (const driver of drivers) {
-        const own = units.filter((one) => one.driver === driver.engine?.driver).map(({ unit }) => unit);
+        const own = units.filter((unit) => unit.driver === driver.engine?.driver).map(({ unit }) => unit);
         for (const [unit, memory] of await measureUnits(driver, own)) found.set(unit, memory);
       }
       return units.map(({ unit }) => found.get(unit));

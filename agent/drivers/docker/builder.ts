@@ -109,7 +109,7 @@ function write(path: string, content: string | Buffer): string {
 function buildCommand({ build, secrets, stack }: BuilderTask): string {
   // An argument may be a secret, and all users of the machine see a command line.
   const isExported = (name: string): boolean =>
-    /^[A-Za-z_]\w*$/.test(name) && !reservedNames.some((one) => one.test(name));
+    /^[A-Za-z_]\w*$/.test(name) && !reservedNames.some((candidate) => candidate.test(name));
   const exported = build.args.flatMap(([name, value]) =>
     isExported(name) ? `export ${commandLine([`${name}=${value}`])};` : [],
   );

@@ -182,7 +182,7 @@ test('Docker is asked for privileges, GPUs, any device and capability, and names
       host.NetworkMode,
       host.PidMode,
       host.DeviceRequests,
-      host.Devices?.map((one: { PathOnHost: string }) => one.PathOnHost),
+      host.Devices?.map((device: { PathOnHost: string }) => device.PathOnHost),
       added,
     ];
   };

@@ -82,7 +82,7 @@ export function attachedOf(labels: Record<string, string>): Attached[] {
  */
 function networksLabelOf({ external_networks: networks = [], hostname }: ContainerOptions): Record<string, string> {
   const attached = networks.map(
-    (one): Attached => ({ ...one, aliases: [...new Set([one.aliases ?? [], hostname ?? []].flat())] }),
+    (network): Attached => ({ ...network, aliases: [...new Set([network.aliases ?? [], hostname ?? []].flat())] }),
   );
   return { [networksLabel]: attached.length === 0 ? '' : JSON.stringify(attached) };
 }
@@ -302,7 +302,7 @@ function bindingsOf({
 }: UnitSpec): [string, { HostIp: string; HostPort: string }[]][] {
   const called = [publish ?? [], publishExtra].flat();
   const all = [
-    ...called.map((one): Publication => ({ address: one.addr, host_port: one.port, port: one.containerPort })),
+    ...called.map((port): Publication => ({ address: port.addr, host_port: port.port, port: port.containerPort })),
     ...publications,
   ];
   return [...Map.groupBy(all, ({ port, protocol = 'tcp' }) => `${port}/${protocol}`)].map(([target, places]) => [
@@ -468,7 +468,7 @@ function requestedBody(
       ReadonlyRootfs: sandbox.readOnlyRoot,
       Tmpfs: tmpfsOf(spec),
       ...optionsOf(container),
-      Sysctls: Object.fromEntries(sysctls.filter((one) => !ofInterface.includes(one))),
+      Sysctls: Object.fromEntries(sysctls.filter((sysctl) => !ofInterface.includes(sysctl))),
       // systemd takes the name of a slice. Without systemd, a relative path would start at the engine's own cgroup.
       ...(spec.cgroup === undefined
         ? {}
@@ -643,7 +643,7 @@ export function debugContainerBody({
       // The app can take over programs of the shell, so they get its filter.
       SecurityOpt: [
         'no-new-privileges',
-        ...((app.HostConfig.SecurityOpt ?? []) as string[]).filter((one) => one.startsWith('seccomp={')),
+        ...((app.HostConfig.SecurityOpt ?? []) as string[]).filter((option) => option.startsWith('seccomp={')),
       ],
       ...debugLimits,
     },

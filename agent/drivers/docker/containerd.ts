@@ -46,7 +46,7 @@ export async function snapshotLayers(info: ContainerdInfo, id: string): Promise<
   const [mount, ...others] = answer?.mounts ?? [];
   if (mount?.type !== 'overlay' || others.length > 0) return undefined;
   const [upper, lower] = ['upperdir=', 'lowerdir='].map((name) =>
-    mount.options.find((one) => one.startsWith(name))?.slice(name.length),
+    mount.options.find((option) => option.startsWith(name))?.slice(name.length),
   );
   return upper && lower ? [upper, ...lower.split(':')] : undefined;
 }

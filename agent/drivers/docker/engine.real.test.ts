@@ -210,7 +210,7 @@ describe('docker', () => {
         const spec = await specOf('node-1', instance, benchImage);
         const id = await engine.create({ ...spec, network: network.name, command: ['/busybox', ...command] });
         await engine.start(id);
-        const unit = (await engine.list()).find((one) => one.id === id);
+        const unit = (await engine.list()).find((unit) => unit.id === id);
         const app = { addr: '127.0.0.1', port: spec.publish?.port ?? 0, container_port: 8080 };
         const assignment = { app, managed: true, protocol: 'http', run: { driver: 'docker' } } as const;
         for (const type of types) {

@@ -37,13 +37,13 @@ export class ExternalNetworks {
     ]);
     // A stopped container that belongs to no service is a leftover of `docker run`.
     const foreign = all.filter(
-      (one) => labelsOf(one.Labels).cluster === '' && (one.State === 'running' || placeInCompose(one).service !== ''),
+      (container) => labelsOf(container.Labels).cluster === '' && (container.State === 'running' || placeInCompose(container).service !== ''),
     );
     return networks
       .filter(
-        (one) =>
-          isAttachable(one) &&
-          beyondCeiling(ceiling ?? ['docker_network'], [`docker_network:${one.Name}`]) === undefined,
+        (network) =>
+          isAttachable(network) &&
+          beyondCeiling(ceiling ?? ['docker_network'], [`docker_network:${network.Name}`]) === undefined,
       )
       .map(({ EnableIPv6, Internal, Name }) => ({
         name: Name,

@@ -53,7 +53,7 @@ export class ForeignDataFinder {
   async find({ directory, projects, sources }: DataQuery): Promise<ForeignData[]> {
     const [mounts, volumes] = await Promise.all([this.#mounts(true), this.#volumes()]);
     const used = mounts.filter(
-      (one) => one.use.service !== '' && (projects.includes(one.use.project) || one.directory === directory),
+      (mount) => mount.use.service !== '' && (projects.includes(mount.use.project) || mount.directory === directory),
     );
     const places = [...new Set([...sources, ...used.map(({ source }) => source)])].flatMap((source) => {
       const volume = volumes.find(({ Name }) => Name === source);
@@ -65,7 +65,7 @@ export class ForeignDataFinder {
     const found: ForeignData[] = [];
     for (const { path, source, volume } of places) {
       const isEmpty = volume ? isPlain(volume) && (await isEmptyDirectory(path)) : await this.#isEmptyPath(path);
-      const uses = used.filter((one) => one.source === source).map(({ use }) => use);
+      const uses = used.filter((mount) => mount.source === source).map(({ use }) => use);
       if (isEmpty !== undefined) found.push({ source, is_empty: isEmpty, writers: writersOf({ source, path }), uses });
     }
     return found;
@@ -94,7 +94,7 @@ export class ForeignDataFinder {
       const [lost] =
         Object.entries(NetworkSettings.Networks ?? {}).find(
           ([key, { NetworkID: id }]) =>
-            id && !builtInNetworks.includes(key) && !networks.some((one) => one.Id === id || one.Name === id),
+            id && !builtInNetworks.includes(key) && !networks.some((network) => network.Id === id || network.Name === id),
         ) ?? [];
       found.push({
         id: Id,
@@ -116,9 +116,9 @@ export class ForeignDataFinder {
       });
     }
     const inodes = await inodesOf(found.flatMap(({ files }) => files));
-    return found.map((one) => ({
-      ...one,
-      files: one.files.filter((path) => !inodes || inodes.get(path)?.startsWith('-')),
+    return found.map((container) => ({
+      ...container,
+      files: container.files.filter((path) => !inodes || inodes.get(path)?.startsWith('-')),
     }));
   }
 
@@ -150,7 +150,7 @@ export class ForeignDataFinder {
     const mounts = await this.#mounts(false);
     const writersOf = await findWriters(places, mounts);
     const used = new Set(usedCopies.map((source) => (source.startsWith('/') ? normalizePath(source) : source)));
-    for (const place of places.filter((one) => writersOf(one).length > 0)) {
+    for (const place of places.filter((place) => writersOf(place).length > 0)) {
       const mayShare = used.has(place.source) && (await hasDatabaseFiles(place.path)) === false;
       refuseStart(
         service,
@@ -216,7 +216,7 @@ export async function writersAmong(
   // The `path` of a directory is valid only while its container starts.
   const lasting = places.map(({ path, source }) => ({ source, path: source.startsWith('/') ? source : path }));
   const names = lasting.flatMap(await findWriters(lasting, listed.flatMap(mountsOf)));
-  return listed.filter((one) => names.includes(placeInCompose(one).container));
+  return listed.filter((container) => names.includes(placeInCompose(container).container));
 }
 
 /**
@@ -271,7 +271,7 @@ async function findWriters(
     const inode = inodes?.get(path);
     if (inode !== undefined && !/^[d-]/.test(inode)) return [];
     const same = written.filter(
-      (one) => one.source === source || (inode !== undefined && inodes?.get(one.path) === inode),
+      (mount) => mount.source === source || (inode !== undefined && inodes?.get(mount.path) === inode),
     );
     return [...new Set(same.map(({ use }) => use.container))].sort();
   };

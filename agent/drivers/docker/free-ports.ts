@@ -21,5 +21,5 @@ function portsOf({ PortBindings: bindings }: HostConfig): MachinePort[] {
  * number.
  */
 export async function checkPortsFree(config: HostConfig): Promise<void> {
-  for (const one of portsOf(config)) if (one.port > 0) await checkPortFree(one);
+  for (const port of portsOf(config)) if (port.port > 0) await checkPortFree(port);
 }

@@ -17,7 +17,7 @@ test('no name of a private image opens it, and the result of a running build has
     configDirectory: '/none',
   } as unknown as DockerImagesOptions);
   const ensure = (name: string, isOpen: boolean) =>
-    images.ensure(name, t.signal, undefined, (one) => (one === id ? isOpen : undefined));
+    images.ensure(name, t.signal, undefined, (image) => (image === id ? isOpen : undefined));
   await assert.rejects(ensure(building, true), { code: 'image_missing' });
   found.RepoTags.push(pushed);
   for (const name of [id, engineId, pushed, building])

@@ -327,10 +327,10 @@ export class DockerImages implements ImageStore, PushStore {
     // The engine also finds an image by the first digits of its id, which any deployer can guess.
     if (/^(sha256:)?[0-9a-f]+$/.test(image) && !isImageId(image) && !hasTag) return undefined;
     // With containerd's image store, images that no registry has get such digests too.
-    const digests = (found.RepoDigests ?? []).filter((one) => digest !== undefined || !one.startsWith('localhost/'));
+    const digests = (found.RepoDigests ?? []).filter((candidate) => digest !== undefined || !candidate.startsWith('localhost/'));
     // One image may have several digests: one for each manifest that contains it.
-    const own = digests.find((one) => one === `${name}@${digest}`) ?? digests.find((one) => one.startsWith(`${name}@`));
-    const isLoaded = hasTag && !digests.some((one) => repositoryOf(one) === repositoryOf(image));
+    const own = digests.find((candidate) => candidate === `${name}@${digest}`) ?? digests.find((digest) => digest.startsWith(`${name}@`));
+    const isLoaded = hasTag && !digests.some((digest) => repositoryOf(digest) === repositoryOf(image));
     return { digest: own ?? digests[0] ?? found.Id, id: pushed[0] ?? found.Id, isLoaded };
   }
 
@@ -384,7 +384,7 @@ export class DockerImages implements ImageStore, PushStore {
       .info()
       .catch((error: unknown) => Promise.reject(engineError(error, `pull ${image}`)))) as PullHelpers;
     const helpers = [info.HttpProxy, info.HttpsProxy, ...(info.RegistryConfig?.Mirrors ?? [])].flatMap(
-      (one) => one || [],
+      (url) => url || [],
     );
     return guard.during(registryHostOf(image), helpers, pull);
   }

@@ -54,7 +54,7 @@ async function collect(instance: string, query: Partial<LogQuery>, found: LogIte
 const textOf = (items: readonly LogItem[]): string[] => items.flatMap((item) => ('text' in item ? [item.text] : []));
 
 test('a follower gets each line once, even if the container starts again, until it is removed', async () => {
-  const one = await container(
+  const id = await container(
     'web-0',
     'i=0; while [ $i -lt 3000 ]; do echo line $i; i=$((i+1)); done; echo error >&2; /busybox sleep 1; echo end',
   );
@@ -62,10 +62,10 @@ test('a follower gets each line once, even if the container starts again, until 
   const following = collect('web-0', { follow: true }, found);
   await waitFor('the end', () => textOf(found).includes('end'));
   // The engine returns the last line before it has noticed the exit.
-  await one.wait();
-  await one.start();
+  await id.wait();
+  await id.start();
   await waitFor('the second end', () => textOf(found).filter((text) => text === 'end').length === 2);
-  await one.remove({ force: true });
+  await id.remove({ force: true });
   await following;
   const run = [...Array.from({ length: 3000 }, (_, at) => `line ${at}`), 'end'];
   assert.deepEqual(
@@ -77,30 +77,30 @@ test('a follower gets each line once, even if the container starts again, until 
 
 test('a reader that starts while the container is being removed gets not_found', async () => {
   // The files make the removal slow.
-  const one = await container('slow-0', 'i=0; while [ $i -lt 30000 ]; do : >/$((i+=1)); done; echo end');
-  await one.wait();
+  const id = await container('slow-0', 'i=0; while [ $i -lt 30000 ]; do : >/$((i+=1)); done; echo end');
+  await id.wait();
   const items = (await logs.read('slow-0', { follow: false }, signal)) ?? assert.fail('no output');
-  const removal = one.remove();
-  while ((await one.inspect().catch(() => undefined))?.State.Status === 'exited');
+  const removal = id.remove();
+  while ((await id.inspect().catch(() => undefined))?.State.Status === 'exited');
   await assert.rejects(items.next(), { code: 'not_found' });
   await removal;
 });
 
 test('a follower with a tail of 0 gets only new lines', async () => {
-  const one = await container('tail-0', 'if [ -e /ran ]; then echo new; else echo old; echo >/ran; fi');
-  await one.wait();
+  const id = await container('tail-0', 'if [ -e /ran ]; then echo new; else echo old; echo >/ran; fi');
+  await id.wait();
   const found: LogItem[] = [];
   const following = collect('tail-0', { follow: true, tail: 0 }, found);
   await waitFor('the end of the old output', () => found.some((item) => 'live' in item));
-  await one.start();
+  await id.start();
   await waitFor('the new line', () => textOf(found).includes('new'));
-  await one.remove({ force: true });
+  await id.remove({ force: true });
   assert.deepEqual(textOf(await following), ['new']);
 });
 
 test('if an app writes to stdout and stderr at the same time, a reader gets all lines, also when it continues', async () => {
-  const one = await container('both-0', '/busybox seq 1 20000 >&2 & /busybox seq 20001 40000; wait');
-  await one.wait();
+  const id = await container('both-0', '/busybox seq 1 20000 >&2 & /busybox seq 20001 40000; wait');
+  await id.wait();
   const all = (await collect('both-0', {})).filter((item) => 'at' in item);
   const lines = textOf(all);
   assert.deepEqual([lines.length, new Set(lines).size], [40_000, 40_000]);
@@ -108,7 +108,7 @@ test('if an app writes to stdout and stderr at the same time, a reader gets all 
   const late = all.findIndex(({ time }, index) => time < (all[index - 1]?.time ?? ''));
   const next = Math.max(1, late);
   assert.deepEqual(textOf(await collect('both-0', { after: all[next - 1]?.at ?? '' })), lines.slice(next));
-  await one.remove({ force: true });
+  await id.remove({ force: true });
 });
 
 test('a reader continues after a line, gets the last lines, and the beginning of an endless one', async () => {
@@ -142,15 +142,15 @@ test('if the engine has deleted the line after which a reader continues, the rea
 });
 
 test('after null bytes in the file, as a power cut leaves them, a reader gets a mark and the later lines', async () => {
-  const one = await container(
+  const id = await container(
     'cut-0',
     'n=$(/busybox cat /n 2>/dev/null); echo $((n+1)) >/n; set -- "1 2" "3 5" "6 6"; shift $((n)); /busybox seq $1',
   );
-  await one.wait();
+  await id.wait();
   // Docker 20.10 tries again after each 512 bytes, and may hit the start of a line. The file stays smaller.
-  appendFileSync((await one.inspect()).LogPath, Buffer.alloc(16));
-  await one.start();
-  await one.wait();
+  appendFileSync((await id.inspect()).LogPath, Buffer.alloc(16));
+  await id.start();
+  await id.wait();
   const shown = (items: readonly LogItem[]): string =>
     items.map((item) => ('text' in item ? item.text : Object.keys(item))).join(' ');
   // The first line after the null bytes begins with them. At its error, Docker discards the lines that it has read but
@@ -161,8 +161,8 @@ test('after null bytes in the file, as a power cut leaves them, a reader gets a 
   const found: LogItem[] = [];
   const following = collect('cut-0', { follow: true, tail: 0 }, found);
   await waitFor('the end of the old output', () => found.some((item) => 'live' in item));
-  await one.start();
+  await id.start();
   await waitFor('the new line', () => textOf(found).includes('6'));
-  await one.remove({ force: true });
+  await id.remove({ force: true });
   assert.equal(shown(await following), 'live 6');
 });

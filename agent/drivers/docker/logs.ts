@@ -115,7 +115,7 @@ export class DockerLogs {
       await this.#lastPosition(container, since, 1, signal),
     ];
     return ends
-      .filter((one) => one !== undefined)
+      .filter((end) => end !== undefined)
       .sort()
       .at(-1);
   }

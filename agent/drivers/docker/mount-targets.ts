@@ -122,7 +122,7 @@ export class MountTargets {
       ...mounts.map(({ Destination: target, Name: name, Source: source }) => {
         const volume = name || volumeOfPin(source);
         const isOfApp =
-          [`${this.#options.filesDirectory}/`, ...memoryPrefixes].some((one) => source.startsWith(one)) ||
+          [`${this.#options.filesDirectory}/`, ...memoryPrefixes].some((prefix) => source.startsWith(prefix)) ||
           isFileOfVolume(source);
         return {
           target,

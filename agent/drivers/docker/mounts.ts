@@ -171,7 +171,7 @@ export class ContainerMounts {
 
   /** Warns of file systems below a read-only path, for an engine that leaves them out. Never rejects. */
   async warnOfHidden({ labels: { instance }, volumes }: UnitSpec): Promise<void> {
-    for (const { source } of volumes.filter((one) => one.readOnly && one.source.startsWith('/'))) {
+    for (const { source } of volumes.filter((volume) => volume.readOnly && volume.source.startsWith('/'))) {
       const hidden = await mountsBelow(source).catch(() => []);
       if (hidden.length === 0) continue;
       this.#options.log.warn(
@@ -209,7 +209,7 @@ export class ContainerMounts {
       creates: source.kind !== 'volume' && deleted.includes(source.path),
     }));
     return this.#hold(instance, existing, (given) => {
-      if (given.every((one, at) => one === before[at])) return start();
+      if (given.every((source, at) => source === before[at])) return start();
       throw new PhotonError(
         'unit_broken',
         `could not start ${instance}: a path that it mounts has moved since its creation`,

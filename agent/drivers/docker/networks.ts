@@ -190,7 +190,7 @@ export class DockerNetworks implements NetworkStore {
   async #create(network: UnitNetwork): Promise<UnitNetwork | undefined> {
     const { clusterId, nodeId } = this.#options;
     const { ipv6, name, service } = network;
-    const subnets = [network, ipv6].filter((one) => one !== undefined);
+    const subnets = [network, ipv6].filter((family) => family !== undefined);
     try {
       const { id } = await this.#docker.createNetwork({
         Name: name,

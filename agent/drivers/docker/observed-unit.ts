@@ -47,7 +47,7 @@ const nanosPerMs = 1_000_000;
 /** Returns the health of a running container; undefined if it has no health check. */
 function healthOf({ State, Config }: Docker.ContainerInspectInfo): UnitHealth | undefined {
   const { Health: health, StartedAt } = State;
-  const state = healthStates.find((one) => one === health?.Status);
+  const state = healthStates.find((state) => state === health?.Status);
   if (!health || !state) return undefined;
   const last = health.Log?.at(-1);
   // The engine keeps the results of previous starts.

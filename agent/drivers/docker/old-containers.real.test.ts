@@ -75,7 +75,7 @@ test('containers stop against the order of their stages, and return as they were
   await old.stop(containers, signal);
   assert.deepEqual(
     await list('shop'),
-    containers.map((one) => ({ ...one, name: `${one.name}.taken-over`, is_running: false, restart: 'no' })),
+    containers.map((container) => ({ ...container, name: `${container.name}.taken-over`, is_running: false, restart: 'no' })),
   );
   const endOf = async (id: string): Promise<number> =>
     Date.parse((await docker.getContainer(id).inspect()).State.FinishedAt);
@@ -86,7 +86,7 @@ test('containers stop against the order of their stages, and return as they were
   const started = old.start(containers, signal);
   await waitFor('some checks', () => sleeps > 2);
   assert.deepEqual(
-    (await list('shop')).map((one) => one.is_running),
+    (await list('shop')).map((container) => container.is_running),
     [false, false, false],
   );
   await docker.getContainer(successor).remove({ force: true });

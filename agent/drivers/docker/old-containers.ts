@@ -35,21 +35,21 @@ export class DockerOldContainers implements OldContainers {
 
   async stop(containers: readonly OldContainer[], signal: AbortSignal): Promise<void> {
     const listed = await this.#list();
-    const replaced = containers.flatMap((one) => {
-      const { project, service } = requireOfCompose(one, listed);
-      return one.service === undefined ? [] : { project, service, successor: one.service };
+    const replaced = containers.flatMap((container) => {
+      const { project, service } = requireOfCompose(container, listed);
+      return container.service === undefined ? [] : { project, service, successor: container.service };
     });
     await this.#options.secondWriters?.noteTakeover(containers, replaced);
-    for (const one of containers) await this.#change(one, 'no', one.name + takenOverSuffix);
+    for (const container of containers) await this.#change(container, 'no', container.name + takenOverSuffix);
     for (const stage of stagesOf(containers).reverse())
       await Promise.all(
-        stage.map(async (one) => {
-          if (!(await this.#inspect(one)).State.Running) return;
-          const stopped = this.#patient.getContainer(one.id).stop({ abortSignal: signal });
+        stage.map(async (container) => {
+          if (!(await this.#inspect(container)).State.Running) return;
+          const stopped = this.#patient.getContainer(container.id).stop({ abortSignal: signal });
           // It may have exited meanwhile.
           await stopped.catch(
             async (error: unknown) =>
-              (await this.#inspect(one)).State.Running && failedTo(`stop container ${one.name}`)(error),
+              (await this.#inspect(container)).State.Running && failedTo(`stop container ${container.name}`)(error),
           );
         }),
       );
@@ -59,55 +59,55 @@ export class DockerOldContainers implements OldContainers {
     const { clock, clusterId, nodeId } = this.#options;
     const isSuccessor = ({ Labels }: Docker.ContainerInfo): boolean => {
       const { cluster, node, service } = labelsOf(Labels);
-      return cluster === clusterId && node === nodeId && containers.some((one) => one.service === service);
+      return cluster === clusterId && node === nodeId && containers.some((container) => container.service === service);
     };
     // The controller deletes the records of instances on a lost node, which still runs them when it returns.
     while ((await this.#list()).some(isSuccessor)) await clock.sleep(againMs, signal);
     await this.#options.secondWriters?.noteTakeover(containers, []);
     const problems = new Map<OldContainer, string>();
-    const attempt = (one: OldContainer, step: () => Promise<void>): Promise<unknown> =>
+    const attempt = (container: OldContainer, step: () => Promise<void>): Promise<unknown> =>
       step().catch((thrown: unknown) => {
         const { code, message } = asPhotonError(thrown);
         if (signal.aborted || code === 'engine_unreachable') throw thrown;
-        problems.set(one, message);
+        problems.set(container, message);
       });
     for (const stage of stagesOf(containers)) {
-      const isNeeded = containers.some((other) => other.is_running && stage.every((one) => one.stage < other.stage));
-      await Promise.all(stage.map((one) => attempt(one, () => this.#restore(one, isNeeded, signal))));
+      const isNeeded = containers.some((other) => other.is_running && stage.every((container) => container.stage < other.stage));
+      await Promise.all(stage.map((container) => attempt(container, () => this.#restore(container, isNeeded, signal))));
     }
     await clock.sleep(settleMs, signal);
-    for (const one of containers.filter((other) => other.is_running && !problems.has(other))) {
-      const { ExitCode: code, Restarting: isRestarting, Running: isRunning } = (await this.#inspect(one)).State;
-      if (!isRunning || isRestarting) problems.set(one, `container ${one.name} has exited with ${code}`);
+    for (const container of containers.filter((other) => other.is_running && !problems.has(other))) {
+      const { ExitCode: code, Restarting: isRestarting, Running: isRunning } = (await this.#inspect(container)).State;
+      if (!isRunning || isRestarting) problems.set(container, `container ${container.name} has exited with ${code}`);
     }
     if (problems.size > 0) throw new PhotonError('process_failed', [...problems.values()].join('; '));
   }
 
-  async #restore(one: OldContainer, isNeeded: boolean, signal: AbortSignal): Promise<void> {
+  async #restore(container: OldContainer, isNeeded: boolean, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
     const listed = await this.#list();
     // A stopped container may have been pruned, and is not missed.
-    if (!one.is_running && !listed.some(({ Id }) => Id === one.id)) return;
-    requireOfCompose(one, listed);
-    await this.#change(one, one.restart, one.name);
-    if (!one.is_running) return;
-    if (!(await this.#inspect(one)).State.Running)
+    if (!container.is_running && !listed.some(({ Id }) => Id === container.id)) return;
+    requireOfCompose(container, listed);
+    await this.#change(container, container.restart, container.name);
+    if (!container.is_running) return;
+    if (!(await this.#inspect(container)).State.Running)
       await this.#docker
-        .getContainer(one.id)
+        .getContainer(container.id)
         .start()
-        .catch(failedTo(`start container ${one.name}`));
+        .catch(failedTo(`start container ${container.name}`));
     const untilMs = clock.monotonic() + (isNeeded ? healthMs : 0);
-    while (clock.monotonic() < untilMs && (await this.#inspect(one)).State.Health?.Status === 'starting')
+    while (clock.monotonic() < untilMs && (await this.#inspect(container)).State.Health?.Status === 'starting')
       await clock.sleep(againMs, signal);
   }
 
-  async #change(one: OldContainer, restart: string, name: string): Promise<void> {
-    const [found, container] = [await this.#inspect(one), this.#docker.getContainer(one.id)];
+  async #change(old: OldContainer, restart: string, name: string): Promise<void> {
+    const [found, container] = [await this.#inspect(old), this.#docker.getContainer(old.id)];
     const [policy, retries = 0] = restart.split(':');
     if (restartOf(found.HostConfig) !== restart)
       await container
         .update({ RestartPolicy: { Name: policy, MaximumRetryCount: Number(retries) } })
-        .catch(failedTo(`change the restart policy of container ${one.name}`));
+        .catch(failedTo(`change the restart policy of container ${old.name}`));
     if (found.Name !== `/${name}`) await container.rename({ name }).catch(failedTo(`rename a container to ${name}`));
   }
 

@@ -37,7 +37,7 @@ async function changedIn(container: Docker.Container): Promise<string[]> {
   const own = [config.WorkingDir || '/', ...networkFiles, ...mounts.map(({ Destination: target }) => target)].map(
     normalizePath,
   );
-  return changes.map(({ Path: path }) => path).filter((path) => !own.some((one) => isWithin(one, path)));
+  return changes.map(({ Path: path }) => path).filter((path) => !own.some((source) => isWithin(source, path)));
 }
 
 export class DockerOneShots implements OneShots {

@@ -26,7 +26,7 @@ function node() {
     refused.has(id) ? Promise.reject(Object.assign(new Error('denied'), { statusCode: refused.get(id) })) : answer();
   const docker = {
     listContainers: async () =>
-      [...running].map(([id, one]) => ({ ...one, Id: id, Names: [`/${id}`], State: 'running' })),
+      [...running].map(([id, container]) => ({ ...container, Id: id, Names: [`/${id}`], State: 'running' })),
     getContainer: (id: string) => ({
       inspect: () => call(id, () => ({ Config: running.get(id), Mounts: running.get(id)?.Mounts })),
       kill: () => call(id, () => running.delete(id)),

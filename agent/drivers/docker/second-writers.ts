@@ -83,13 +83,13 @@ export class SecondWriters {
     await this.#load();
     const failed = this.#writers.filter(({ problem }) => problem !== undefined);
     const running = await docker.listContainers();
-    const results = await Promise.allSettled(running.map((one) => this.#killBeside(one, running)));
+    const results = await Promise.allSettled(running.map((container) => this.#killBeside(container, running)));
     const found = results.flatMap((result) => {
       if (result.status === 'rejected') throw result.reason;
       return result.value;
     });
     // The operator has stopped it, or its successor. A writer that was found again has a new entry.
-    for (const writer of failed.filter((one) => this.#writers.includes(one))) {
+    for (const writer of failed.filter((writer) => this.#writers.includes(writer))) {
       const { problem: _problem, ...ended } = writer;
       this.#note(ended);
     }
@@ -104,10 +104,10 @@ export class SecondWriters {
     const { clusterId, docker, nodeId } = this.#options;
     const { cluster, node, service } = labelsOf(labels);
     if (cluster !== clusterId || node !== nodeId) return [];
-    const revived = running.filter((one) => isRevived(placeInCompose(one), service, this.#takenOver));
+    const revived = running.filter((container) => isRevived(placeInCompose(container), service, this.#takenOver));
     if (revived.length === 0) return [];
     const writers = await writersAmong(revived, writtenBy(await docker.getContainer(id).inspect()));
-    return Promise.all(writers.map((one) => this.#kill(one, service)));
+    return Promise.all(writers.map((writer) => this.#kill(writer, service)));
   }
 
   /** An orderly stop would write more. */
@@ -137,7 +137,7 @@ export class SecondWriters {
 
   #note(writer: SecondWriter): void {
     const { clock, onChange } = this.#options;
-    this.#writers = recentWriters([...this.#writers.filter((one) => !isSame(one, writer)), writer], clock.now());
+    this.#writers = recentWriters([...this.#writers.filter((candidate) => !isSame(candidate, writer)), writer], clock.now());
     void this.#save();
     onChange();
   }

@@ -164,7 +164,7 @@ class NetworkTrial {
           : (this.#config.docker.network_pool ?? defaultNetworkPool),
       app: { byRoot, byUser, byService: bit(0) },
       ...(hasSidecar && { names: { resolves: bit(1), calls: bit(2) } }),
-      outside: { hosts: outside.map((one) => `${one.host}:${one.port}`), isReached: bit(3) },
+      outside: { hosts: outside.map((target) => `${target.host}:${target.port}`), isReached: bit(3) },
     };
   }
 
@@ -281,5 +281,5 @@ async function reachableHosts({ cluster, data_dir: dir }: AgentConfig): Promise<
       ? [target]
       : [];
   });
-  return (await Promise.all(reached.map((one) => one.catch(() => [])))).flat();
+  return (await Promise.all(reached.map((targets) => targets.catch(() => [])))).flat();
 }

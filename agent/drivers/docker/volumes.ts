@@ -143,7 +143,7 @@ export class DockerVolumes implements VolumeStore {
     const names = volumes.map(({ source }) => source).filter((source) => volumePrefixOf(source) !== undefined);
     if (names.length === 0) return create();
     const before = await this.#select(({ name }) => names.includes(name));
-    const added = names.filter((name) => !before.some((one) => one.name === name));
+    const added = names.filter((name) => !before.some((volume) => volume.name === name));
     for (const name of added) this.#unmarked.add(name);
     try {
       return await create();

@@ -159,15 +159,15 @@ test('an app, a task, a check and a shell gain nothing from a setuid program, an
   const spec = { command: '/bin/sh', env: {}, uid: 65_534, gid: 65_534, isApp: true, memoryBytes: 64 * 2 ** 20 };
   const secrets = { COLOUR: 'a secret' };
   for (const name of ['app', 'task']) {
-    const one = { ...spec, name, args: ['-c', `${script}; sleep 600`], keepExit: name === 'task' };
-    await starter.start(one, secrets);
+    const unit = { ...spec, name, args: ['-c', `${script}; sleep 600`], keepExit: name === 'task' };
+    await starter.start(unit, secrets);
     try {
       await waitFor(
         'its output',
         async () => (await starter.output(name)).text.split('\n').length >= expected.split('\n').length,
       );
       assert.equal((await starter.output(name)).text, expected);
-      assert.equal((await starter.check(one, ['/bin/sh', '-c', script], patienceMs, secrets))?.output, expected);
+      assert.equal((await starter.check(unit, ['/bin/sh', '-c', script], patienceMs, secrets))?.output, expected);
     } finally {
       await starter.stop(name, 'SIGKILL', 0);
       await starter.remove(name);

@@ -129,7 +129,7 @@ describe('processes', () => {
     ] as const)
       await first.start({ ...shell(name, line), keepExit: true });
     const ended = async (name: string) =>
-      (await starter().list()).find((one) => one.name === name && one.state === 'exited');
+      (await starter().list()).find((observed) => observed.name === name && observed.state === 'exited');
     await waitFor('the program to have begun', async () => /begun/.test((await starter().output('once-stop')).text));
     // The starter of another agent, which is not the parent of the processes.
     await starter().stop('once-stop', 'SIGTERM', patienceMs / 1000);
@@ -307,26 +307,26 @@ describe('processes', () => {
 
   for (const cause of ['a crash', 'a stop'])
     it(`after ${cause}, ends a child that has replaced its environment, and ignores the stop signal`, async () => {
-      const one = starter();
-      const { pid } = await one.start(
+      const first = starter();
+      const { pid } = await first.start(
         shell('bare', `env -i BARE=${dataDir} /bin/sh -c 'trap "" TERM; /bin/sleep 603; :' & wait`),
       );
       await waitFor('the children', () => processesWith('BARE', dataDir).length === 2);
       if (cause === 'a crash') process.kill(pid, 'SIGKILL');
-      else await one.stop('bare', 'SIGTERM', 60);
+      else await first.stop('bare', 'SIGTERM', 60);
       await waitFor('the children to end', () => processesWith('BARE', dataDir).length === 0);
-      await one.remove('bare');
+      await first.remove('bare');
     });
 
   it('stops all descendants, also those outside the process group', async () => {
-    const one = starter();
-    await one.start(shell('family', 'setsid sleep 601 & sleep 602 & trap "" TERM; while :; do sleep 1; done'));
+    const first = starter();
+    await first.start(shell('family', 'setsid sleep 601 & sleep 602 & trap "" TERM; while :; do sleep 1; done'));
     const token = (JSON.parse(readFileSync(join(dataDir, 'processes', 'family.json'), 'utf8')) as { token: string })
       .token;
     await waitFor('the family', () => processesWith('PHOTONCLOUD_PROCESS', token).length >= 4);
-    await one.stop('family', 'SIGTERM', 1);
+    await first.stop('family', 'SIGTERM', 1);
     assert.deepEqual(processesWith('PHOTONCLOUD_PROCESS', token), []);
-    await one.remove('family');
+    await first.remove('family');
     assert.deepEqual(
       readdirSync(join(dataDir, 'processes')).filter((file) => file.startsWith('family')),
       [],
@@ -334,12 +334,12 @@ describe('processes', () => {
   });
 
   it('keeps the log of a running process small, and its last output readable', async () => {
-    const one = starter();
-    const subscription = one.subscribe(() => undefined);
+    const first = starter();
+    const subscription = first.subscribe(() => undefined);
     try {
       const shortened = join(dataDir, 'shortened');
       const script = `head -c 20000000 /dev/zero; echo; echo one; until [ -e ${shortened} ]; do sleep 0.05; done; echo two; sleep 600`;
-      await one.start(shell('chatty', script));
+      await first.start(shell('chatty', script));
       const size = () => statSync(join(dataDir, 'processes', 'chatty.log')).size;
       await waitFor(
         'the log to be full',
@@ -347,34 +347,34 @@ describe('processes', () => {
       );
       await waitFor('the log to be short', () => size() < 100);
       writeFileSync(shortened, '');
-      await waitFor('its last word', async () => (await one.output('chatty')).text.endsWith('one\ntwo\n'));
+      await waitFor('its last word', async () => (await first.output('chatty')).text.endsWith('one\ntwo\n'));
       assert.ok(size() < 100, 'it writes on at the end');
     } finally {
       subscription.cancel();
-      await one.stop('chatty', 'SIGKILL', 0);
-      await one.remove('chatty');
+      await first.stop('chatty', 'SIGKILL', 0);
+      await first.remove('chatty');
     }
   });
 
   it('keeps the last output of the previous run when a process restarts', async () => {
-    const one = starter();
+    const first = starter();
     const ended = async (): Promise<boolean> =>
-      (await one.list()).some(({ name, state }) => name === 'failing' && state === 'exited');
-    await one.start(shell('failing', 'echo why; exit 1'));
+      (await first.list()).some(({ name, state }) => name === 'failing' && state === 'exited');
+    await first.start(shell('failing', 'echo why; exit 1'));
     await waitFor('it to end', ended);
-    await one.start(shell('failing', 'echo again; sleep 600'));
-    await waitFor('it to speak', async () => (await one.output('failing')).text === 'why\nagain\n');
-    await one.stop('failing', 'SIGKILL', 0);
-    await one.remove('failing');
+    await first.start(shell('failing', 'echo again; sleep 600'));
+    await waitFor('it to speak', async () => (await first.output('failing')).text === 'why\nagain\n');
+    await first.stop('failing', 'SIGKILL', 0);
+    await first.remove('failing');
   });
 
   it('writes no secret to disk', async () => {
-    const one = starter();
-    const { pid } = await one.start(shell('secret', 'sleep 600'), { TOKEN: 'hush-hush' });
+    const first = starter();
+    const { pid } = await first.start(shell('secret', 'sleep 600'), { TOKEN: 'hush-hush' });
     assert.match(readFileSync(`/proc/${pid}/environ`, 'latin1'), /TOKEN=hush-hush/);
     assert.doesNotMatch(readFileSync(join(dataDir, 'processes', 'secret.json'), 'utf8'), /hush/);
-    await one.stop('secret', 'SIGKILL', 0);
-    await one.remove('secret');
+    await first.stop('secret', 'SIGKILL', 0);
+    await first.remove('secret');
   });
 
   it('names a program that does not exist', async () => {
@@ -437,12 +437,12 @@ describe('processes', () => {
     const spec = await appSpec('node-1', 'checked-1');
     const envFile = join(dataDir, 'checked.env');
     writeFileSync(envFile, 'TOKEN=hush', { mode: 0o600 });
-    const one = engine('node-1');
-    const id = await one.create({ ...spec, env: { MODE: 'demo' }, envFile });
+    const first = engine('node-1');
+    const id = await first.create({ ...spec, env: { MODE: 'demo' }, envFile });
     const check = (script: string, timeoutMs = patienceMs) =>
-      one.check?.('checked-1', ['/bin/sh', '-c', script], timeoutMs);
+      first.check?.('checked-1', ['/bin/sh', '-c', script], timeoutMs);
     assert.deepEqual(await check('exit 0'), { output: 'the app does not run' });
-    await one.start(id);
+    await first.start(id);
     try {
       assert.equal(await check(`test "$MODE $TOKEN $PORT" = "demo hush ${spec.publish?.port}"`), undefined);
       assert.deepEqual(await check('echo no; echo answer >&2; exit 3'), { exitCode: 3, output: 'no\nanswer\n' });
@@ -457,11 +457,11 @@ describe('processes', () => {
       assert.deepEqual(slow, { output: 'no result within 500 ms\nwait\n', timeoutMs: 500 });
       await waitFor('its processes to end', () => processesNaming('PHOTONCLOUD_CHECK').length === 0);
       await assert.rejects(
-        one.check?.('checked-1', ['no-such-program'], patienceMs) ?? Promise.resolve(),
+        first.check?.('checked-1', ['no-such-program'], patienceMs) ?? Promise.resolve(),
         /no-such-program/,
       );
     } finally {
-      await one.remove(id);
+      await first.remove(id);
     }
   });
 

@@ -88,7 +88,7 @@ export class ExistingUnits {
       },
       subscribe: (onChange) => {
         const subscriptions = [processes.subscribe(onChange), this.#watch(onChange)];
-        return { cancel: () => subscriptions.forEach((one) => one.cancel()) };
+        return { cancel: () => subscriptions.forEach((subscription) => subscription.cancel()) };
       },
       ...(processes.check && { check: processes.check.bind(processes) }),
     };
@@ -115,7 +115,7 @@ export class ExistingUnits {
     const { clusterId, files, nodeId } = this.#options;
     const names = (await files.list(this.#file())).filter((name) => name.endsWith('.json')).sort();
     const claims = await Promise.all(names.map((name) => files.readAs(join(this.#file(), name), parseClaim)));
-    return claims.flatMap((one) => (one?.labels.cluster === clusterId && one.labels.node === nodeId ? [one] : []));
+    return claims.flatMap((claim) => (claim?.labels.cluster === clusterId && claim.labels.node === nodeId ? [claim] : []));
   }
 
   async #claim(instance: string): Promise<Claim | undefined> {
@@ -160,7 +160,7 @@ export class ExistingUnits {
       new PhotonError('process_failed', `could not start ${unit}: ${why}`, { next });
     await this.#turns.take(unit, async () => {
       const other = (await this.#claims()).find(
-        (one) => one.unit === unit && one.started && one.labels.instance !== instance,
+        (claim) => claim.unit === unit && claim.started && claim.labels.instance !== instance,
       );
       if (other)
         throw refuse(

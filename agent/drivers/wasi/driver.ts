@@ -131,7 +131,7 @@ function withWasmer(starter: LocalStarter): ProcessStarter {
     stop: (name, signal, timeoutS) => starter.stop(name, signal, timeoutS),
     output: (name) => starter.output(name),
     remove: async (name) => {
-      const copies = (await starter.list()).find((one) => one.name === name)?.spec.env['COPIES'];
+      const copies = (await starter.list()).find((observed) => observed.name === name)?.spec.env['COPIES'];
       // Unlike Node.js, rm follows no link that the user of the module swaps in. Without root, it needs the permission
       // to write.
       if (copies !== undefined)

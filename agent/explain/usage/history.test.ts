@@ -218,7 +218,7 @@ test('a file that cannot be written causes one warning and a gap, and is used ag
   let open = Promise.resolve();
   const { clock, follow, recorder } = recorderOf((...given) => (open = file.add(...given)), {
     ...silentLog,
-    warn: (one) => void warnings.push(one),
+    warn: (fields) => void warnings.push(fields),
   });
   await mkdir(path);
   follow(instance(1));

@@ -29,12 +29,12 @@ export function createMeasure(dataDir: string, drivers: readonly Driver[]): Meas
   return {
     units: async (units) => {
       const measured = drivers.map(async (driver) => {
-        const own = units.filter((one) => one.driver === driver.engine?.driver);
+        const own = units.filter((unit) => unit.driver === driver.engine?.driver);
         const usages = await driver.measure(own.map(({ unit }) => unit));
-        return own.map((one, at) => [one, usages[at]] as const);
+        return own.map((unit, at) => [unit, usages[at]] as const);
       });
       const usages = new Map((await Promise.all(measured)).flat());
-      return units.map((one) => usages.get(one) ?? {});
+      return units.map((unit) => usages.get(unit) ?? {});
     },
     machine: async () => {
       const [usage, disks] = await Promise.all([ofMachine(), spaceOf([dataDir, ...storageOf(drivers)])]);

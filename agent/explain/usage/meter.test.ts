@@ -85,9 +85,9 @@ test('series of an instance disappear with it, but not while its engine does not
     assert.ok(both.includes(line), `${line} is not in\n${both.join('\n')}`);
   assert.ok(!both.some((line) => line.includes('network')), 'unknown values have no series');
   meter.follow({ work: [instance('web-0', { unit: { known: false, reason: 'the engine does not respond' } })] });
-  const one = await scrape();
-  assert.ok(one.some((line) => line.includes('web-0')));
-  assert.ok(!one.some((line) => line.includes('web-1')));
+  const lines = await scrape();
+  assert.ok(lines.some((line) => line.includes('web-0')));
+  assert.ok(!lines.some((line) => line.includes('web-1')));
   meter.follow({ work: [] });
   assert.deepEqual(
     (await scrape()).filter((line) => line.includes('instance')),

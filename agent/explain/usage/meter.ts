@@ -43,8 +43,8 @@ export class UsageMeter implements Part {
   follow({ work }: Pick<PassResult, 'work'>): void {
     const known = this.#running;
     // If the engine does not respond, its containers still run.
-    const running = work.flatMap((one) => (one.unit.known ? (runningOf(one) ?? []) : (known.get(one.name) ?? [])));
-    this.#running = new Map(running.slice(0, mostInstances).map((one) => [`${one.service}/${one.instanceId}`, one]));
+    const running = work.flatMap((instance) => (instance.unit.known ? (runningOf(instance) ?? []) : (known.get(instance.name) ?? [])));
+    this.#running = new Map(running.slice(0, mostInstances).map((instance) => [`${instance.service}/${instance.instanceId}`, instance]));
   }
 
   async sample(): Promise<Sample> {
@@ -68,7 +68,7 @@ export class UsageMeter implements Part {
     const { clock, measure } = this.#options;
     const running = [...this.#running];
     const [atMs, nowMs] = [clock.monotonic(), clock.now()];
-    const [usages, machine] = await Promise.all([measure.units(running.map(([, one]) => one)), measure.machine()]);
+    const [usages, machine] = await Promise.all([measure.units(running.map(([, instance]) => instance)), measure.machine()]);
     const last = this.#last;
     const instances = running.map(([name, { instanceId, resources, service, unit }], at) => {
       const reading = continueReading(last?.instances.get(name), `${unit.id} ${unit.startedAt}`, usages[at] ?? {});

@@ -34,13 +34,13 @@ function metric(
 
 export function createUsageMetrics(registry: Registry, sample: () => Promise<Sample>): void {
   // Not `instance`: Prometheus sets this label to the address of the agent.
-  const ofInstances = (name: string, help: string, valueOf: (one: InstanceReading) => number | undefined) =>
+  const ofInstances = (name: string, help: string, valueOf: (instance: InstanceReading) => number | undefined) =>
     metric(sample, [`photoncloud_instance_${name}`, help], ['service', 'instance_id'], ({ instances }) =>
-      [...instances.values()].map((one) => [{ service: one.service, instance_id: one.instanceId }, valueOf(one)]),
+      [...instances.values()].map((instance) => [{ service: instance.service, instance_id: instance.instanceId }, valueOf(instance)]),
     );
-  const ofDisks = (name: string, help: string, valueOf: (one: DiskSpace) => number) =>
+  const ofDisks = (name: string, help: string, valueOf: (disk: DiskSpace) => number) =>
     metric(sample, [`photoncloud_node_disk_${name}`, help], ['path'], ({ disks }) =>
-      disks.map((one) => [{ path: one.path }, valueOf(one)]),
+      disks.map((disk) => [{ path: disk.path }, valueOf(disk)]),
     );
   const counters = [
     ofInstances('cpu_seconds_total', 'Seconds of processor time that an instance has used.', ({ usage }) => usage.cpuS),
@@ -79,9 +79,9 @@ export function createUsageMetrics(registry: Registry, sample: () => Promise<Sam
       'Memory that an instance may use, in bytes.',
       ({ resources }) => resources.memory_bytes,
     ),
-    ofDisks('used_bytes', 'Space in use, in bytes, where the agent or Docker keeps data.', (one) => one.used_bytes),
-    ofDisks('free_bytes', 'Free space, in bytes, where the agent or Docker keeps data.', (one) => one.free_bytes),
+    ofDisks('used_bytes', 'Space in use, in bytes, where the agent or Docker keeps data.', (disk) => disk.used_bytes),
+    ofDisks('free_bytes', 'Free space, in bytes, where the agent or Docker keeps data.', (disk) => disk.free_bytes),
   ];
-  for (const one of counters) registry.registerMetric(new Counter(one));
-  for (const one of gauges) registry.registerMetric(new Gauge(one));
+  for (const counter of counters) registry.registerMetric(new Counter(counter));
+  for (const gauge of gauges) registry.registerMetric(new Gauge(gauge));
 }

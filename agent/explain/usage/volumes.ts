@@ -70,7 +70,7 @@ export class NodeVolumes implements Part {
     const present: EngineVolume[] = [...((await named?.list(sources)) ?? []), ...directories];
     // The mark of a missing copy holds too, until a person deletes it.
     const missing = marked
-      .filter((name) => !present.some((one) => one.name === name))
+      .filter((name) => !present.some((volume) => volume.name === name))
       .map((name) => ({ name, isOwn: true }));
     // A scratch volume is listed only if its order has left it behind.
     const isTemporary = (name: string): boolean =>

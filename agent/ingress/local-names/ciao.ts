@@ -25,7 +25,7 @@ export function openCiao({ address, name, subnet }: Lan): Responder {
   server.handleMessage = (at, packet, sender, family) =>
     guard(packet, sender, () => handle(at, packet, sender, family));
   // Its second socket, for loopback, would receive and drop the queries to the node's address.
-  server.bindInterface = (one, family) => (one === name ? bind(one, family) : Promise.resolve());
+  server.bindInterface = (device, family) => (device === name ? bind(device, family) : Promise.resolve());
   const answer = responder.handleQuery.bind(responder);
   responder.handleQuery = (query, sender) => {
     try {

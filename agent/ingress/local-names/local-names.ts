@@ -145,9 +145,9 @@ export class LocalNames implements Part {
     for (const host of hosts) {
       const hadConflict = this.#report?.hosts?.[host] === 'conflict';
       const retryAtMs = nowMs + (hadConflict ? retryMs : firstRetryMs);
-      const one = names.get(host) ?? { announcement: await responder.announce(host), retryAtMs };
-      names.set(host, one);
-      const state = await one.announcement.state();
+      const entry = names.get(host) ?? { announcement: await responder.announce(host), retryAtMs };
+      names.set(host, entry);
+      const state = await entry.announcement.state();
       // A conflict stays a problem during the next attempt.
       if (state !== 'pending') states[host] = state;
       else if (hadConflict) states[host] = 'conflict';

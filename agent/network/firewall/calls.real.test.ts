@@ -38,7 +38,7 @@ const routeTo = (address: string, containers: string[]) => ({
   address,
   callers: [web.bridge],
   ports: [],
-  others: containers.map((one) => ({ address: one })),
+  others: containers.map((container) => ({ address: container })),
   isEveryPort: true,
 });
 
@@ -53,7 +53,7 @@ function write(root: Peer, bridges: FirewallRules['bridges'], some: Partial<Loca
     extraPorts: [],
     localCalls,
   };
-  return root.ask({ do: 'write', rules: { ...rules, bridges: bridges.map((one) => ({ ...one, namesPort })) }, range });
+  return root.ask({ do: 'write', rules: { ...rules, bridges: bridges.map((bridge) => ({ ...bridge, namesPort })) }, range });
 }
 
 /** `web` may call `db` and `far`, which has HTTP at 8080 like `db`. */

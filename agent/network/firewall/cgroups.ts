@@ -17,7 +17,7 @@ const unsupported = (why: string): PhotonError =>
   new PhotonError('filter_failed', `could not tell apps on the host network from its own programs: ${why}`);
 
 const findHierarchy = (): string | undefined =>
-  ['', 'unified'].find((one) => existsSync(join(mounts, one, 'cgroup.controllers')));
+  ['', 'unified'].find((directory) => existsSync(join(mounts, directory, 'cgroup.controllers')));
 
 /**
  * Returns the path of a cgroup as rules name it; undefined if it does not exist. `name`: below the root of the
@@ -51,7 +51,7 @@ export class FilterCgroups {
     }
     for (const name of names) await mkdir(join(mounts, hierarchy, name), { recursive: true });
     const found = new Map<string, Cgroup>();
-    for (const name of (await readdir(join(mounts, hierarchy))).filter((one) => one.startsWith(this.#prefix))) {
+    for (const name of (await readdir(join(mounts, hierarchy))).filter((entry) => entry.startsWith(this.#prefix))) {
       const path = join(hierarchy, name);
       await this.#checkSupport(path);
       found.set(name, await cgroupAt(path));

@@ -13,7 +13,7 @@ import { hostSubnets } from '#platform/net/host-subnets.ts';
 export async function conflictWith(text: string): Promise<string | undefined> {
   const range = parseServiceRange(text);
   if (!range) return undefined;
-  const network = (await hostSubnets()).find((one) => isWithin(range, one));
+  const network = (await hostSubnets()).find((subnet) => isWithin(range, subnet));
   return network ? `${addressOfNumber(network.base)}/${network.prefix}` : peerIn(range);
 }
 

@@ -398,7 +398,7 @@ test('with IPv6, a container calls hosts outside, and is isolated as with IPv4',
 
 test('containers on the second bridge of a service reach the sidecar on the first', async () => {
   assert.equal(await peers.db.knock(web.gateway, ports.control), 'silent');
-  const bridges = facts.bridges.map((one) => (one.bridge === db.bridge ? { ...one, sidecar: web.gateway } : one));
+  const bridges = facts.bridges.map((bridge) => (bridge.bridge === db.bridge ? { ...bridge, sidecar: web.gateway } : bridge));
   await peers.root.ask({ do: 'write', rules: { ...facts, bridges }, range });
   assert.equal(await peers.db.dial(web.gateway, ports.control), `${web.gateway} < ${db.container}`);
   assert.equal(await peers.db.knock(web.container, 80), 'silent');

@@ -67,9 +67,9 @@ export class LocalCalls implements Part {
       : undefined;
     this.#remember(noted?.passed ?? []);
     const atMs = clock.monotonic();
-    const all = [...this.#refused, ...(noted?.refused ?? []).map((one) => ({ ...one, atMs }))];
-    const latest = new Map(all.map((one) => [`${one.caller} ${one.target}`, one]));
-    this.#refused = [...latest.values()].filter((one) => atMs - one.atMs < refusedMs).slice(-mostCalls);
+    const all = [...this.#refused, ...(noted?.refused ?? []).map((call) => ({ ...call, atMs }))];
+    const latest = new Map(all.map((call) => [`${call.caller} ${call.target}`, call]));
+    this.#refused = [...latest.values()].filter((call) => atMs - call.atMs < refusedMs).slice(-mostCalls);
   }
 
   /**
@@ -114,18 +114,18 @@ export class LocalCalls implements Part {
   #remember(pairs: readonly AddressPair[]): void {
     const now = this.#options.clock.now();
     const views = [this.#earlier, this.#observed];
-    const networks = views.flatMap((one) => one?.lastNetworks ?? []);
-    const services = views.flatMap((one) => [...(one?.local?.services ?? [])]);
+    const networks = views.flatMap((view) => view?.lastNetworks ?? []);
+    const services = views.flatMap((view) => [...(view?.local?.services ?? [])]);
     const elsewhere = new Map(
       services.flatMap(([service, { instances }]) => instances.map(({ address }) => [address, service])),
     );
     const calls = pairs.flatMap((pair) => {
       // As with sidecars, the node of the target reports a call.
       const [source = elsewhere.get(pair.caller), target] = [pair.caller, pair.target].map(
-        (one) => networkAt(networks, one)?.service,
+        (address) => networkAt(networks, address)?.service,
       );
       return source === undefined || target === undefined ? [] : [{ source, target, last_seen: now }];
     });
-    this.#seen = latestCalls([...this.#seen, ...calls]).filter((one) => now - one.last_seen < dayMs);
+    this.#seen = latestCalls([...this.#seen, ...calls]).filter((call) => now - call.last_seen < dayMs);
   }
 }

@@ -64,7 +64,7 @@ export class LocalTargets implements Part {
       this.#watch(
         ranges?.hasWireguard
           ? [all]
-          : here.filter((service) => this.#callers.get(service)?.some((one) => one !== service)),
+          : here.filter((service) => this.#callers.get(service)?.some((caller) => caller !== service)),
       );
       if (!this.#hasListed) await this.#awaitLists();
       const watches = [...this.#watches.values()];

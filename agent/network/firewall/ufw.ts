@@ -145,7 +145,7 @@ export class Ufw implements Part {
       meta: meta.entry.record,
       // The other fields change with each heartbeat.
       node: range ? { port_range: range } : {},
-      controllers: controllers.flatMap((one) => (one?.ok && one.kind === 'controller' ? [one.entry.record] : [])),
+      controllers: controllers.flatMap((controller) => (controller?.ok && controller.kind === 'controller' ? [controller.entry.record] : [])),
       apiPort,
       hasStore: (['photoncloud-chainfire', 'photoncloud-etcd'] as const).some((program) =>
         existsSync(unitPrograms[program].settings),

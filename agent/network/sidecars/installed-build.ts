@@ -8,7 +8,7 @@ import { findProgram } from '#platform/system/exec.ts';
  * path.
  */
 export async function installedProgram([program = '', ...args]: readonly string[]): Promise<string> {
-  const files = [isAbsolute(program) ? program : await findProgram(program), ...args.filter((one) => isAbsolute(one))];
+  const files = [isAbsolute(program) ? program : await findProgram(program), ...args.filter((arg) => isAbsolute(arg))];
   const stamps = files.map(async (file) => {
     const found = file === undefined ? undefined : await stat(file).catch(() => undefined);
     return found ? `${found.ino}-${found.size}-${Math.round(found.mtimeMs)}` : 'missing';

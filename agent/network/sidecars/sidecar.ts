@@ -375,7 +375,7 @@ export function createSidecarAdmin(socketPath: string): SidecarAdmin {
     services: () => listOf('GET', '/services', servedBy),
     takeRefusals: async () => (await listOf('POST', '/refusals', checkedRefusal)) ?? [],
     takeRequests: async () =>
-      ((await listOf('POST', '/requests', parseRequests)) ?? []).filter((one) => one !== undefined),
+      ((await listOf('POST', '/requests', parseRequests)) ?? []).filter((requests) => requests !== undefined),
     seenCalls: () => listOf('GET', '/calls', checkedCall),
     recordTexts: (keys) =>
       listOf(

@@ -48,8 +48,8 @@ interface Subscriber extends Identity {
 const killedExitCode = 137;
 export const trialPid = 1;
 
-function isSame(one: Identity | undefined, other: Identity): boolean {
-  return one?.clusterId === other.clusterId && one.nodeId === other.nodeId;
+function isSame(identity: Identity | undefined, other: Identity): boolean {
+  return identity?.clusterId === other.clusterId && identity.nodeId === other.nodeId;
 }
 const defaultIntervalMs = 30_000;
 
@@ -174,7 +174,7 @@ export class SimulatedDocker {
       if (unit.state !== 'running') continue;
       const listens = spec.env['PORT'] === String(port) || spec.exposed?.includes(port);
       if (unit.address === addr && listens) return unit.labels.instance;
-      if (publishedBy(spec).some((one) => one.addr === addr && one.port === port)) return unit.labels.instance;
+      if (publishedBy(spec).some((published) => published.addr === addr && published.port === port)) return unit.labels.instance;
     }
     return undefined;
   }
@@ -228,7 +228,7 @@ export class SimulatedDocker {
     }));
     return [...this.images].map((image) => {
       const digest = digestOf(image);
-      const own = users.filter((one) => one.image === image || one.image === digest);
+      const own = users.filter((user) => user.image === image || user.image === digest);
       const usedBy = own.some(({ isOurs }) => !isOurs) ? 'others' : own.length > 0 ? 'cluster' : 'none';
       return { id: idOf(image), names: [...new Set([image, digest])], sizeBytes: 100_000_000, usedBy };
     });
@@ -387,8 +387,8 @@ export class SimulatedDocker {
   /** Gives the container its address on the bridge. */
   #connect({ unit, spec, network }: Container): void {
     if (!network) return;
-    const others = [...this.#containers.values()].filter((one) => one.unit !== unit && one.unit.state === 'running');
-    const taken = new Set([network.gateway, ...this.foreignAddresses, ...others.map((one) => one.unit.address)]);
+    const others = [...this.#containers.values()].filter((container) => container.unit !== unit && container.unit.state === 'running');
+    const taken = new Set([network.gateway, ...this.foreignAddresses, ...others.map((container) => container.unit.address)]);
     if (spec.address !== undefined && taken.has(spec.address)) {
       const facts = { address: spec.address };
       throw new PhotonError(
@@ -399,7 +399,7 @@ export class SimulatedDocker {
     }
     const { base, prefix } = parseSubnet(network.subnet) ?? { base: 0, prefix: 32 };
     const hosts = Array.from({ length: addressCountOf(prefix) - 2 }, (_, at) => addressOfNumber(base + 1 + at));
-    const address = spec.address ?? hosts.find((one) => !taken.has(one));
+    const address = spec.address ?? hosts.find((host) => !taken.has(host));
     if (address === undefined) throw new PhotonError('engine_failed', `no available IPv4 addresses on ${network.name}`);
     if (this.hasBridges) unit.address = address;
   }

@@ -110,10 +110,10 @@ export class Gate {
   }
 
   #faultOf(call: string): Fault | undefined {
-    const planned = this.#planned.find((one) => one.call === call || one.call === '*');
+    const planned = this.#planned.find((planned) => planned.call === call || planned.call === '*');
     if (planned) {
       planned.left--;
-      if (planned.left <= 0) this.#planned = this.#planned.filter((one) => one !== planned);
+      if (planned.left <= 0) this.#planned = this.#planned.filter((other) => other !== planned);
       return planned.fault;
     }
     const { fail, lost } = this.chance;

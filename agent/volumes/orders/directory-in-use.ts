@@ -50,7 +50,7 @@ async function withMount(pids: readonly string[], real: string): Promise<string 
   for (const pid of new Map(spaces).values()) {
     const found = (await mountsOf(pid)).filter(isOfDirectory);
     // Services of systemd have a copy of each mount of the machine, and monitors have them below another root.
-    if (found.some(({ point }) => !ofMachine.some((one) => point.endsWith(one.point)))) return pid;
+    if (found.some(({ point }) => !ofMachine.some((mount) => point.endsWith(mount.point)))) return pid;
   }
   return undefined;
 }

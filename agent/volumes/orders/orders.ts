@@ -163,7 +163,7 @@ export class Orders implements Part {
     const parsed = stored.map(this.#parse);
     return {
       ids: new Set(stored.map(({ key }) => key.slice(prefix.length))),
-      valid: parsed.flatMap((one) => (one?.ok && one.kind === 'volume-order' ? [one.entry] : [])),
+      valid: parsed.flatMap((entry) => (entry?.ok && entry.kind === 'volume-order' ? [entry.entry] : [])),
     };
   }
 

@@ -112,12 +112,12 @@ const isLogLine: Check = (value) =>
   Array.isArray(value) && value.length === 2 && isNanoseconds(value[0]) && typeof value[1] === 'string';
 const streamFields: Record<keyof LogStream, Check> = {
   stream: (value) =>
-    isObject(value) && Object.entries(value).every(([label, one]) => logLabels.has(label) && isLabel(one)),
+    isObject(value) && Object.entries(value).every(([label, value]) => logLabels.has(label) && isLabel(value)),
   values: (value) => Array.isArray(value) && value.every(isLogLine),
 };
 
 export function readLogBatch(body: unknown): LogStream[] {
-  return check<{ streams: unknown[] }>(body, { streams: Array.isArray }).streams.map((one) => check(one, streamFields));
+  return check<{ streams: unknown[] }>(body, { streams: Array.isArray }).streams.map((stream) => check(stream, streamFields));
 }
 
 export function readImageSourcesRequest(body: unknown): ImageSourcesRequest {
@@ -194,9 +194,9 @@ const refusalFields = { service: name, peer: text(300), reason: text(64, /^[A-Za
 
 export function readRefusals(body: unknown): RefusalsReport['refusals'] {
   const { refusals } = check(body, { refusals: (value) => Array.isArray(value) && value.length <= 200 });
-  return (refusals as unknown[]).map((one) => {
-    if (!isObject(one)) throw new PhotonError('invalid_argument', 'every entry of refusals must be an object');
-    return check(one, refusalFields, ['service', 'reason', 'count']);
+  return (refusals as unknown[]).map((refusal) => {
+    if (!isObject(refusal)) throw new PhotonError('invalid_argument', 'every entry of refusals must be an object');
+    return check(refusal, refusalFields, ['service', 'reason', 'count']);
   });
 }
 

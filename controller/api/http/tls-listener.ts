@@ -162,7 +162,7 @@ function issuerOf(authorities: CaDirectory, nowMs: number): Authority {
   } catch (thrown) {
     const all = authorities.generations();
     // If all have expired, issuing fails, and names that cause.
-    const oldest = all.find((one) => isUnexpired(one, nowMs)) ?? all[0];
+    const oldest = all.find((authorities) => isUnexpired(authorities, nowMs)) ?? all[0];
     if (!oldest) throw thrown;
     return oldest.issuing;
   }

@@ -96,7 +96,7 @@ function components(): Record<string, ApiSchema> {
   }
   const byKind = Object.entries(kinds).map(([kind, { schema }]) => [kind, ref(titles[`${schema}.json`] ?? '')]);
   all['RecordByKind'] = { description: 'The record of each kind.', ...objectOf(Object.fromEntries(byKind)) };
-  for (const [name, one] of Object.entries(operations)) Object.assign(all, schemasOf(name, one as Described));
+  for (const [name, header] of Object.entries(operations)) Object.assign(all, schemasOf(name, header as Described));
   return JSON.parse(JSON.stringify(all), (key, value: unknown) => {
     if (key !== '$ref' || typeof value !== 'string') return value;
     const last = value.slice(value.lastIndexOf('/') + 1);

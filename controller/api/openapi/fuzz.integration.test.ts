@@ -37,7 +37,7 @@ const bundleOf = (text: string) => ({
   files: { '/shop/compose.yaml': { kind: 'file', text } },
 });
 const examples = allKinds.flatMap((kind) =>
-  (schemaOf(kind).examples ?? []).map((one) => ({ kind, record: one as Record<string, unknown> })),
+  (schemaOf(kind).examples ?? []).map((example) => ({ kind, record: example as Record<string, unknown> })),
 );
 const hostile = [
   '',
@@ -138,7 +138,7 @@ function shapeOf(schema: ApiSchema, field: string, names: Names): fc.Arbitrary<u
     required = [],
     type,
   } = schema;
-  const inner = (one: ApiSchema, name = field): fc.Arbitrary<unknown> => arbitraryOf(one, name, names);
+  const inner = (schema: ApiSchema, name = field): fc.Arbitrary<unknown> => arbitraryOf(schema, name, names);
   const existing = ['service', 'node', 'instance', 'job-run'].flatMap(
     (kind) => names.byKind.get(kind)?.flatMap((id) => [id, `${kind}/${id}`]) ?? [],
   );
@@ -147,7 +147,7 @@ function shapeOf(schema: ApiSchema, field: string, names: Names): fc.Arbitrary<u
     { weight: 1, arbitrary: fc.constantFrom(...hostile) },
   );
   if ($ref) return shapeOf(document.components.schemas[$ref.split('/').at(-1) ?? ''] ?? {}, field, names);
-  if (anyOf) return fc.oneof(...anyOf.map((one) => inner(one)));
+  if (anyOf) return fc.oneof(...anyOf.map((schema) => inner(schema)));
   if (choices) return fc.constantFrom(...choices);
   if (items) return fc.array(inner(items), { maxLength: 2 });
   if (type === 'boolean') return fc.boolean();
@@ -160,7 +160,7 @@ function shapeOf(schema: ApiSchema, field: string, names: Names): fc.Arbitrary<u
       fc.constantFrom(...examples.map(({ record }) => record)),
       fc.dictionary(name, fc.jsonValue({ maxDepth: 1 })),
     );
-  return fc.record(Object.fromEntries(Object.entries(properties).map(([key, one]) => [key, inner(one, key)])), {
+  return fc.record(Object.fromEntries(Object.entries(properties).map(([key, schema]) => [key, inner(schema, key)])), {
     requiredKeys: required,
   });
 }
@@ -195,7 +195,7 @@ async function fill(api: TestApi): Promise<Pick<Names, 'byKind'> & { restore: ()
       for (const { key, value } of first)
         if (now.get(key) !== value) await api.store.transact([], [{ type: 'put', key, value }]);
       for (const key of now.keys())
-        if (!first.some((one) => one.key === key)) await api.store.transact([], [{ type: 'delete', key }]);
+        if (!first.some((entry) => entry.key === key)) await api.store.transact([], [{ type: 'delete', key }]);
     },
   };
 }
@@ -210,7 +210,7 @@ function send(url: string, method: string, route: Route, { body, parameters }: I
   const encoded = (name: string): string => encodeURIComponent(JSON.stringify(parameters[name]).replaceAll('"', ''));
   const given = (place: string): [string, string][] =>
     (route.parameters ?? [])
-      .filter((one) => one.in === place && one.name in parameters)
+      .filter((parameter) => parameter.in === place && parameter.name in parameters)
       .map(({ name }) => [name, encoded(name)]);
   const search = given('query').map((pair) => pair.join('='));
   const type = body === undefined ? {} : { 'content-type': json };
@@ -219,7 +219,7 @@ function send(url: string, method: string, route: Route, { body, parameters }: I
     ...type,
     ...Object.fromEntries(given('header')),
   };
-  const isStream = Object.keys(route.responses[200]?.content ?? {}).some((one) => /ndjson|event-stream/.test(one));
+  const isStream = Object.keys(route.responses[200]?.content ?? {}).some((key) => /ndjson|event-stream/.test(key));
   return new Promise<{ response: IncomingMessage; text: string } | undefined>((resolve, reject) => {
     const asked = request(`${url.replaceAll(/\{(\w+)\}/g, (_, name: string) => encoded(name))}?${search.join('&')}`, {
       agent,
@@ -274,7 +274,7 @@ test('no input makes the controller fail, and each answer fits the document', as
   // undo.
   const isFinal = (path: string): boolean => path === operationPath('rotateKey');
   const paths = Object.entries(document.paths).toSorted(
-    ([one], [other]) => Number(isFinal(one)) - Number(isFinal(other)),
+    ([accepted], [other]) => Number(isFinal(accepted)) - Number(isFinal(other)),
   );
   assert.ok(isFinal(paths.at(-1)?.[0] ?? ''));
 
@@ -284,9 +284,9 @@ test('no input makes the controller fail, and each answer fits the document', as
         const names = { byKind, operation: route.operationId };
         const schema = route.requestBody?.content[json]?.schema;
         const each = (route.parameters ?? []).map(
-          ({ name, schema: one }) => [name, arbitraryOf(one, name, names)] as const,
+          ({ name, schema }) => [name, arbitraryOf(schema, name, names)] as const,
         );
-        const requiredKeys = (route.parameters ?? []).filter((one) => one.required).map(({ name }) => name);
+        const requiredKeys = (route.parameters ?? []).filter((parameter) => parameter.required).map(({ name }) => name);
         const parameters = fc.record(Object.fromEntries(each), { requiredKeys });
         const inputs = fc.record({
           parameters: route['x-role']

@@ -22,12 +22,12 @@ const example = `photoncloud-ctl cert root > ca.pem
 curl --cacert ca.pem https://CONTROLLER:PORT/v1/operations/list-records \\
   --header "Authorization: Bearer $TOKEN" --json '{"kind": "service"}'`;
 
-const escape = (text: string): string => text.replaceAll(/[&<>"]/g, (one) => `&#${one.charCodeAt(0)};`);
+const escape = (text: string): string => text.replaceAll(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`);
 const prose = (text = ''): string => escape(text).replaceAll(/`([^`]+)`/g, '<code>$1</code>');
-const paragraphs = (text = ''): string => each(text.split('\n\n'), (one) => `<p>${prose(one)}</p>`);
-const each = <T>(all: readonly T[], render: (one: T) => string): string => all.map(render).join('');
-const list = <T>(all: readonly T[], render: (one: T) => string): string =>
-  all.length === 0 ? '' : `<ul>${each(all, (one) => `<li>${render(one)}</li>`)}</ul>`;
+const paragraphs = (text = ''): string => each(text.split('\n\n'), (paragraph) => `<p>${prose(paragraph)}</p>`);
+const each = <T>(all: readonly T[], render: (item: T) => string): string => all.map(render).join('');
+const list = <T>(all: readonly T[], render: (item: T) => string): string =>
+  all.length === 0 ? '' : `<ul>${each(all, (item) => `<li>${render(item)}</li>`)}</ul>`;
 const anchorOf = (tag: string): string => `group-${tag.toLowerCase().replaceAll(/\W+/g, '-')}`;
 const nameIn = (reference: string): string => reference.slice(reference.lastIndexOf('/') + 1);
 
@@ -45,14 +45,14 @@ function typeOf(schema: ApiSchema, note = ''): string {
     required = [],
   } = schema;
   if ($ref) return `<a href="#type-${nameIn($ref)}">${nameIn($ref)}</a>${note}`;
-  if (anyOf) return `one of${note}${list(anyOf, (one) => typeOf(one))}`;
+  if (anyOf) return `one of${note}${list(anyOf, (schema) => typeOf(schema))}`;
   if (items) return `list of ${typeOf(items, note)}`;
   if (typeof values === 'object' && !schema.properties) return `map of ${typeOf(values, note)}`;
-  if (choices) return choices.map((one) => `<code>${escape(JSON.stringify(one))}</code>`).join(' | ') + note;
+  if (choices) return choices.map((choice) => `<code>${escape(JSON.stringify(choice))}</code>`).join(' | ') + note;
   const range =
     maximum === undefined || maximum === Number.MAX_SAFE_INTEGER ? '' : ` from ${minimum ?? 0} to ${maximum}`;
-  const fields = list(Object.entries(properties), ([name, one]) =>
-    fieldOf(name, one, required.includes(name), one.description),
+  const fields = list(Object.entries(properties), ([name, schema]) =>
+    fieldOf(name, schema, required.includes(name), schema.description),
   );
   return `${schema.type ?? 'any value'}${range}${note}${fields}`;
 }
@@ -66,13 +66,13 @@ function routeOf(line: string, route: Route, resolve: (schema: ApiSchema) => Api
   const { description, operationId: id, parameters = [], requestBody, responses, security } = route;
   const content = (types: Record<string, { schema: ApiSchema }> = {}): string =>
     list(Object.entries(types), ([type, { schema }]) => `<code>${type}</code>: ${typeOf(resolve(schema))}`);
-  const given = list(parameters, (one) =>
-    fieldOf(one.name, one.schema, one.required === true, `In the ${one.in}. ${one.description}`),
+  const given = list(parameters, (parameter) =>
+    fieldOf(parameter.name, parameter.schema, parameter.required === true, `In the ${parameter.in}. ${parameter.description}`),
   );
   const answers = each(
     Object.entries(responses),
-    ([status, one]) =>
-      `<h4>${status === 'default' ? 'Other statuses' : `Status ${status}`}</h4>${prose(one.description)}${content(one.content)}`,
+    ([status, response]) =>
+      `<h4>${status === 'default' ? 'Other statuses' : `Status ${status}`}</h4>${prose(response.description)}${content(response.content)}`,
   );
   return `<section id="${id}"><h3><a href="#${id}">${id}</a></h3><code>${line}</code>
 ${paragraphs(security ? `${description}\n\nNeeds no login.` : description)}<details><summary>Request and response</summary>
@@ -102,13 +102,13 @@ export function renderPage({ components: { schemas, securitySchemes }, info, pat
     Object.entries(schemas)
       .filter(([name]) => !inlined.has(name))
       .sort(([a], [b]) => (a < b ? -1 : 1)),
-    ([name, one]) =>
-      `<section id="type-${name}"><h3>${name}</h3>${one.description ? paragraphs(one.description) : ''}${typeOf(one)}</section>\n`,
+    ([name, schema]) =>
+      `<section id="type-${name}"><h3>${name}</h3>${schema.description ? paragraphs(schema.description) : ''}${typeOf(schema)}</section>\n`,
   );
   return `<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <title>${info.title}</title><style>${style}</style><main><h1>${info.title} ${info.version}</h1><pre>${escape(example)}</pre>
 ${paragraphs(info.description)}<p>To generate a client, use <a href="openapi.json">openapi.json</a>. A request needs one of these:</p>
-${list(Object.values(securitySchemes), (one) => prose(one.description))}
+${list(Object.values(securitySchemes), (scheme) => prose(scheme.description))}
 <nav>${each([...tags, { name: 'Types' }], ({ name }) => `<a href="#${anchorOf(name)}">${escape(name)}</a>`)}</nav>
 ${groups}<h2 id="${anchorOf('Types')}">Types</h2>${types}</main></html>\n`;
 }

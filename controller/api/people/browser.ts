@@ -58,7 +58,7 @@ export class SessionHalves {
 
   /** Returns the secret of the session; undefined unless the request has both halves. */
   read({ cookies, headers }: FastifyRequest): string | undefined {
-    const offered = headers['sec-websocket-protocol']?.split(/, */).find((one) => one.startsWith(sessionKeyProtocol));
+    const offered = headers['sec-websocket-protocol']?.split(/, */).find((protocol) => protocol.startsWith(sessionKeyProtocol));
     const [cookie, key] = [
       cookies[this.#name],
       headers[sessionKeyHeader]?.toString() ?? offered?.slice(sessionKeyProtocol.length),

@@ -79,7 +79,7 @@ function readQuery({ headers, query }: FastifyRequest): { kinds: Set<string> | u
       where: 'Last-Event-ID',
       expected: 'the id of an event',
     });
-  const names = [kinds].flat().flatMap((one) => (typeof one === 'string' ? one.split(',') : []));
+  const names = [kinds].flat().flatMap((kind) => (typeof kind === 'string' ? kind.split(',') : []));
   return {
     kinds: kinds === undefined ? undefined : new Set(names.map((name) => kindOf(name, 'kinds'))),
     seen: seen === undefined ? undefined : Number(seen),

@@ -8,7 +8,7 @@ import { startTestApi } from './testing/api.ts';
 
 const documentsOf = (...records: object[]) => ({
   sources: [
-    { file: 'a.json', text: records.map((one) => JSON.stringify({ kind: 'Service', ...one })).join('\n---\n') },
+    { file: 'a.json', text: records.map((record) => JSON.stringify({ kind: 'Service', ...record })).join('\n---\n') },
   ],
 });
 
@@ -108,8 +108,8 @@ test('a deployer who does not see the server purges no variables while the datab
 test("a document that poses as the server does not get the administrator's password", async (t) => {
   const { app, jobOf, pipeline } = await start(t);
   const forged = { name: 'main', metadata: { 'photoncloud.database': 'server' }, run: { image: 'evil/postgres:17' } };
-  for (const one of [forged, { ...forged, stack: 'shop' }])
-    await pipeline('applyDocuments', documentsOf(one, app('web')));
+  for (const record of [forged, { ...forged, stack: 'shop' }])
+    await pipeline('applyDocuments', documentsOf(record, app('web')));
   assert.equal(await jobOf('web'), undefined);
 });
 

@@ -85,7 +85,7 @@ async function claim(
     [{ type: 'put', key, value: encodeRecord(record), lease }],
   );
   const oldest = kvs.sort((a, b) => b.createRevision - a.createRevision).slice(mostPerPerson - 1);
-  await Promise.allSettled((succeeded ? oldest.map((kv) => kv.lease) : [lease]).map((one) => store.leaseRevoke(one)));
+  await Promise.allSettled((succeeded ? oldest.map((kv) => kv.lease) : [lease]).map((leaseId) => store.leaseRevoke(leaseId)));
   return succeeded ? { lease, revision } : { earlier: current.get(key) };
 }
 

@@ -14,7 +14,7 @@ function isDeeperThan(levels: number, value: unknown): boolean {
   return (
     typeof value === 'object' &&
     value !== null &&
-    (levels === 0 || Object.values(value).some((one) => isDeeperThan(levels - 1, one)))
+    (levels === 0 || Object.values(value).some((value) => isDeeperThan(levels - 1, value)))
   );
 }
 

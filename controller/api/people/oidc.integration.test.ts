@@ -156,7 +156,7 @@ describe('logins at an OIDC provider', () => {
     assert.equal(await ended, 0, printed.err);
     const listed = runHere(['session', 'list', '-o', 'json'], { env });
     assert.equal(await listed.ended, 0, listed.printed.err);
-    const own = (JSON.parse(listed.printed.out) as CredentialSummary[]).find((one) => one.is_current);
+    const own = (JSON.parse(listed.printed.out) as CredentialSummary[]).find((credential) => credential.is_current);
     assert.equal(own?.user, 'oidc/anna@example.com');
     assert.equal(await runHere(['logout'], { env }).ended, 0);
     assert.equal((await api.store.get(keyOf('demo', 'credential', 'session', own.id))).kv, undefined);

@@ -211,7 +211,7 @@ async function runOperation(
       throw thrown;
     });
     // An operation that writes several records returns the error of each.
-    if (changes && Array.isArray(result) && result.some((one: Partial<Written>) => one.error?.code === 'store_denied'))
+    if (changes && Array.isArray(result) && result.some((written: Partial<Written>) => written.error?.code === 'store_denied'))
       auditRefusal(options, caller.person, name, { code: 'store_denied', input });
     return result;
   };

@@ -156,9 +156,9 @@ export function addRelayRoutes(app: FastifyInstance, access: AgentAccess & { cal
 export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
   const { person } = asker;
   const agents = ClusterAgents.inController(access, (path) => identityFor(access, asker, path, { isFiltered: true }));
-  const shown = <T>(all: readonly T[], about: (one: T) => AgentCall): Promise<T[]> =>
+  const shown = <T>(all: readonly T[], about: (item: T) => AgentCall): Promise<T[]> =>
     access.owners.decide(person, (facts) =>
-      all.filter((one) => whyForbidden(person, { type: 'agent', ...about(one) }, facts) === undefined),
+      all.filter((item) => whyForbidden(person, { type: 'agent', ...about(item) }, facts) === undefined),
     );
   return {
     goneInstances: async (...given) =>

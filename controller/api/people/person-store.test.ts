@@ -114,7 +114,7 @@ async function start(t: TestContext, wrap = (store: Store): Store => store) {
 }
 
 const sourcesOf = (...records: object[]) => ({
-  sources: [{ file: 'a.json', text: records.map((one) => JSON.stringify(one)).join('\n---\n') }],
+  sources: [{ file: 'a.json', text: records.map((record) => JSON.stringify(record)).join('\n---\n') }],
 });
 const documentOf = (service: Service): object => ({ kind: 'Service', ...service });
 
@@ -345,7 +345,7 @@ test('a deployer of a stack claims nothing of another, and keeps what an operato
   const reader = [{ role: 'viewer' } as const, { role: 'viewer', stack: 'hidden' } as const, ofShop('deployer')];
   assert.match((await write(reader, key('service', 'hidden-web'))) ?? '', /outside the stacks/);
   for (const service of [
-    ...services.slice(0, 1).map((one) => ({ ...one, restart: 1 })),
+    ...services.slice(0, 1).map((service) => ({ ...service, restart: 1 })),
     shop('a', {
       networks: ['proxy', 'shop_back'],
       routes: [{ host: 'shop.example', path: '/a' }, { host: 'new.example' }],
@@ -359,7 +359,7 @@ test('a deployer of a stack claims nothing of another, and keeps what an operato
 
 test('the stack of the target decides about a policy, even if both are on one network', async (t) => {
   const { root, write } = await start(t);
-  const put = (one: MTLSPolicy) => write([ofShop('deployer')], key('policy', one.policy_id), one);
+  const put = (policy: MTLSPolicy) => write([ofShop('deployer')], key('policy', policy.policy_id), policy);
   const stack = 'shop';
   for (const attack of [
     policy('shop-web', 'hidden-db', { stack }),

@@ -162,7 +162,7 @@ class PersonStore implements StackView {
   async transact(guards: readonly Guard[], operations: readonly Operation[]): Promise<TransactionResult> {
     const { changes, current, revision } = await this.#authorize(guards, operations);
     // An empty value only tests the permission, and was not checked.
-    if (operations.some((one) => one.type === 'put' && one.value === ''))
+    if (operations.some((operation) => operation.type === 'put' && operation.value === ''))
       return { succeeded: false, revision, current: new Map() };
     const guarded = new Set(guards.map(({ key }) => key));
     if (!guards.every((guard) => !current.has(guard.key) || holds(guard, current.get(guard.key))))
@@ -324,7 +324,7 @@ class PersonStore implements StackView {
       for (const { key, ...condition } of guards) {
         if ('value' in condition && redactionOf(who, key, facts))
           return denied('compare', key, 'you see only a part of it');
-        const isWritten = operations.some((one) => one.key === key);
+        const isWritten = operations.some((operation) => operation.key === key);
         const why = isWritten
           ? undefined
           : whyForbidden(who, { type: 'read', key, value: current.get(key)?.value }, facts);
@@ -336,7 +336,7 @@ class PersonStore implements StackView {
     let refusal = firstRefusal(ofCluster, owners.facts);
     // The stored records can allow more: by their stack, or because a restricted field stays as it is.
     if (refusal) {
-      for (const key of new Set([...guards, ...operations].map((one) => one.key))) {
+      for (const key of new Set([...guards, ...operations].map((operation) => operation.key))) {
         const found = await store.get(key);
         current.set(key, found.kv);
         revision = found.revision;

@@ -72,7 +72,7 @@ function errorOf({
   code,
   detail,
 }: Partial<Record<keyof Extract<Answer, { error: unknown }>['error'], unknown>>): PhotonError {
-  const known = errorCodes.find((one) => one === code && one !== 'internal') ?? 'process_failed';
+  const known = errorCodes.find((candidate) => candidate === code && candidate !== 'internal') ?? 'process_failed';
   return new PhotonError(
     known,
     isText(detail) ? detail : 'the client has failed',
@@ -86,11 +86,11 @@ const isNull = (value: unknown): value is null => value === null;
 const isBoolean = (value: unknown): value is boolean => typeof value === 'boolean';
 const isId = (value: unknown): value is string => isText(value) && isImageId(value);
 
-function listOf<T>(isValid: (one: unknown) => one is T) {
+function listOf<T>(isValid: (value: unknown) => value is T) {
   return (value: unknown): value is T[] => Array.isArray(value) && value.every(isValid);
 }
 
-function orNull<T>(isValid: (one: unknown) => one is T) {
+function orNull<T>(isValid: (value: unknown) => value is T) {
   return (value: unknown): value is T | null => isNull(value) || isValid(value);
 }
 

@@ -61,7 +61,7 @@ export class AgentRelay {
       upgradeOf(headers),
     );
     if (socket) return connectBoth(response, answer, socket);
-    const type = [lines, 'application/json'].find((one) => one === answer.headers['content-type']) ?? 'text/plain';
+    const type = [lines, 'application/json'].find((type) => type === answer.headers['content-type']) ?? 'text/plain';
     response.writeHead(answer.statusCode ?? 502, {
       'content-type': type,
       'x-content-type-options': 'nosniff',
@@ -101,7 +101,7 @@ export class AgentRelay {
     const identity = this.#identities.get(name);
     this.#identities.delete(name);
     identity?.idle?.cancel();
-    await identity?.made.then((one) => one.close()).catch(() => undefined);
+    await identity?.made.then((identity) => identity.close()).catch(() => undefined);
   }
 }
 
@@ -113,7 +113,7 @@ function upgradeOf(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
   if (headers.upgrade === undefined) return {};
   const ofWebSocket = Object.entries(headers).filter(([name]) => name.startsWith('sec-websocket-'));
   const { 'sec-websocket-protocol': offered = '', ...others } = Object.fromEntries(ofWebSocket) as IncomingHttpHeaders;
-  const protocols = offered.split(/, */).filter((one) => one !== '' && !one.startsWith(sessionKeyProtocol));
+  const protocols = offered.split(/, */).filter((protocol) => protocol !== '' && !protocol.startsWith(sessionKeyProtocol));
   const protocol = protocols.length > 0 && { 'sec-websocket-protocol': protocols.join(', ') };
   return { connection: 'upgrade', upgrade: headers.upgrade, ...others, ...protocol };
 }

@@ -327,7 +327,7 @@ describe('users', () => {
         api.store,
         'transact',
         async (...[guards, operations]: Parameters<typeof transact>) => {
-          if (operations.some((one) => one.key.startsWith(written))) {
+          if (operations.some((operation) => operation.key.startsWith(written))) {
             racing.mock.restore();
             await api.put(key, { ...record, roles: [{ role: 'viewer' }] });
           }

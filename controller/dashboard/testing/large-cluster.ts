@@ -142,11 +142,11 @@ async function settle(api: TestApi, context: Parameters<typeof readSnapshot>[0])
       })),
     );
     const starting = (await readRecords(context, 'instance')).filter(({ state }) => state === 'starting');
-    for (const one of starting)
-      await api.put(keyOf('demo', 'instance', one.service, one.instance_id), {
-        ...one,
+    for (const instance of starting)
+      await api.put(keyOf('demo', 'instance', instance.service, instance.instance_id), {
+        ...instance,
         last_heartbeat: timestamp(Date.now()),
-        ...observed(one),
+        ...observed(instance),
       });
   }
 }
@@ -197,29 +197,29 @@ async function recordPast(api: TestApi, instances: readonly ServiceInstance[]): 
   const at = timestamp(Date.now() - 600_000);
   await api.eventLog.add(
     numbers(15).flatMap((hours) =>
-      failing.map((one) => {
+      failing.map((instance) => {
         const then = timestamp(Date.parse(at) - hours * 3_600_000);
         const event = {
           kind: 'instance',
-          id: one.instance_id,
-          service: one.service,
+          id: instance.instance_id,
+          service: instance.service,
           mark: 'crash',
-          ...about(one),
+          ...about(instance),
         } as const;
-        return { key: `${one.instance_id} ${hours}`, event: { ...event, count: 3, first_at: then, last_at: then } };
+        return { key: `${instance.instance_id} ${hours}`, event: { ...event, count: 3, first_at: then, last_at: then } };
       }),
     ),
   );
   await api.eventLog.setProblems(
-    failing.map((one) => ({
-      subject: `service/${one.service}`,
+    failing.map((instance) => ({
+      subject: `service/${instance.service}`,
       severity: 'critical',
       since: at,
       advice: '',
-      ...about(one),
+      ...about(instance),
     })),
   );
-  for (const { node_id, service } of [...failing, ...instances.filter((one) => one.service === 'main')]) {
+  for (const { node_id, service } of [...failing, ...instances.filter((instance) => instance.service === 'main')]) {
     const backup = {
       service,
       slot: '0',

@@ -51,7 +51,7 @@ async function fillForms(first: string, issuer: string, account: string): Promis
     if (!url.startsWith(`${issuer}/`)) return url;
     const headers = { cookie: [...cookies.values()].join('; '), connection: 'close' };
     const response: Response = await fetch(url, { method: body ? 'POST' : 'GET', body, headers, redirect: 'manual' });
-    for (const [pair = ''] of response.headers.getSetCookie().map((one) => one.split(';')))
+    for (const [pair = ''] of response.headers.getSetCookie().map((cookie) => cookie.split(';')))
       cookies.set(pair.split('=')[0] ?? '', pair);
     const [page, location] = [await response.text(), response.headers.get('location')];
     if (response.status >= 400) throw new Error(page);

@@ -53,7 +53,7 @@ function startLoad(t: TestContext) {
 }
 
 const instanceIds = async (count: number): Promise<string[]> =>
-  (await readyInstances(cluster, service, count)).map((one) => one.instance_id).sort();
+  (await readyInstances(cluster, service, count)).map((instance) => instance.instance_id).sort();
 
 before(async () => {
   cluster = await installCluster({ name: 'canary', machines: [{ roles: 'ingress' }, {}] });

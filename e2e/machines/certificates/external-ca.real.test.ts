@@ -130,7 +130,7 @@ test('rotations to the next external CA and back to a self-signed one fail no ca
   await servesWith(pki.root.certPem);
   // Otherwise the agents take up to an hour.
   const holders = JSON.parse(await first.must('photoncloud-ctl cert list -o json')) as { holder: string }[];
-  for (const holder of new Set(holders.map((one) => one.holder)))
+  for (const holder of new Set(holders.map((holder) => holder.holder)))
     if (/^(node|service)\//.test(holder)) await first.must(`photoncloud-ctl cert renew ${holder}`);
   await waitFor('the end', async () =>
     /no rotation/.test((await first.run('sleep 5; photoncloud-ctl cert rotate-ca --finish')).stdout),

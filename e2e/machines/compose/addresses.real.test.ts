@@ -195,14 +195,14 @@ async function failOver(runner: Runner, project: string): Promise<void> {
     'OK\n1',
   );
   await onAll(sentinels, async (sentinel) => {
-    const others = sentinels.filter((one) => one !== sentinel).map((one) => isUp(one, 'sentinel'));
+    const others = sentinels.filter((candidate) => candidate !== sentinel).map((sentinel) => isUp(sentinel, 'sentinel'));
     await becomes('a sentinel to reach the replica', ask(sentinel, 'replicas'), new RegExp(isUp(replica, 'slave')));
     await becomes('a sentinel to reach the others', ask(sentinel, 'sentinels'), new RegExp(others.join('')));
   });
   await primary.machine.must(`kill -STOP ${primary.pid}`);
   try {
-    await onAll(sentinels, (one) =>
-      becomes('the failover', ask(one, 'get-master-addr-by-name'), `${replica.address} 6379`),
+    await onAll(sentinels, (container) =>
+      becomes('the failover', ask(container, 'get-master-addr-by-name'), `${replica.address} 6379`),
     );
     assert.equal(await inside(sentinels[0] ?? replica, `redis-cli -h ${replica.address} incr order`), '2');
   } finally {

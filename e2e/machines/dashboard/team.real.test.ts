@@ -156,7 +156,7 @@ async function readsCrash(page: Page): Promise<boolean[]> {
 /** Waits for the response to the page's next call of an operation whose input has this key or value. */
 function responseOf(page: Page, operation: string, word: string): Promise<Response> {
   return page.waitForResponse(
-    (one) => one.url().endsWith(operationPath(operation)) && one.request().postData()?.includes(`"${word}"`) === true,
+    (response) => response.url().endsWith(operationPath(operation)) && response.request().postData()?.includes(`"${word}"`) === true,
   );
 }
 

@@ -59,7 +59,7 @@ test('a module uses its directories, and reaches nothing else', async () => {
     '/etc/passwd',
   ];
   const links = ['/data', '/input'].flatMap((place) =>
-    ['absolute', 'relative', 'directory/file', 'passwd'].map((one) => `${place}/${one}`),
+    ['absolute', 'relative', 'directory/file', 'passwd'].map((name) => `${place}/${name}`),
   );
   const refused = [
     ...[...outside, ...links, '/opt/probe.wat', '/proc/self/environ'].map((path) => `r ${path}`),

@@ -48,7 +48,7 @@ if (hasControllers)
     await waitFor('the event of the kill', async () => (await reasonsOf('greedy')).includes('process_killed'));
     await cluster.first.run(`docker exec ${containerOf('greedy')} touch /tmp/end`);
     const crash = await waitFor('the crash', async () =>
-      (await reasonsOf('greedy')).find((one) => /^(crashed|out_of_memory)$/.test(one)),
+      (await reasonsOf('greedy')).find((reason) => /^(crashed|out_of_memory)$/.test(reason)),
     );
     assert.equal(crash, 'crashed');
   });

@@ -147,7 +147,7 @@ test('an unprivileged container joins over WireGuard, and node reboot restarts o
     responds('the other node', () => inside('pair-near', 'wget -T 5 -qO- far:8080/healthz'));
   await call();
   const bootIds = (): Promise<string[]> =>
-    Promise.all([host, guest].map((one) => one.read('/proc/sys/kernel/random/boot_id')));
+    Promise.all([host, guest].map((system) => system.read('/proc/sys/kernel/random/boot_id')));
   const earlier = await bootIds();
   assert.match(await host.must(`${ctl} node reboot ${guest.name} --yes 2>&1`), /guest +rebooted/);
   const later = await bootIds();

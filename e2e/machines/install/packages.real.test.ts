@@ -30,7 +30,7 @@ for (const system of systemNames) {
     return (await inImage(line))
       .trim()
       .split('\n')
-      .map((one) => one.replaceAll(/\/var\/lib\/dpkg\/info\/|(:\w+)?\.list/g, '').split(' '));
+      .map((line) => line.replaceAll(/\/var\/lib\/dpkg\/info\/|(:\w+)?\.list/g, '').split(' '));
   };
 
   test(`on ${system}, the .deb brings each program that a node runs, and no kernel`, async () => {

@@ -117,7 +117,7 @@ async function type(command: string): Promise<string> {
 function normalize(text: string): string {
   const lines = text
     .split('\n')
-    .map((line) => varying.reduce((rest, one) => rest.replaceAll(new RegExp(one, 'g'), '*'), line));
+    .map((line) => varying.reduce((rest, pattern) => rest.replaceAll(new RegExp(pattern, 'g'), '*'), line));
   return lines.flatMap((line) => (line.trim() === '' ? [] : `${line.trim().replaceAll(/\s+/g, ' ')}\n`)).join('');
 }
 

@@ -105,8 +105,8 @@ async function reach(phase: Move['phase'], service = 'db'): Promise<Move> {
  */
 async function assertWhole(home: Machine, service = 'db'): Promise<void> {
   await waitFor(`${service} to be ready on ${home.name}`, async () => {
-    const [one, other] = await recordsBelow<ServiceInstance>(`instances/${service}/`);
-    return !other && one?.node_id === home.name && one.state === 'ready' && one.desired === 'running';
+    const [first, other] = await recordsBelow<ServiceInstance>(`instances/${service}/`);
+    return !other && first?.node_id === home.name && first.state === 'ready' && first.desired === 'running';
   });
   assert.equal((await sides(service)).source, home);
   const acks = await Promise.all(

@@ -147,7 +147,7 @@ test('a slow and lossy network moves and restarts no app, and a rolling update f
   const [lives, places] = [await livesOn(...cluster.machines), await placed()];
   const { rows } = await underLoad(t, async (load) => {
     const repairs = await Promise.all(
-      cluster.machines.map((one) => one.degradeCable({ delayMs: 60, jitterMs: 60, lossPercent: 1 })),
+      cluster.machines.map((machine) => machine.degradeCable({ delayMs: 60, jitterMs: 60, lossPercent: 1 })),
     );
     try {
       await load.during('slow cables', () => load.more(100));

@@ -86,7 +86,7 @@ test('if the ready instance of a site refuses calls, the other site answers them
   assert.deepEqual(new Set(await answers(cluster.first, 10)), new Set([await ownAnswer(cluster.machine(2))]));
   await inApp(cluster.first, 'httpd -p 8080 -h /tmp/w >/dev/null 2>&1');
   const own = await ownAnswer(cluster.first);
-  await waitFor('only calls at the own site', async () => (await answers(cluster.first)).every((one) => one === own));
+  await waitFor('only calls at the own site', async () => (await answers(cluster.first)).every((answer) => answer === own));
 });
 
 test('a canary gets calls of both sites, and the other calls stay at their site', async () => {
@@ -95,7 +95,7 @@ test('a canary gets calls of both sites, and the other calls stay at their site'
     const own = await ownAnswer(machine);
     await waitFor('a call of the canary', async () => (await answers(machine, 1))[0]?.startsWith('v2'));
     assert.deepEqual(
-      new Set((await answers(machine, 60)).map((one) => (one.startsWith('v2') ? 'canary' : one))),
+      new Set((await answers(machine, 60)).map((answer) => (answer.startsWith('v2') ? 'canary' : answer))),
       new Set([own, 'canary']),
     );
   }

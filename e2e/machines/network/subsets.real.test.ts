@@ -72,7 +72,7 @@ async function holdConnection(): Promise<() => Promise<unknown>> {
 async function untilMonitored(): Promise<void> {
   const ask = (what: string): string => `redis-cli -p 26379 sentinel ${what} cache`;
   const line = `(${ask('replicas')}; ${ask('sentinels')}) | grep -A1 -xE 'flags|master-link-status' | grep -cxE 'slave|sentinel|ok'`;
-  await onAll(await containersOf('cache-sentinel'), (one) => becomes('a Sentinel to know all others', one, line, '6'));
+  await onAll(await containersOf('cache-sentinel'), (container) => becomes('a Sentinel to know all others', container, line, '6'));
 }
 
 const get = (host: string): string => `timeout 20 wget -qO- http://${host}/slot 2>&1 || true`;
@@ -184,7 +184,7 @@ test('without the store, the name follows the loss of a machine, which returns a
   const slot = await slotAt('redis');
   const { machine } = members[slot] ?? assert.fail();
   await cluster.first.must('systemctl disable photoncloud-controller photoncloud-chainfire');
-  client = (await containersOf('cache-client')).find((one) => one.machine !== machine) ?? assert.fail();
+  client = (await containersOf('cache-client')).find((container) => container.machine !== machine) ?? assert.fail();
   const ended = await holdConnection();
   await machine.cutPower();
   await ended();

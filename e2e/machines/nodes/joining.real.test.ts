@@ -95,7 +95,7 @@ async function runningOn(machine: Machine): Promise<string[]> {
 async function relayRunsOnce(...machines: Machine[]): Promise<void> {
   const ready = (await readyInstances(cluster, 'relay', 2)).map(({ instance_id }) => instance_id).sort();
   await soon('one process for each instance of relay', async () => {
-    const all = (await Promise.all(machines.map(runningOn))).flat().map((one) => one.split(' ')[1] ?? '');
+    const all = (await Promise.all(machines.map(runningOn))).flat().map((line) => line.split(' ')[1] ?? '');
     assert.deepEqual(all.filter((id) => id.startsWith('relay-')).sort(), ready);
     return true;
   });
@@ -226,7 +226,7 @@ test('when a node leaves, its instances move first, other apps run on, and its a
   await relayRunsOnce(alpha, beta);
   const after = (await Promise.all([alpha, beta].map(runningOn))).flat();
   assert.deepEqual(
-    others.flat().filter((one) => !after.includes(one)),
+    others.flat().filter((line) => !after.includes(line)),
     [],
     'the apps on other machines still run',
   );

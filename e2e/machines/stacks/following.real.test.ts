@@ -108,10 +108,10 @@ async function served(page: string): Promise<void> {
   const from = responses.length + 10;
   await waitFor(
     `the page ${page}`,
-    () => responses.length >= from && responses.slice(-10).every((one) => one === page),
+    () => responses.length >= from && responses.slice(-10).every((response) => response === page),
   );
   assert.deepEqual(
-    responses.filter((one) => one.startsWith('failed')),
+    responses.filter((response) => response.startsWith('failed')),
     [],
   );
 }
@@ -185,7 +185,7 @@ test('a commit that does not build, or whose app crashes, leaves the running one
   await refused({ Dockerfile: `${dockerfile}RUN echo no compiler; exit 1\n` });
   assert.deepEqual(await history(), before);
   assert.match(await ctl(['stack', 'logs', 'shop', '--build']), /no compiler/);
-  await waitFor('the alert', () => alerts.some((one) => one.includes('commit_failed')));
+  await waitFor('the alert', () => alerts.some((alert) => alert.includes('commit_failed')));
   const working = await current();
   assert.match(await refused(crashing), new RegExp(`rolled back to deployment ${working}$`));
   await restored();
@@ -217,7 +217,7 @@ test('a hostile commit reads no file of the builder, takes nothing of another st
 test('a revoked key is a problem until the stack gets a token, and a push arrives after Gitea was down', async () => {
   await revokeKey();
   const commit = await repository.push('Five', { ...good, page: 'five' });
-  await waitFor('the alert', () => alerts.some((one) => one.includes('following_blocked')));
+  await waitFor('the alert', () => alerts.some((alert) => alert.includes('following_blocked')));
   await served('rewritten');
   await ctl(['stack', 'deploy', 'shop', '--from', repository.https, '--token-file', '-'], token);
   await deployed(commit, 'five');

@@ -167,8 +167,8 @@ test('both continue through a restart of the agent and of systemd, and start aga
     steadyCalls({ host: machine.ip, port: 80 }, `${name}.example`, '/healthz'),
   );
   await machine.must('systemctl daemon-reexec; systemctl restart systemd-journald@photoncloud photoncloud-agent');
-  await Promise.all(calls.map((one) => one.more(5)));
-  assert.deepEqual(await Promise.all(calls.map(async (one) => failures(await one.stop(), 200))), [[], []]);
+  await Promise.all(calls.map((call) => call.more(5)));
+  assert.deepEqual(await Promise.all(calls.map(async (call) => failures(await call.stop(), 200))), [[], []]);
   assert.deepEqual(await pids(), running);
   assert.doesNotMatch(
     await machine.must('journalctl -q _PID=1'),

@@ -51,7 +51,7 @@ const problems = async () =>
  */
 async function critical(subject: string, reason: string): Promise<(words: string) => Promise<string>> {
   const found = await waitFor(`${reason} of ${subject}`, async () =>
-    (await problems()).find((one) => one.subject.startsWith(subject) && one.reason === reason),
+    (await problems()).find((problem) => problem.subject.startsWith(subject) && problem.reason === reason),
   );
   assert.equal(found.severity, 'critical');
   const { stdout } = await first.run(`photoncloud-ctl why ${subject}`);

@@ -166,5 +166,5 @@ test('if their controller is killed, logs and waits continue at the other, and n
   const notices = /^.*(waiting for a controller|does not respond; waiting for it|responds again)\n/gm;
   const printed = [...numbersIn(follower.log().replaceAll(notices, '')).values()];
   assert.equal(printed.length, 1);
-  for (const one of printed) checkNumbers(one);
+  for (const output of printed) checkNumbers(output);
 });

@@ -92,10 +92,10 @@ async function deleted(service: string): Promise<void> {
 async function leftOn(node: string): Promise<string[]> {
   const { records } = await readStore(cluster, `assignments/${node}/`);
   const held = [...records.keys()].filter((path) => !path.includes('/ingress/'));
-  const placed = (await instances(cluster)).filter((one) => one.node_id === node).map((one) => one.instance_id);
+  const placed = (await instances(cluster)).filter((instance) => instance.node_id === node).map((instance) => instance.instance_id);
   const running = (await containers(engine, cluster))
-    .filter((one) => one.labels['photoncloud.node'] === node)
-    .map((one) => one.name);
+    .filter((container) => container.labels['photoncloud.node'] === node)
+    .map((container) => container.name);
   return [...held, ...placed, ...running];
 }
 
@@ -119,7 +119,7 @@ test('node drain --wait fails no request, and succeeds only when the node is emp
   assert.deepEqual(left, [], out.stdout);
   assert.match(out.stdout, /^node\/node-2 draining\n[\s\S]*drained: [^\n]+\n$/);
   const ready = await readyInstances(cluster, 'web', 3);
-  assert.ok(ready.every((one) => one.node_id !== 'node-2'));
+  assert.ok(ready.every((instance) => instance.node_id !== 'node-2'));
   const samples = await calls.stop();
   assert.deepEqual(failures(samples, 200), []);
 
@@ -239,10 +239,10 @@ test('a reinstalled node takes over its old id after the old lease is lost, and 
   await eventually(cluster, 'one container for each instance, and no other', async () => {
     const running = await containers(engine, cluster, 'stays');
     assert.deepEqual(
-      running.map((one) => one.labels['photoncloud.instance'] ?? '').sort(),
-      (await instances(cluster, 'stays')).map((one) => one.instance_id).sort(),
+      running.map((container) => container.labels['photoncloud.instance'] ?? '').sort(),
+      (await instances(cluster, 'stays')).map((instance) => instance.instance_id).sort(),
     );
-    return running.length === 3 && running.every((one) => one.running);
+    return running.length === 3 && running.every((container) => container.running);
   });
-  assert.equal(new Set(ready.map((one) => one.instance_id)).size, 3);
+  assert.equal(new Set(ready.map((instance) => instance.instance_id)).size, 3);
 });

@@ -16,10 +16,10 @@ test('the demo passes all checks on three nodes with etcd, Docker and Caddy, and
   const leftovers = () => readdirSync(tmpdir()).filter((name) => name.startsWith(mark));
   const before = leftovers();
   await demoPasses('cluster');
-  const left = leftovers().filter((one) => !before.includes(one));
+  const left = leftovers().filter((leftover) => !before.includes(leftover));
   assert.deepEqual(left, [], 'no directory is left');
   // Another demo may run on this machine; its directory existed before.
-  const others = (pid: number) => before.some((one) => readFileSync(`/proc/${pid}/environ`, 'latin1').includes(one));
+  const others = (pid: number) => before.some((leftover) => readFileSync(`/proc/${pid}/environ`, 'latin1').includes(leftover));
   assert.deepEqual(
     processesNaming(mark).filter((pid) => !others(pid)),
     [],

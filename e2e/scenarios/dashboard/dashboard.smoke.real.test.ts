@@ -58,7 +58,7 @@ before(async () => {
     ...nodesOf(cluster, (node) => ({ ...node, roles: ['worker'] })),
   );
   serving = await eventually(cluster, 'a leader', async () => {
-    for (const one of cluster.controllers) if (await leads(cluster, one)) return one;
+    for (const controller of cluster.controllers) if (await leads(cluster, controller)) return controller;
     return undefined;
   });
   browser = await startBrowser();

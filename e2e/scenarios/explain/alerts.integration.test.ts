@@ -15,7 +15,7 @@ import { openEtcd } from '#store/etcd/client.ts';
 test('the next leader repeats an unconfirmed alert with its id, and reports the end of the problem', async (t) => {
   const alerts: Alert[] = [];
   const about = (list: 'firing' | 'resolved'): Alert[] =>
-    alerts.filter((one) => one[list].some(({ subject }) => subject === 'service/bad'));
+    alerts.filter((alert) => alert[list].some(({ subject }) => subject === 'service/bad'));
   const state = { answers: false, mails: 0 };
   const hook = createServer((request, response) => {
     void json(request).then(

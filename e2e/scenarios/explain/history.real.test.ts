@@ -46,7 +46,7 @@ test('top has the requests of each route through both nodes and a restart, even 
   await ask(0, '/exit');
   await eventually(cluster, 'the recorded minute', async () => {
     const [web] = await top('services');
-    return web?.requests === 7 && Boolean(web.restarts) && (await top('nodes')).every((one) => one.memory_bytes);
+    return web?.requests === 7 && Boolean(web.restarts) && (await top('nodes')).every((row) => row.memory_bytes);
   });
   for (const agent of cluster.agents) {
     await agent.program.stop();

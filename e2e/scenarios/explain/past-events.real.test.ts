@@ -35,9 +35,9 @@ test('each controller knows a crash, its author and its problem after it was kil
   await waitFor('the end of the problem', async () => (await problem())?.ended_at);
   await cluster.etcdctl(['del', '--prefix', `${clusterPrefix(cluster.clusterId)}reports/node-1/events/`]);
   assert.doesNotMatch(await ctl('events'), /crashed/);
-  for (const one of cluster.controllers) await one.kill();
-  for (const one of cluster.controllers) {
-    one.start();
+  for (const controller of cluster.controllers) await controller.kill();
+  for (const controller of cluster.controllers) {
+    controller.start();
     await waitFor('a response', async () => (await cluster.ctl(['events', '--since', '1h', ...direct])).code === 0);
     for (const flags of [[], direct]) {
       const events = await ctl('events', '--for', 'web', '--since', '1h', '--notable', ...flags);
@@ -45,6 +45,6 @@ test('each controller knows a crash, its author and its problem after it was kil
       assert.match(events, /created by \S+/);
       assert.match(await ctl('problems', '--since', '1h', ...flags), /critical, \S+ to .*\n {2}service\/web: /);
     }
-    await one.kill();
+    await controller.kill();
   }
 });

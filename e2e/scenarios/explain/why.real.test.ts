@@ -122,7 +122,7 @@ async function obstacle(
 ): Promise<{ answer: Answer; found: Obstacle }> {
   return eventually(cluster, `why ${subject} to say ${reason}`, async () => {
     const answer = await why(subject);
-    const found = answer.blocked.find((one) => one.reason === reason && isWhole(one));
+    const found = answer.blocked.find((blocker) => blocker.reason === reason && isWhole(blocker));
     return found && { answer, found };
   });
 }
@@ -149,7 +149,7 @@ test('ctl why reports a service in its desired state, and ctl events lists its h
       : undefined;
   });
   for (const { instance_id: id } of await instances(cluster, 'web')) {
-    const own = events.filter((one) => one.kind === 'instance' && one.id === id).map(({ reason }) => reason);
+    const own = events.filter((event) => event.kind === 'instance' && event.id === id).map(({ reason }) => reason);
     assert.deepEqual(own.toSorted(), ['placed', 'ready', 'started'], id);
   }
   const answer = await why('web');
@@ -201,8 +201,8 @@ test('a new container that does not listen never replaces a ready instance', asy
 test('ctl why explains an app that listens only on loopback, and an image that needs more capabilities', async () => {
   const { found } = await obstacle('inward', 'probe_failed');
   assert.match(found.message, worded(/listens on 127\.0\.0\.1:8080 in its container.*have it listen on 0\.0\.0\.0/));
-  await obstacle('giver', 'exited', (one) =>
-    /^add run\.sandbox\.cap_add \[SETUID, SETGID, CHOWN\]: this image changes its user$/.test(one.advice),
+  await obstacle('giver', 'exited', (blocker) =>
+    /^add run\.sandbox\.cap_add \[SETUID, SETGID, CHOWN\]: this image changes its user$/.test(blocker.advice),
   );
   for (const name of ['inward', 'giver']) assert.equal((await ctl('delete', 'service', name)).code, 0);
 });
@@ -236,7 +236,7 @@ test('if a service record is invalid, ctl why names the field and the command th
   await eventually(cluster, 'the record to be valid again', async () => (await why('still')).blocked.length === 0);
   await eventually(cluster, 'both events', async () => {
     const all = await ctlJson<{ reason: string }[]>('events', '--for', 'service/still');
-    return ['invalid_record', 'mended'].every((reason) => all.some((one) => one.reason === reason));
+    return ['invalid_record', 'mended'].every((reason) => all.some((blocker) => blocker.reason === reason));
   });
 });
 
@@ -260,7 +260,7 @@ test('ctl why shows the progress and the end of a node drain', async () => {
 
 test('if a node is lost, ctl why shows when its instances will be replaced', async () => {
   await readyInstances(cluster, 'web', 3);
-  const lost = (await instances(cluster, 'web')).find((one) => one.node_id === 'node-3');
+  const lost = (await instances(cluster, 'web')).find((instance) => instance.node_id === 'node-3');
   assert.ok(lost, 'max_per_node puts one on node-3');
   await cluster.killNode('node-3');
   await revokeLease(cluster, 'liveness/node-3');

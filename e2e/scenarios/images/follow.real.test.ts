@@ -100,7 +100,7 @@ function runs(name: string, image: string): Promise<string> {
 function problem(name: string, reason: string): Promise<ClusterProblem> {
   return eventually(cluster, `${reason} of ${name}`, async () => {
     const all = JSON.parse((await cluster.ctl(['problems', '-o', 'json'])).stdout) as ClusterProblem[];
-    return all.find((one) => one.subject === `service/${name}` && one.reason === reason);
+    return all.find((problem) => problem.subject === `service/${name}` && problem.reason === reason);
   });
 }
 

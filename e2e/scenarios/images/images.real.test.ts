@@ -81,12 +81,12 @@ test('a tag that moves during a rollout changes no node: all run the digest that
   // The rollout waits at its first instance until the tag has moved.
   await apply(cluster, { ...web, run: { driver: 'docker', image, stop_timeout_s: 2 }, update: { min_ready_s: 500 } });
   await eventually(cluster, 'the first instance of the new revision', async () =>
-    (await running()).some((one) => one.includes(first)),
+    (await running()).some((line) => line.includes(first)),
   );
   const second = await moveTag('2');
   assert.notEqual(second, first);
   assert.ok(
-    (await running()).filter((one) => one.includes(first)).length < 3,
+    (await running()).filter((line) => line.includes(first)).length < 3,
     'the tag moved before the rollout ended',
   );
   await rollOut(cluster, { ...web, run: { driver: 'docker', image, stop_timeout_s: 2 } });

@@ -111,7 +111,7 @@ before(async () => {
       .replaceAll('/etc/photoncloud', join(scratch.dir, 'etc'))
       .replaceAll('/var/lib', scratch.dir);
   let last = '';
-  for (const line of commands.filter((one) => one.startsWith('photoncloud-'))) last = await follow(here(line));
+  for (const line of commands.filter((command) => command.startsWith('photoncloud-'))) last = await follow(here(line));
   cluster = {
     clusterId: 'prod',
     endpoints: [`https://${store}`],

@@ -193,7 +193,7 @@ test('programs that start on a cluster of an older format say so, and write noth
     for (const { program } of programs) assert.equal(await program.stop('SIGTERM'), 0);
     await putByHand(cluster, 'meta', { ...meta, format: 2 });
     const { records } = await readStore(cluster, '');
-    for (const one of programs) one.start();
+    for (const program of programs) program.start();
     for (const { healthUrl } of programs)
       await eventually(cluster, `${healthUrl} to refuse`, async () =>
         /has format 2, .*no migration/.test(await (await fetch(`${healthUrl}/readyz`)).text()),

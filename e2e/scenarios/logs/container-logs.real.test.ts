@@ -37,7 +37,7 @@ test('a follower of a service gets each line of all containers once and in order
   assert.equal(await program.stop('SIGINT'), 0, program.log().slice(-500));
   const found = [...numbersIn(program.log()).values()];
   assert.equal(found.filter(({ hasEnded }) => hasEnded).length, 3);
-  for (const one of found) checkNumbers(one);
+  for (const output of found) checkNumbers(output);
 });
 
 test('the output of an instance whose node was drained is still there', async () => {

@@ -75,7 +75,7 @@ test('a follower of a service gets each line of old and new instances once and i
   const found = printed();
   assert.equal(found.size, 4);
   assert.equal([...found.values()].filter(({ hasEnded }) => hasEnded).length, 2);
-  for (const one of found.values()) checkNumbers(one);
+  for (const output of found.values()) checkNumbers(output);
 });
 
 test('the output of instances that are gone is kept', async () => {
@@ -83,17 +83,17 @@ test('the output of instances that are gone is kept', async () => {
   assert.equal(code, 0, stderr);
   const found = numbersIn(stdout);
   assert.equal(found.size, 2);
-  for (const one of found.values()) {
-    assert.ok(one.hasEnded);
-    checkNumbers(one);
+  for (const output of found.values()) {
+    assert.ok(output.hasEnded);
+    checkNumbers(output);
   }
   const [, id = ''] = /^(counter-\S+)/.exec(stdout) ?? [];
   assert.match((await cluster.ctl(['logs', id, '--tail', '1'])).stdout, /^\d+ \d+ end\n$/);
 });
 
 test('logs prints the last lines, those with a text, and JSON', async () => {
-  const [one] = await readyInstances(cluster, 'counter', 2);
-  assert.ok(one);
+  const [instance] = await readyInstances(cluster, 'counter', 2);
+  assert.ok(instance);
   const lines = async (...args: string[]): Promise<string[]> => {
     const { code, stdout, stderr } = await cluster.ctl(['logs', ...args]);
     assert.equal(code, 0, stderr);
@@ -101,15 +101,15 @@ test('logs prints the last lines, those with a text, and JSON', async () => {
   };
   assert.equal((await lines('counter', '--tail', '3')).length, 6);
   // With the space, the text never matches the process id at the start of each line.
-  const [first, second] = await lines(one.instance_id, '--grep', ' 7', '--tail', '2');
-  assert.deepEqual((await lines(`counter/${one.instance_id}`, '--tail', '1')).length, 1);
+  const [first, second] = await lines(instance.instance_id, '--grep', ' 7', '--tail', '2');
+  assert.deepEqual((await lines(`counter/${instance.instance_id}`, '--tail', '1')).length, 1);
   assert.match((await cluster.ctl(['logs', 'node/nod-1'])).stderr, /there is no node\/nod-1 .*did you mean node-1\?/);
   assert.match(`${first}\n${second}`, /^\d+ 7\d*\n\d+ 7\d*$/);
-  const [text = ''] = await lines(`instance/${one.instance_id}`, '--tail', '1', '-o', 'json');
+  const [text = ''] = await lines(`instance/${instance.instance_id}`, '--tail', '1', '-o', 'json');
   const { instance_id, node_id, service } = JSON.parse(text) as Record<string, string>;
-  assert.deepEqual([service, instance_id, node_id], ['counter', one.instance_id, one.node_id]);
-  const programs = (await lines(`node/${one.node_id}`)).map((line) => line.split(' ')[0]);
-  assert.deepEqual(new Set(programs), new Set([`${one.node_id}/agent`, `${one.node_id}/mesh-agent`]));
+  assert.deepEqual([service, instance_id, node_id], ['counter', instance.instance_id, instance.node_id]);
+  const programs = (await lines(`node/${instance.node_id}`)).map((line) => line.split(' ')[0]);
+  assert.deepEqual(new Set(programs), new Set([`${instance.node_id}/agent`, `${instance.node_id}/mesh-agent`]));
   const { code, stderr } = await cluster.ctl(['logs', 'countr']);
   assert.deepEqual([code, /there is no service\/countr .*did you mean counter\?/.test(stderr)], [1, true], stderr);
 });

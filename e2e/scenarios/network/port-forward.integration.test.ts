@@ -83,8 +83,8 @@ test('while a service is updated, each new connection works', async () => {
 });
 
 test('several ports lead to ports of one instance', async () => {
-  const [one] = await readyInstances(cluster, 'web', 2);
-  const { ports, program } = await forward(one?.instance_id ?? '', '0:8080', `:${adminPorts[2]}`);
+  const [instance] = await readyInstances(cluster, 'web', 2);
+  const { ports, program } = await forward(instance?.instance_id ?? '', '0:8080', `:${adminPorts[2]}`);
   assert.deepEqual(await Promise.all(ports.map(ask)), ['2', 'admin']);
   assert.equal(await program.stop('SIGINT'), 0, program.log());
 });

@@ -90,14 +90,14 @@ async function put(kind: Parameters<typeof keyOf>[1], ids: string[], record: obj
 }
 
 async function person(role = 'operator'): Promise<ReturnType<typeof identity>> {
-  const one = identity();
-  await put('client-certificate', [one.fingerprint], {
-    fingerprint_sha256: one.fingerprint,
+  const client = identity();
+  await put('client-certificate', [client.fingerprint], {
+    fingerprint_sha256: client.fingerprint,
     user: 'anna',
     role,
     expires_at,
   });
-  return one;
+  return client;
 }
 
 async function startApps(): Promise<void> {

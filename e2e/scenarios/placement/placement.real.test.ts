@@ -112,7 +112,7 @@ test('expressions over what agents report, preferences and affinity choose the n
 test('apply refuses an invalid expression; one that fails, or was written by hand, stops no instance', async () => {
   const web = (constraint: string): Manifest => app('web', { replicas: 3, placement: { constraints: [constraint] } });
   const ids = async (): Promise<string[]> =>
-    (await instances(cluster, 'web')).map((one) => `${one.instance_id} ${one.desired}`).sort();
+    (await instances(cluster, 'web')).map((instance) => `${instance.instance_id} ${instance.desired}`).sort();
   const running = await ids();
   const refused = await cluster.ctl(
     ['apply', '-f', '-'],

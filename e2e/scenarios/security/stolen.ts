@@ -27,7 +27,7 @@ export function held({ dataDir }: Pick<AgentHandle, 'dataDir'>, service?: string
     fingerprint,
     atMs: statSync(join(directory, fingerprint, 'key.pem'), { throwIfNoEntry: false })?.mtimeMs ?? 0,
   }));
-  const { fingerprint } = first(issued.sort((one, other) => other.atMs - one.atMs));
+  const { fingerprint } = first(issued.sort((a, b) => b.atMs - a.atMs));
   const read = (name: string): string => readFileSync(join(directory, fingerprint, name), 'utf8');
   return { fingerprint, cert: read('cert.pem'), key: read('key.pem') };
 }

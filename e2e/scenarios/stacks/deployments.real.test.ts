@@ -117,7 +117,7 @@ test('a first deployment names its services, shows the bytes of its pull, and en
   const download = gate.pause(4 * mebibyte);
   t.after(download.resume);
   const deploying = deploy(0, 'shop', '1');
-  const isPulling = async () => (await instances(scene.cluster)).some((one) => one.reason_code === 'image_downloading');
+  const isPulling = async () => (await instances(scene.cluster)).some((instance) => instance.reason_code === 'image_downloading');
   await eventually(scene.cluster, 'the bytes of the pull', isPulling);
   download.resume();
 

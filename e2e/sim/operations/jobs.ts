@@ -49,7 +49,7 @@ export const jobOperations: readonly Operation[] = [
     name: 'job run deleted',
     weight: 2,
     run: async ({ operator, history }, draw) => {
-      const key = draw.of([...history.records('job-run')].map((one) => one.key).sort());
+      const key = draw.of([...history.records('job-run')].map((record) => record.key).sort());
       return key !== undefined && (await operator.delete(key)) ? key : undefined;
     },
   },

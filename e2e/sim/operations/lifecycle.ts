@@ -56,7 +56,7 @@ export const lifecycleOperations: readonly Operation[] = [
       const alone = world.nodes.filter((node) =>
         world.nodes.every((other) => other === node || other.machine !== node.machine),
       );
-      const node = draw.of(alone.filter((one) => !one.off && !machines.isCut(one)));
+      const node = draw.of(alone.filter((node) => !node.off && !machines.isCut(node)));
       if (!node) return undefined;
       machines.powerOff(node.machine);
       await wipe(node);
@@ -73,7 +73,7 @@ export const lifecycleOperations: readonly Operation[] = [
     run: ({ world, machines }, draw) => {
       const runsLedger = (node: SimulatedNode): boolean =>
         ownUnits(node).some(({ labels }) => labels.service === 'ledger');
-      const node = draw.of(world.nodes.filter((one) => !one.off && !machines.isCut(one) && runsLedger(one)));
+      const node = draw.of(world.nodes.filter((node) => !node.off && !machines.isCut(node) && runsLedger(node)));
       if (!node) return undefined;
       // Long enough for the whole sequence: the controller waits, the agent stops the instance, and the controller
       // replaces it.
@@ -227,7 +227,7 @@ export class LifecycleLaws {
     for (let at = from; at < starts.length; at++) {
       const { instance, atMs } = starts[at] ?? { instance: '', atMs: 0 };
       const recent = starts.filter(
-        (one) => one.instance === instance && one.atMs > atMs - 60_000 && one.atMs <= atMs,
+        (start) => start.instance === instance && start.atMs > atMs - 60_000 && start.atMs <= atMs,
       ).length;
       const runs = node.agentStarts.filter((startedMs) => startedMs > atMs - 60_000 && startedMs <= atMs).length;
       const most = instance === 'mesh-agent' ? maxSidecarStartsPerMinute : maxStartsPerMinute;
@@ -238,9 +238,9 @@ export class LifecycleLaws {
 
   /** The pre-stop hook of an app is called once per run, and again only by a new run of the agent. */
   #checkCalls({ id, host, agentStarts }: SimulatedNode): void {
-    for (const [call, all] of Object.entries(Object.groupBy(host.called, (one) => one))) {
+    for (const [call, all] of Object.entries(Object.groupBy(host.called, (call) => call))) {
       const instance = call.split(' ')[0] ?? '';
-      const runs = host.starts.filter((one) => one.instance === instance).length;
+      const runs = host.starts.filter((start) => start.instance === instance).length;
       if ((all?.length ?? 0) > runs + agentStarts.length)
         this.#violate(`${instance} on ${id} was called ${all?.length} times in ${runs} runs`);
     }

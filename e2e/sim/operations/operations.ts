@@ -124,7 +124,7 @@ const edits: readonly Operation[] = [
         'service';
       // The repair of a stack's service would undo the deployments since.
       const records = [...history.records(kind as Kind)].filter(({ key }) => !history.record('service', key)?.stack);
-      const key = draw.of(records.map((one) => one.key).sort());
+      const key = draw.of(records.map((record) => record.key).sort());
       return key !== undefined && (await operator.break(key, kind)) ? key : undefined;
     },
   },
@@ -142,7 +142,7 @@ const edits: readonly Operation[] = [
     weight: 4,
     run: async ({ operator, history }, draw) => {
       const kind = draw.chance(0.75) ? 'instance' : 'assignment';
-      const key = draw.of([...history.records(kind)].map((one) => one.key).sort());
+      const key = draw.of([...history.records(kind)].map((record) => record.key).sort());
       return key !== undefined && (await operator.delete(key)) ? key : undefined;
     },
   },
@@ -151,7 +151,7 @@ const edits: readonly Operation[] = [
     weight: 2,
     run: async ({ operator, history }, draw) => {
       const service = draw.of([...operator.services.values()].filter(({ run }) => run))?.name ?? '';
-      const all = history.instancesOf(service).map((one) => one.key);
+      const all = history.instancesOf(service).map((instance) => instance.key);
       for (const key of all.sort()) await operator.delete(key);
       return all.length === 0 ? undefined : `${all.length} instances of ${service}`;
     },
@@ -215,7 +215,7 @@ const faults: readonly Operation[] = [
     name: 'agent killed',
     weight: 6,
     run: ({ world }, draw) => {
-      const node = draw.of(world.nodes.filter((one) => one.run));
+      const node = draw.of(world.nodes.filter((node) => node.run));
       if (!node) return undefined;
       if (draw.chance(0.3)) {
         node.run?.life.end();
@@ -232,17 +232,17 @@ const faults: readonly Operation[] = [
     name: 'controller ends',
     weight: 4,
     run: ({ world }, draw) => {
-      const one = draw.of(world.controllers.filter(({ run }) => run?.controller));
-      const run = one?.run;
-      if (!one || !run) return undefined;
+      const controller = draw.of(world.controllers.filter(({ run }) => run?.controller));
+      const run = controller?.run;
+      if (!controller || !run) return undefined;
       if (draw.chance(0.5)) {
         run.life.end();
-        return `${one.name} is killed`;
+        return `${controller.name} is killed`;
       }
       void run.close?.().then(() => run.life.end());
       // A supervisor kills a program that does not stop in time.
       world.clock.after(20_000, () => run.life.end());
-      return `${one.name} is stopped`;
+      return `${controller.name} is stopped`;
     },
   },
   {
@@ -264,12 +264,12 @@ const faults: readonly Operation[] = [
     name: 'controller disconnected',
     weight: 4,
     run: ({ world }, draw) => {
-      const one = draw.of(world.controllers);
+      const controller = draw.of(world.controllers);
       const kind: Partition = draw.of(kinds) ?? 'silent';
       const forS = draw.between(3, 60);
-      one?.client.setPartition(kind);
-      world.clock.after(forS * 1000, () => one?.client.setPartition('none'));
-      return `${one?.name} ${kind} for ${Math.round(forS)} s`;
+      controller?.client.setPartition(kind);
+      world.clock.after(forS * 1000, () => controller?.client.setPartition('none'));
+      return `${controller?.name} ${kind} for ${Math.round(forS)} s`;
     },
   },
   {
@@ -278,12 +278,12 @@ const faults: readonly Operation[] = [
     run: ({ world }, draw) => {
       const skewS = draw.of([-3600, -90, -10, 10, 90, 3600]) ?? 0;
       const all = [...world.controllers, ...world.nodes];
-      const one = draw.of(all) as (typeof all)[number];
-      const sharing = 'machine' in one ? world.nodes.filter(({ machine }) => machine === one.machine) : [one];
+      const program = draw.of(all) as (typeof all)[number];
+      const sharing = 'machine' in program ? world.nodes.filter(({ machine }) => machine === program.machine) : [program];
       const forS = draw.between(10, 200);
       setClocks(world, sharing, skewS * 1000);
       world.clock.after(forS * 1000, () => setClocks(world, sharing, 0));
-      return `the clock of ${'machine' in one ? one.machine : one.name} is off by ${skewS} s for ${Math.round(forS)} s`;
+      return `the clock of ${'machine' in program ? program.machine : program.name} is off by ${skewS} s for ${Math.round(forS)} s`;
     },
   },
   {
@@ -296,9 +296,9 @@ const faults: readonly Operation[] = [
       const nodes = draw.chance(0.5) ? world.nodes : world.nodes.filter(() => draw.chance(0.6));
       for (const node of nodes) machines.cut(node, kind, forS * 1000);
       if (nodes !== world.nodes) return `${kind} for ${nodes.map((node) => node.id).join(', ')}, ${Math.round(forS)} s`;
-      for (const one of world.controllers) {
-        one.client.setPartition(kind);
-        world.clock.after(forS * 1000, () => one.client.setPartition('none'));
+      for (const controller of world.controllers) {
+        controller.client.setPartition(kind);
+        world.clock.after(forS * 1000, () => controller.client.setPartition('none'));
       }
       return `${kind} for all, ${Math.round(forS)} s`;
     },

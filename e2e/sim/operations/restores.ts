@@ -42,7 +42,7 @@ async function requestOfNotes(scene: Scene, to: string | undefined) {
 
 /** Neither the store nor the controllers reach the machine. */
 export function isolate({ machines, world }: Scene, { machine }: SimulatedNode, forMs: number): void {
-  for (const node of world.nodes.filter((one) => one.machine === machine)) {
+  for (const node of world.nodes.filter((node) => node.machine === machine)) {
     machines.cut(node, 'silent', forMs);
     node.isIsolated = true;
     world.clock.after(forMs, () => (node.isIsolated = false));
@@ -78,7 +78,7 @@ export async function answerMissing(scene: Scene): Promise<string | undefined> {
   // A move between other nodes may itself wait for this instance.
   const waiting = [...history.records('instance')]
     .map(({ record }) => record)
-    .filter((one) => missingCopies(one).length > 0 && !moves.some(({ from, to }) => [from, to].includes(one.node_id)));
+    .filter((instance) => missingCopies(instance).length > 0 && !moves.some(({ from, to }) => [from, to].includes(instance.node_id)));
   for (const instance of waiting) {
     const isSaved =
       instance.service === service &&
@@ -115,7 +115,7 @@ export const restoreOperations: readonly Operation[] = [
     run: (scene, draw) => {
       const { machines, world } = scene;
       const [home, forS, isOff] = [homeOfNotes(scene), draw.whole(60, 300), draw.chance(0.5)];
-      if (!home || world.nodes.some((one) => one.machine === home.machine && (one.off || machines.isCut(one))))
+      if (!home || world.nodes.some((node) => node.machine === home.machine && (node.off || machines.isCut(node))))
         return undefined;
       if (isOff) {
         machines.powerOff(home.machine);

@@ -11,7 +11,7 @@ const isPaused = ({ update }: Service): boolean => update?.paused ?? false;
 
 const rolling = ({ operator }: Scene, draw: Draw, paused?: boolean): Service | undefined =>
   draw.of(
-    [...operator.services.values()].filter((one) => one.run && (paused === undefined || isPaused(one) === paused)),
+    [...operator.services.values()].filter((service) => service.run && (paused === undefined || isPaused(service) === paused)),
   );
 
 export const rolloutOperations: readonly Operation[] = [
@@ -79,7 +79,7 @@ export function advanceCanary(scene: Scene, draw: Draw, name: string): boolean {
 }
 
 const revisionsOf = ({ history }: Scene, { name }: Service): ServiceRevision[] =>
-  [...history.records('revision')].map(({ record }) => record).filter((one) => one.service === name);
+  [...history.records('revision')].map(({ record }) => record).filter((revision) => revision.service === name);
 
 const byNumber = (a: ServiceRevision, b: ServiceRevision): number => (b.number ?? 0) - (a.number ?? 0);
 

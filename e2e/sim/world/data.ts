@@ -223,7 +223,7 @@ export class SimulatedData {
       const [{ source } = { source: '' }, read] = [volumes[0], this.#restored.get(id)];
       if (step === 'prepare') {
         await clock.sleep(passMs, signal);
-        const saved = savedFor(order).find((one) => one.id === (snapshot ?? one.id));
+        const saved = savedFor(order).find((saved) => saved.id === (snapshot ?? saved.id));
         if (!saved || this.full.has(nodeId))
           throw new PhotonError('process_failed', saved ? 'the disk is full' : 'there is no backup');
         return void this.#restored.set(id, structuredClone(saved.copy));

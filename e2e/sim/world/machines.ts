@@ -105,7 +105,7 @@ export class Machines {
 
   /** Turns off a machine with all its nodes. */
   powerOff(machine: string): void {
-    for (const node of this.#world.nodes.filter((one) => one.machine === machine)) {
+    for (const node of this.#world.nodes.filter((node) => node.machine === machine)) {
       const cut = this.#cuts.get(node);
       if (cut) cut.rebooted = true;
       node.off = true;
@@ -117,7 +117,7 @@ export class Machines {
   }
 
   async powerOn(machine: string): Promise<void> {
-    for (const node of this.#world.nodes.filter((one) => one.machine === machine && one.off)) {
+    for (const node of this.#world.nodes.filter((node) => node.machine === machine && node.off)) {
       // Faults that were planned before the machine was turned off do not apply any more.
       node.host.gate.heal();
       node.host.docker.up = true;
@@ -158,7 +158,7 @@ function savedAssignment(node: SimulatedNode, instance: string): Assignment | un
   };
   // For an invalid assignment, the last valid version is in the list `leaving`.
   const all = [...(kept.desired?.assignments ?? []), ...(kept.desired?.leaving ?? [])];
-  return all.find((one) => one.instance_id === instance);
+  return all.find((assignment) => assignment.instance_id === instance);
 }
 
 function mayStartAlone(node: SimulatedNode, instance: string): boolean {

@@ -190,7 +190,7 @@ export class Operator {
 
   /** Grants a process or a module once, for all its revisions. Any other host access is the subject of its own test. */
   async #grantProcess({ name, run = {} }: Service): Promise<void> {
-    const access = hostAccessOf(run).filter((one) => one === run.driver);
+    const access = hostAccessOf(run).filter((access) => access === run.driver);
     if (access.length > 0)
       await this.write(keyOf(clusterId, 'grant', name), { service: name, access, later_revisions: true });
   }

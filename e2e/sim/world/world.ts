@@ -258,28 +258,28 @@ export class World {
     });
   }
 
-  startController(one: SimulatedController): void {
-    if (one.run || one.off) return;
+  startController(simulated: SimulatedController): void {
+    if (simulated.run || simulated.off) return;
     const life = new Life();
-    const clock = mortalClock(this.clock, life, one.skew);
-    const random = this.randomOf(one.name, one.starts++);
-    const files: Files = one.files.port(new Gate(clock, random), life);
+    const clock = mortalClock(this.clock, life, simulated.skew);
+    const random = this.randomOf(simulated.name, simulated.starts++);
+    const files: Files = simulated.files.port(new Gate(clock, random), life);
     const run: NonNullable<SimulatedController['run']> = { controller: undefined, life };
-    one.run = run;
-    this.trace.add(`${one.name} starts`);
+    simulated.run = run;
+    this.trace.add(`${simulated.name} starts`);
     life.onEnd(() => {
-      one.run = undefined;
-      this.trace.add(`${one.name} ends`);
-      this.clock.after(this.#restartMs(one.name, one.starts), () => this.startController(one));
+      simulated.run = undefined;
+      this.trace.add(`${simulated.name} ends`);
+      this.clock.after(this.#restartMs(simulated.name, simulated.starts), () => this.startController(simulated));
     });
-    const store = mortalStore(one.client, life, (operations) => this.killAt(one.name, operations));
+    const store = mortalStore(simulated.client, life, (operations) => this.killAt(simulated.name, operations));
     const ports = { store, clock, log: silentLog, clusterId };
     createController(
       { ...ports, random, files, registries: registriesOf(clock, random), network: this.#network() },
-      { clusterId, name: one.name, identityFile: '/state/identity.json' },
+      { clusterId, name: simulated.name, identityFile: '/state/identity.json' },
     ).then(
       (controller) => {
-        const ofStacks = { ...ports, random: this.randomOf(`deployments of ${one.name}`, one.starts) };
+        const ofStacks = { ...ports, random: this.randomOf(`deployments of ${simulated.name}`, simulated.starts) };
         const { mirror } = controller;
         const contextOf = contextsOf(this, ofStacks);
         const deployments = new Deployments({ ...ofStacks, lead: () => controller.lead(), mirror, contextOf });
@@ -287,7 +287,7 @@ export class World {
         run.close = () => deployments.close().then(() => controller.close());
       },
       (thrown: unknown) => {
-        this.trace.add(`${one.name} can't start: ${String(thrown)}`);
+        this.trace.add(`${simulated.name} can't start: ${String(thrown)}`);
         life.end();
       },
     );
@@ -317,9 +317,9 @@ export class World {
 
   /** Ends every program with its timers. */
   close(): void {
-    for (const one of [...this.controllers, ...this.nodes]) {
-      one.off = true;
-      one.run?.life.end();
+    for (const program of [...this.controllers, ...this.nodes]) {
+      program.off = true;
+      program.run?.life.end();
     }
   }
 

@@ -26,7 +26,7 @@ export function summary(packet: Buffer): string {
   return [
     rcode,
     ...(isCut ? ['truncated'] : []),
-    ...answers.flatMap((one) => (one.type === 'A' ? `A ${one.data}` : one.type)),
+    ...answers.flatMap((answer) => (answer.type === 'A' ? `A ${answer.data}` : answer.type)),
   ].join(' ');
 }
 

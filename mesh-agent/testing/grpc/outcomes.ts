@@ -118,11 +118,11 @@ function differences(name: string, expected: Partial<Outcome>, seen: readonly Pa
 }
 
 /** Of lists, only the elements that the other lacks. */
-function besides(one: unknown, other: unknown): unknown {
-  if (!Array.isArray(one) || !Array.isArray(other)) return one;
-  const rest = one.filter((value) => !other.some((same) => isDeepStrictEqual(value, same)));
+function besides(a: unknown, b: unknown): unknown {
+  if (!Array.isArray(a) || !Array.isArray(b)) return a;
+  const rest = a.filter((value) => !b.some((same) => isDeepStrictEqual(value, same)));
   // Then the lists differ in their order, or in repeated elements.
-  return rest.length === 0 && one.length >= other.length ? one : rest;
+  return rest.length === 0 && a.length >= b.length ? a : rest;
 }
 
 function shown(value: unknown): string {

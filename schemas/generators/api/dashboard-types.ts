@@ -8,7 +8,7 @@ export function dashboardTypes(): Promise<string> {
   const { components, paths } = openApi();
   const operations: Record<string, ApiSchema> = {};
   for (const { post } of Object.values(paths)) {
-    const [input, result] = [post?.requestBody, post?.responses[200]].map((one) => one?.content?.[json]?.schema);
+    const [input, result] = [post?.requestBody, post?.responses[200]].map((body) => body?.content?.[json]?.schema);
     if (!post?.['x-role'] || !input || !result) continue;
     const progress = result.$ref?.replace(/^.*\/([^/]*)Result$/, '$1Progress') ?? '';
     operations[post.operationId] = objectOf({

@@ -137,13 +137,13 @@ class Describer {
   }
 
   #union(types: readonly Type[], field?: string): Json {
-    const literals = types.filter((one) => one.isLiteralType());
+    const literals = types.filter((type) => type.isLiteralType());
     const enums = [...Map.groupBy(literals, ({ value }) => typeof value)].map(([type, all]): Json => {
       const values = [...new Set(all.map(({ value }) => value))];
       return type === 'boolean' && values.length === 2 ? { type } : { type, enum: values };
     });
-    const all = [...enums, ...types.filter((one) => !one.isLiteralType()).map((one) => this.schema(one, field))];
-    const anyOf = [...new Map(all.map((one) => [JSON.stringify(one), one])).values()];
+    const all = [...enums, ...types.filter((type) => !type.isLiteralType()).map((type) => this.schema(type, field))];
+    const anyOf = [...new Map(all.map((schema) => [JSON.stringify(schema), schema])).values()];
     return anyOf.length > 1 ? { anyOf } : (anyOf[0] ?? { not: {} });
   }
 
@@ -155,9 +155,9 @@ class Describer {
     for (const property of checker.getPropertiesOfType(type)) {
       const whole = found(checker.getTypeOfSymbol(property));
       const parts = whole.isUnionType() ? whole.getTypes() : [whole];
-      const defined = parts.filter((one) => !(one.flags & TypeFlags.Undefined));
+      const defined = parts.filter((part) => !(part.flags & TypeFlags.Undefined));
       // Only a caller in the same process can pass a function.
-      if (defined.every((one) => one.isObjectType() && checker.getSignaturesOfType(one, SignatureKind.Call).length > 0))
+      if (defined.every((type) => type.isObjectType() && checker.getSignaturesOfType(type, SignatureKind.Call).length > 0))
         continue;
       const name = isInput ? property.name : undefined;
       const isWhole = defined.length === parts.length;
@@ -190,7 +190,7 @@ function print(value: unknown, indent = ''): string {
   if (typeof value !== 'object' || value === null || line.length < 200) return line;
   const isList = Array.isArray(value);
   const lines = Object.entries(value).map(
-    ([name, one]) => `${indent}  ${isList ? '' : `"${name}": `}${print(one, `${indent}  `)}`,
+    ([name, schema]) => `${indent}  ${isList ? '' : `"${name}": `}${print(schema, `${indent}  `)}`,
   );
   return `${isList ? '[' : '{'}\n${lines.join(',\n')}\n${indent}${isList ? ']' : '}'}`;
 }

@@ -73,7 +73,7 @@ function flatFields(schema: ApiSchema, prefix = ''): Field[] {
   if (typeof schema.additionalProperties === 'object' && !schema.properties)
     return flatFields(schema.additionalProperties, `${prefix}*.`);
   if (schema.anyOf)
-    return schema.anyOf.flatMap((one) => flatFields(one, prefix).map((field) => ({ ...field, isRequired: false })));
+    return schema.anyOf.flatMap((schema) => flatFields(schema, prefix).map((field) => ({ ...field, isRequired: false })));
   return fieldsOf(schema).flatMap(({ name, schema: own, isRequired }) => {
     const target = schemas[nameIn(own)];
     const { enum: choices, ...rest } = target && !hasFields(target) ? { ...target, ...own } : own;
@@ -89,7 +89,7 @@ function flatFields(schema: ApiSchema, prefix = ''): Field[] {
 
 /** Returns a type with its fields. Alternatives that are objects each get a table. */
 function shapeOf(schema: ApiSchema): string[] {
-  const forms = schema.anyOf?.filter((one) => one.properties) ?? [];
+  const forms = schema.anyOf?.filter((schema) => schema.properties) ?? [];
   return (forms.length > 1 ? forms : [schema]).flatMap((form, at) => [
     forms.length > 1 ? `Form ${at + 1} of ${forms.length}:` : '',
     fieldTable('Field', flatFields(form), link),
@@ -163,7 +163,7 @@ export function apiPages(): Pages {
     name,
     members: routes.filter(({ route }) => route.tags[0] === name),
   }));
-  groups.sort((one, other) => one.name.localeCompare(other.name, 'en'));
+  groups.sort((group, other) => group.name.localeCompare(other.name, 'en'));
   const pages = groups.map(({ name, members }) =>
     pageOf(pageOfGroup(name), `API: ${name}`, [
       `This page describes each request about this subject, with its input and its result. ${howToCall}`,

@@ -50,7 +50,7 @@ export function typeOf(schema: ApiSchema, link: Linker = () => undefined): strin
   const { additionalProperties: values, anyOf, format, items, properties } = schema;
   const linked = link(schema);
   if (linked !== undefined) return linked;
-  if (anyOf) return [...new Set(anyOf.map((one) => typeOf(one, link)))].join(' or ');
+  if (anyOf) return [...new Set(anyOf.map((schema) => typeOf(schema, link)))].join(' or ');
   if (items) return `list of ${typeOf(items, link)}`;
   if (typeof values === 'object' && !properties) return `map of ${typeOf(values, link)}`;
   return formats[format ?? ''] ?? schema.type ?? (schema.enum ? 'string' : 'any');

@@ -88,7 +88,7 @@ function keyOfKind(kind: Kind): string {
 function fieldAt(record: ApiSchema, path: string): Field {
   let schema: ApiSchema | undefined = record;
   for (const name of path.split('.'))
-    schema = schema && resolvedFields(objectIn(schema) ?? {}).find((one) => one.name === name)?.schema;
+    schema = schema && resolvedFields(objectIn(schema) ?? {}).find((field) => field.name === name)?.schema;
   if (!schema) throw new Error(`record-texts.ts names ${path}, which ${record.title} lacks`);
   return { name: path, schema, isRequired: false };
 }

@@ -86,7 +86,7 @@ export class Users {
   /** `names` are the names in the client's certificate. Throws if neither the token nor a name identifies a user. */
   actor(token: string | undefined, names: readonly string[]): Actor {
     if (!this.enabled) return unrestricted;
-    const name = token === undefined ? names.find((one) => this.#data.auth.get(userKey(one))) : this.#userOf(token);
+    const name = token === undefined ? names.find((name) => this.#data.auth.get(userKey(name))) : this.#userOf(token);
     if (name === undefined) throw refused(token === undefined ? 'user_empty' : 'invalid_token');
     return this.actorNamed(name);
   }
@@ -113,7 +113,7 @@ export class Users {
     const granted = roles.flatMap((role) => this.permissionsOf(role));
     const ranges = (access: Access): KeyRange[] => {
       const other = access === 'read' ? permissionTypes.write : permissionTypes.read;
-      return joined(granted.flatMap((one) => (one.permType === other ? [] : (keyRange(one.key, one.range_end) ?? []))));
+      return joined(granted.flatMap((permission) => (permission.permType === other ? [] : (keyRange(permission.key, permission.range_end) ?? []))));
     };
     const allowed = { read: ranges('read'), write: ranges('write') };
     const isManager = isRoot || allowed.write.some(hasCluster);
@@ -121,8 +121,8 @@ export class Users {
       name,
       isRoot,
       isManager,
-      may: (access, range) => isRoot || allowed[access].some((one) => covers(one, range)),
-      rangeAround: (access, key) => (isRoot ? everything : allowed[access].find((one) => holds(one, key))),
+      may: (access, range) => isRoot || allowed[access].some((candidate) => covers(candidate, range)),
+      rangeAround: (access, key) => (isRoot ? everything : allowed[access].find((range) => holds(range, key))),
     };
   }
 
@@ -192,7 +192,7 @@ export class Users {
     if (this.enabled && name === root && role === root) throw refused('invalid_auth_management');
     const user = this.#user(name);
     if (!user.roles.includes(role)) throw refused('role_not_granted');
-    this.#write(userKey(name), { ...user, roles: user.roles.filter((one) => one !== role) });
+    this.#write(userKey(name), { ...user, roles: user.roles.filter((candidate) => candidate !== role) });
   }
 
   addRole(name: string): void {
@@ -208,21 +208,21 @@ export class Users {
     for (const user of this.users()) {
       const record = this.#user(user);
       if (record.roles.includes(name))
-        this.#write(userKey(user), { ...record, roles: record.roles.filter((one) => one !== name) });
+        this.#write(userKey(user), { ...record, roles: record.roles.filter((role) => role !== name) });
     }
   }
 
   grantPermission(role: string, permission: Permission | undefined): void {
     if (!permission) throw refused('permission_not_given');
     this.#role(role);
-    const others = this.permissionsOf(role).filter((one) => !isSameRange(one, permission));
+    const others = this.permissionsOf(role).filter((candidate) => !isSameRange(candidate, permission));
     this.#writePermissions(role, [...others, permission]);
   }
 
   revokePermission(role: string, range: { key: Buffer; range_end: Buffer }): void {
     this.#role(role);
     const before = this.permissionsOf(role);
-    const after = before.filter((one) => !isSameRange(one, range));
+    const after = before.filter((permission) => !isSameRange(permission, range));
     if (after.length === before.length) throw refused('permission_not_granted');
     this.#writePermissions(role, after);
   }
@@ -278,7 +278,7 @@ export class Users {
     const sorted = [...permissions].sort(
       (left, right) => left.key.compare(right.key) || left.range_end.compare(right.range_end),
     );
-    this.#write(roleKey(role), { permissions: sorted.map((one) => encoded(Permission, one).toString('base64')) });
+    this.#write(roleKey(role), { permissions: sorted.map((permission) => encoded(Permission, permission).toString('base64')) });
   }
 
   #changed(key: Buffer, value: Buffer | undefined): void {

@@ -66,8 +66,8 @@ function checkOnce(ops: readonly RequestOp[]): Touched {
   const puts = new Set<string>();
   // etcd ignores deletions that reach to the end of all keys, so such a transaction deletes, then puts. Chainfire does
   // the same.
-  const deleted = ops.flatMap(({ request_delete_range: one }) => {
-    const range = one && keyRange(one.key, one.range_end);
+  const deleted = ops.flatMap(({ request_delete_range: request }) => {
+    const range = request && keyRange(request.key, request.range_end);
     return range?.to ? [range] : [];
   });
   const add = (key: string, alternative?: ReadonlySet<string>): void => {

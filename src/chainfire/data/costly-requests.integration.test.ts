@@ -65,7 +65,7 @@ test('while a client sends thousands of requests at once, others are answered', 
 test('permission for a lease is checked without reading all of its keys', () => {
   const keys = ['a', ...Array.from({ length: 1000 }, (_, at) => `b/${at}`), 'c']
     .map(bytes)
-    .sort((one, other) => one.compare(other));
+    .sort((a, b) => a.compare(b));
   let read = 0;
   const keysOf = function* (_: bigint, from = bytes('')): Generator<Buffer> {
     for (const key of keys) {
@@ -77,7 +77,7 @@ test('permission for a lease is checked without reading all of its keys', () => 
   const actorOf = (...ranges: [string, string][]) => {
     const all = ranges.map(([key, end]) => keyRange(bytes(key), bytes(end)));
     const rangeAround = (_: unknown, key: Buffer) =>
-      all.find((one) => one && one.from.compare(key) <= 0 && key.compare(one.to ?? key) < 0);
+      all.find((range) => range && range.from.compare(key) <= 0 && key.compare(range.to ?? key) < 0);
     return { name: 'node', isRoot: false, isManager: false, may: () => false, rangeAround };
   };
   permitLease(actorOf(['a', ''], ['b/', 'b0'], ['c', '']), 1n, { keysOf });

@@ -42,7 +42,7 @@ export function checkFile(file: string): void {
   try {
     const first = headAt(opened, 0);
     const pageSize = first?.readUInt32LE(head.pageSize) ?? 0;
-    const both = [first, headAt(opened, pageSize)].filter((one) => one?.readUInt32LE(head.magic) === magic);
+    const both = [first, headAt(opened, pageSize)].filter((page) => page?.readUInt32LE(head.magic) === magic);
     const newest = both.reduce((left, right) => (transactionOf(right) > transactionOf(left) ? right : left), both[0]);
     if (!newest || both.length < 2) throw damaged(file, 'its header is damaged');
     const pages = Number(newest.readBigUInt64LE(head.lastPage)) + 1;

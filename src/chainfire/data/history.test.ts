@@ -56,7 +56,7 @@ test('reads at a revision return the same with any page size, even after compact
   const changes = fc.array(
     fc.record({
       key: fc.constantFrom('a', 'b', 'c', 'd', 'e'),
-      isPut: fc.integer({ min: 0, max: 4 }).map((one) => one > 0),
+      isPut: fc.integer({ min: 0, max: 4 }).map((number) => number > 0),
     }),
     {
       minLength: 1,
@@ -92,16 +92,16 @@ test('everything that an interrupted change has written is removed', async () =>
     async (all, interrupted, limit) => {
       const history = await empty();
       data.root.transactionSync(() => {
-        for (const one of all) change(history, one.key, one.isPut);
+        for (const step of all) change(history, step.key, step.isPut);
         if (limit % 2 === 0) history.compactSome(history.revision, { revision: 0, sub: 0 }, 10_000);
       });
       const before = stored();
       data.root.transactionSync(() => {
-        for (const [sub, one] of interrupted.entries()) {
+        for (const [sub, step] of interrupted.entries()) {
           const place = { revision: history.revision + 1, sub };
-          const head = history.head(bytes(one.key));
-          if (one.isPut) history.put(place, bytes(one.key), bytes('new'), 0n);
-          else if (head) history.delete(place, { key: bytes(one.key), ...head });
+          const head = history.head(bytes(step.key));
+          if (step.isPut) history.put(place, bytes(step.key), bytes('new'), 0n);
+          else if (head) history.delete(place, { key: bytes(step.key), ...head });
         }
       });
       const again = new History(data, history.revision);
@@ -120,11 +120,11 @@ test('a read at an old revision reads few of the later versions', async () => {
   let reads = 0;
   const counted = new Proxy(data.history, {
     get: (tree, name) => {
-      const one: unknown = Reflect.get(tree, name);
-      if (typeof one !== 'function') return one;
+      const member: unknown = Reflect.get(tree, name);
+      if (typeof member !== 'function') return member;
       return (...args: unknown[]): unknown => {
         reads++;
-        return Reflect.apply(one, tree, args);
+        return Reflect.apply(member, tree, args);
       };
     },
   });

@@ -313,7 +313,7 @@ function begun<T>(answer: T, change: Change): PartialAnswer<T> {
 
 function firstOf<T>(all: Iterable<T>, limit: number): T[] {
   const found: T[] = [];
-  for (const one of all) if (found.push(one) === limit) break;
+  for (const item of all) if (found.push(item) === limit) break;
   return found;
 }
 

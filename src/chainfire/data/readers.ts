@@ -17,7 +17,7 @@ export class Readers {
   /** Resolves when no read of an older revision is open. */
   async finished(revision: number): Promise<void> {
     const until = performance.now() + longestMs;
-    while (performance.now() < until && [...this.#open].some((one) => one.revision < revision)) {
+    while (performance.now() < until && [...this.#open].some((reader) => reader.revision < revision)) {
       await new Promise((resolve) => setTimeout(resolve, lookMs));
     }
   }

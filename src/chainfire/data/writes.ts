@@ -118,7 +118,7 @@ export class Writes {
     const clients = [...Map.groupBy(this.#waiting, ({ client }) => client).values()];
     if (clients.length === 1) return this.#waiting.splice(0, maxAtOnce);
     const share = Math.ceil(maxAtOnce / clients.length);
-    const taken = clients.sort((one, other) => one.length - other.length).flatMap((jobs) => jobs.slice(0, share));
+    const taken = clients.sort((client, other) => client.length - other.length).flatMap((jobs) => jobs.slice(0, share));
     const all = new Set(taken);
     this.#waiting = this.#waiting.filter((job) => !all.has(job));
     return taken;

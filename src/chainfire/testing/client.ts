@@ -89,13 +89,13 @@ export class Client {
         parts = [all];
         needed = 5 + all.readUInt32BE(1);
         if (held < needed) return;
-        const one = answer.decode(all.subarray(5, needed));
+        const message = answer.decode(all.subarray(5, needed));
         parts = [all.subarray(needed)];
         held -= needed;
         needed = 5;
         const first = waiting.shift();
-        if (first) first.resolve(one);
-        else answers.push(one);
+        if (first) first.resolve(message);
+        else answers.push(message);
       }
     });
     return {

@@ -67,7 +67,7 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
       const found: string[] = [];
       while (found.length < count) {
         const answer = await watch.next();
-        for (const event of answer.events.map((one) => wire.Event.decode(one))) {
+        for (const event of answer.events.map((event) => wire.Event.decode(event))) {
           const kv = wire.KeyValue.decode(event.kv);
           const previous =
             event.prev_kv.length > 0 ? ` was ${wire.KeyValue.decode(event.prev_kv).value.toString()}` : '';
@@ -85,7 +85,7 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
       watch.send({ create_request: { ...all(), filters: [wire.filterTypes.noput] } });
       const created = [await watch.next(), await watch.next(), await watch.next()];
       assert.deepEqual(
-        created.map((one) => [one.watch_id, one.created, one.canceled]),
+        created.map((response) => [response.watch_id, response.created, response.canceled]),
         [
           [0, true, false],
           [7, true, false],
@@ -260,7 +260,7 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
       await assert.rejects(grant(9_000_000_001), refusal(codes.outOfRange, 'too large lease TTL'));
       assert.equal((await grant(0)).TTL, 2);
       const { leases } = await client.call('Lease/LeaseLeases', wire.Nothing, wire.LeaseLeasesResponse, {});
-      assert.ok(leases.some((one) => one.ID === ID));
+      assert.ok(leases.some((lease) => lease.ID === ID));
     });
 
     // ---------------------------------------------------------------- concurrency
@@ -269,13 +269,13 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
       const key = bytes(`${base}one`);
       const clients = Array.from({ length: 6 }, () => new Client(server.url));
       const done: { from: number; to: number; revision: number; wrote?: string; read?: string }[] = [];
-      const act = async (one: Client, who: number): Promise<void> => {
+      const act = async (client: Client, who: number): Promise<void> => {
         let seen = 0;
         for (let at = 0; at < 60; at++) {
           const from = performance.now();
           const text = `${who}.${at}`;
           if (at % 3 === 0) {
-            const { kvs, header } = await one.call('KV/Range', wire.RangeRequest, wire.RangeResponse, { key });
+            const { kvs, header } = await client.call('KV/Range', wire.RangeRequest, wire.RangeResponse, { key });
             const kv = kvs[0] && wire.KeyValue.decode(kvs[0]);
             seen = kv?.mod_revision ?? 0;
             done.push({
@@ -293,12 +293,12 @@ export function describeApi(name: string, start: () => Promise<RunningServer>): 
             compare: at % 3 === 1 ? compare : [],
             success: [{ request_put: { key, value: bytes(text) } }],
           };
-          const { header, succeeded } = await one.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, request);
+          const { header, succeeded } = await client.call('KV/Txn', wire.TxnRequest, wire.TxnResponse, request);
           if (succeeded) done.push({ from, to: performance.now(), revision: header?.revision ?? 0, wrote: text });
         }
       };
       await Promise.all(clients.map(act));
-      for (const one of clients) one.close();
+      for (const client of clients) client.close();
       // The revisions give the order, which must match what each client read, and the clock.
       const writes = done
         .filter(({ wrote }) => wrote !== undefined)

@@ -38,7 +38,7 @@ export async function startChainfire(
       await scratch.close();
       if (faults.length > 0)
         throw new AggregateError(
-          faults.map((one) => (one as { err?: unknown }).err ?? one),
+          faults.map((fault) => (fault as { err?: unknown }).err ?? fault),
           'the server had errors inside',
         );
     },

@@ -41,7 +41,7 @@ async function verify(context: Context): Promise<number> {
     if (chains === 0) return terminal.out('there are no audit records: none was written yet, or all were removed\n');
     if (intact) return terminal.out(`${summary}: complete and unchanged\n`);
     const rows = findings.map(
-      (one): TableRow => [faultName(one), one.name, { text: one.fault, tone: 'bad' }, one.message],
+      (finding): TableRow => [faultName(finding), finding.name, { text: finding.fault, tone: 'bad' }, finding.message],
     );
     terminal.out(renderTable(['RECORD', 'WRITER', 'FAULT', 'MEANING'], rows, terminal.colour));
     terminal.err(`${summary}: ${count(findings.length, 'fault')}\n`);

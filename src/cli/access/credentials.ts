@@ -101,13 +101,13 @@ export function printLoginCommand(
 
 /** Prints tokens, sessions or passkeys as a table. */
 function printList(context: Context, all: CredentialSummary[]): void {
-  printTable(context, all, ['ID', 'USER', 'ROLES', 'NAME', 'EXPIRES', 'CREATED BY'], (one) => [
-    one.id,
-    one.user,
-    describeRoles(one.roles),
-    one.name ?? '',
-    one.expires_at ?? '',
-    one.created_by ?? '',
+  printTable(context, all, ['ID', 'USER', 'ROLES', 'NAME', 'EXPIRES', 'CREATED BY'], (credential) => [
+    credential.id,
+    credential.user,
+    describeRoles(credential.roles),
+    credential.name ?? '',
+    credential.expires_at ?? '',
+    credential.created_by ?? '',
   ]);
 }
 

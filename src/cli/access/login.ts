@@ -67,12 +67,12 @@ async function list({ env, terminal }: LoginHost, { output = 'table' }: GlobalFl
     }),
   );
   printResult({ output, terminal }, contexts, () => {
-    const rows = contexts.map((one) => [
-      one.name,
-      one.current ? '*' : '',
-      one.cluster,
-      one.urls.join(),
-      one.credential,
+    const rows = contexts.map((context) => [
+      context.name,
+      context.current ? '*' : '',
+      context.cluster,
+      context.urls.join(),
+      context.credential,
     ]);
     if (rows.length === 0) terminal.err('there is no context; to create one: photoncloud-ctl login URL\n');
     else terminal.out(renderTable(['NAME', 'CURRENT', 'CLUSTER', 'URL', 'CREDENTIAL'], rows, terminal.colour));

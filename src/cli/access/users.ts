@@ -64,7 +64,7 @@ export function addUserCommands(program: Command): void {
 
 function addRole(text: string, before: RoleBinding[] = []): RoleBinding[] {
   const [, name, stack] = /^([^:]*)(?::(.*))?$/s.exec(text) ?? [];
-  const role = personRoles.find((one) => one === name);
+  const role = personRoles.find((role) => role === name);
   if (!role) throw new InvalidArgumentError(`Expected ${roleHelp}.`);
   return [...before, { role, ...(stack !== undefined && { stack }) }];
 }

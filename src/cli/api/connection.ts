@@ -115,7 +115,7 @@ export class Connection {
       }
     }
     // A server that runs says more about the cause than a lost one.
-    throw errors.find((one) => one.code !== 'api_unreachable' || isUntrusted(one.cause)) ?? errors[0];
+    throw errors.find((error) => error.code !== 'api_unreachable' || isUntrusted(error.cause)) ?? errors[0];
   }
 
   /** Returns the JSON of a small answer; undefined if it has none. Throws `NoAnswer`, and the controller's errors. */
@@ -211,6 +211,6 @@ export function fromApiError({
       message: detail,
       next,
     });
-  const known = errorCodes.find((one) => one === code && one !== 'internal');
+  const known = errorCodes.find((candidate) => candidate === code && candidate !== 'internal');
   return new PhotonError(known ?? 'process_failed', detail, { where, expected, next });
 }

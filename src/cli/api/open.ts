@@ -20,14 +20,14 @@ type Host = Pick<Context, 'signal' | 'terminal'> & { env: Environment };
  * have a password.
  */
 export function parseApiUrls(text: string): string[] {
-  const originOf = (one: string): string => {
-    const url = URL.parse(one.includes('://') ? one : `https://${one}`);
+  const originOf = (address: string): string => {
+    const url = URL.parse(address.includes('://') ? address : `https://${address}`);
     if (url?.protocol === 'https:' && url.href === `${url.origin}/`) return url.origin;
     throw new PhotonError('invalid_argument', 'the address of the API is not valid', {
       expected: 'https://HOST or https://HOST:PORT; several are separated by commas',
     });
   };
-  return [...new Set(text.split(',').map((one) => originOf(one.trim())))];
+  return [...new Set(text.split(',').map((address) => originOf(address.trim())))];
 }
 
 /**
@@ -88,10 +88,10 @@ export async function completeLogin(
   const access = await connection.withServer(signal, (server) =>
     connection.json<ClusterAccess>(server, { path: controllersPath, signal }),
   );
-  const fingerprintsOf = (pem = ''): string[] => readCertificates(pem).map((one) => fingerprintSha256(one));
+  const fingerprintsOf = (pem = ''): string[] => readCertificates(pem).map((certificate) => fingerprintSha256(certificate));
   const roots = fingerprintsOf(access.roots_pem);
   // The cluster's own CA is followed through a rotation.
-  const isOwn = fingerprintsOf(login.ca_pem).some((one) => roots.includes(one));
+  const isOwn = fingerprintsOf(login.ca_pem).some((fingerprint) => roots.includes(fingerprint));
   const { cluster_id, controllers, roots_pem } = access;
   const answered = connection.servers[0]?.url ?? '';
   return { ...login, answered, cluster_id, controllers, roots_pem, ...(isOwn && { ca_pem: roots_pem }) };

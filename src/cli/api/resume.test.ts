@@ -42,7 +42,7 @@ test('a watch reports what has changed meanwhile, and nothing else', async () =>
 test('events and the output of a job are not repeated', async () => {
   const batch = (...revisions: number[]) => ({
     type: 'events' as const,
-    events: revisions.map((one) => ({ mod_revision: one }) as EventDocument),
+    events: revisions.map((revision) => ({ mod_revision: revision }) as EventDocument),
   });
   const events = resumptions.followEvents({}, testContext());
   assert.deepEqual([events.pass?.(batch(2, 1)), events.pass?.(batch(1, 2, 3))], [batch(2, 1), batch(3)]);

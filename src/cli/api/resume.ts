@@ -80,8 +80,8 @@ const followEvents: Resume<'followEvents'> = (input) => {
     ...endless(input),
     pass: (batch) => {
       if (batch.type === 'store') return batch;
-      const events = batch.events.filter((one) => one.mod_revision > revision);
-      for (const one of events) revision = Math.max(revision, one.mod_revision);
+      const events = batch.events.filter((event) => event.mod_revision > revision);
+      for (const event of events) revision = Math.max(revision, event.mod_revision);
       return events.length === 0 ? undefined : { ...batch, events };
     },
   };

@@ -61,7 +61,7 @@ export function separateCommand(program: Command, args: readonly string[]): read
       if (valued === flags.length - 1) at++;
     } else if (operands++ === 0) {
       if (!['exec', 'run'].includes(word)) break;
-      options = [...options, ...(program.commands.find((one) => one.name() === word)?.options ?? [])];
+      options = [...options, ...(program.commands.find((command) => command.name() === word)?.options ?? [])];
     } else if (operands === 3) return args.toSpliced(at, 0, '--');
   }
   return args;

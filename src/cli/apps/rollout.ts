@@ -72,11 +72,11 @@ function waitFor(context: Context, targets: readonly Target[], timeoutMs: number
 export async function finishChanges<R extends Changed>(
   context: Context,
   result: R | R[],
-  describe: (one: R) => string,
+  describe: (result: R) => string,
   timeoutMs?: number,
 ): Promise<number> {
   const all = Array.isArray(result) ? result : [result];
-  printText(context, result, () => all.map((one) => `${one.kind}/${one.id} ${describe(one)}\n`).join(''));
+  printText(context, result, () => all.map((result) => `${result.kind}/${result.id} ${describe(result)}\n`).join(''));
   return timeoutMs === undefined ? exitCodes.done : waitFor(context, all.map(targetOf), timeoutMs);
 }
 
@@ -118,8 +118,8 @@ function describeUndone({
     ...secrets
       .filter(({ name }) => !isOfDeployment(name))
       .map(
-        (one) =>
-          `    uses version ${one.version} of the secret ${one.name}${one.is_current ? '' : ', not the current one'}`,
+        (secret) =>
+          `    uses version ${secret.version} of the secret ${secret.name}${secret.is_current ? '' : ', not the current one'}`,
       ),
     ...remarks,
     ...(grant ? [`grant/${id} ${grant}`] : []),

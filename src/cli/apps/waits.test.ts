@@ -326,13 +326,13 @@ test('an app may crash while its database starts, and gets another start after t
 
 test('neither services that crash too, nor those that need the app, nor other stacks hide a crash loop', async () => {
   const context = await cluster();
-  for (const one of [
+  for (const service of [
     serviceOf('shop-worker'),
     serviceOf('shop-proxy', { after_started: ['shop-web'] }),
     serviceOf('blog-web', { stack: 'blog' }),
   ]) {
-    await put(context, one);
-    await report(context, one.name, { state: 'starting' });
+    await put(context, service);
+    await report(context, service.name, { state: 'starting' });
   }
   const waiting = await apply(context, next);
   await crash(context, ['shop-web', 'shop-worker'], 0, 6);
@@ -344,7 +344,7 @@ test('the wait shows the image that a dependency of a dependency cannot pull, an
   const waitsFor = (name: string) => ({
     blocked: [{ slot: 0, since, ...explain('waiting_for_dependency', { services: [name], problems: [name] }) }],
   });
-  for (const one of [serviceOf('shop-db'), serviceOf('shop-api', { after: ['shop-db'] })]) await put(context, one);
+  for (const service of [serviceOf('shop-db'), serviceOf('shop-api', { after: ['shop-db'] })]) await put(context, service);
   await report(context, 'shop-api', undefined, waitsFor('shop-db'));
   const waiting = await apply(context, serviceOf('shop-web', { after: ['shop-api'] }));
   await report(context, 'shop-web', undefined, waitsFor('shop-api'));

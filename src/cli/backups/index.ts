@@ -87,36 +87,36 @@ async function list(context: Context, slots: string | undefined): Promise<void> 
     err(changingFilesNote(found));
     if (found.some(({ snapshots }) => snapshots.some(({ repository }) => repository !== undefined)))
       err('note: inherited backups do not expire. To delete them: photoncloud-ctl backup delete --inherited\n');
-    for (const [why, some] of Map.groupBy(found, (one) => one.incomplete))
+    for (const [why, some] of Map.groupBy(found, (backups) => backups.incomplete))
       if (why !== undefined)
-        err(`${paint(`${some.map((one) => `${one.service}/${one.slot}`).join(', ')}: ${why}`, 'warn', colour)}\n`);
-    for (const problem of found.flatMap((one) => one.problems)) err(`${paint(visible(problem), 'warn', colour)}\n`);
+        err(`${paint(`${some.map((backups) => `${backups.service}/${backups.slot}`).join(', ')}: ${why}`, 'warn', colour)}\n`);
+    for (const problem of found.flatMap((backups) => backups.problems)) err(`${paint(visible(problem), 'warn', colour)}\n`);
   });
 }
 
 function slotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   return [
     ['SLOT', 'NODE', 'BACKUPS', 'LAST', 'CONTENT', 'CHECKED', 'NEXT'],
-    ...found.map((one) => [
-      `${one.service}/${one.slot}`,
-      one.node_id,
-      String(one.snapshots.length),
-      ...backupCells(one, nowMs),
-      one.running ? `${one.running.task} runs` : (one.obstacle ?? one.due_at ?? ''),
+    ...found.map((backups) => [
+      `${backups.service}/${backups.slot}`,
+      backups.node_id,
+      String(backups.snapshots.length),
+      ...backupCells(backups, nowMs),
+      backups.running ? `${backups.running.task} runs` : (backups.obstacle ?? backups.due_at ?? ''),
     ]),
   ];
 }
 
 function snapshotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   const rows = found.flatMap(({ service, slot, snapshots }) =>
-    snapshots.map((one) => [
-      one.id,
+    snapshots.map((snapshot) => [
+      snapshot.id,
       `${service}/${slot}`,
-      one.found_at === undefined ? one.at : `${one.at} (unconfirmed)`,
-      one.lacks === undefined ? contentWords[one.content ?? 'files'] : 'incomplete dump',
-      bytesText(one.bytes),
-      one.repository === undefined ? one.target : `${one.target} (inherited)`,
-      checkOf(one, nowMs),
+      snapshot.found_at === undefined ? snapshot.at : `${snapshot.at} (unconfirmed)`,
+      snapshot.lacks === undefined ? contentWords[snapshot.content ?? 'files'] : 'incomplete dump',
+      bytesText(snapshot.bytes),
+      snapshot.repository === undefined ? snapshot.target : `${snapshot.target} (inherited)`,
+      checkOf(snapshot, nowMs),
     ]),
   );
   return [['ID', 'SLOT', 'TIME', 'CONTENT', 'SIZE', 'TARGET', 'CHECKED'], ...rows];

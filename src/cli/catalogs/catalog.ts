@@ -20,12 +20,12 @@ export function addCatalogCommands(program: Command): void {
       printText(context, await context.ops.addCatalog({ url, name, ref }), (added) => describe(added, 'added'));
     });
   group.command('list').run(async (context) => {
-    const rowOf = (one: Catalog): string[] => [
-      one.name,
-      `${one.templates}`,
-      one.commit.slice(0, 12),
-      one.url,
-      describeTerms(one),
+    const rowOf = (catalog: Catalog): string[] => [
+      catalog.name,
+      `${catalog.templates}`,
+      catalog.commit.slice(0, 12),
+      catalog.url,
+      describeTerms(catalog),
     ];
     printTable(context, await context.ops.listCatalogs(), ['NAME', 'APPS', 'COMMIT', 'URL', 'LICENCE'], rowOf);
   });
@@ -37,7 +37,7 @@ export function addCatalogCommands(program: Command): void {
     .command('remove')
     .addArgument(idArgument('catalog', '<name>'))
     .run(async (context, name) =>
-      printText(context, await context.ops.removeCatalog({ name }), (one) => `catalog/${one.name} removed\n`),
+      printText(context, await context.ops.removeCatalog({ name }), (removed) => `catalog/${removed.name} removed\n`),
     );
 }
 

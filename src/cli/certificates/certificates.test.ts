@@ -110,7 +110,7 @@ test('revoke covers all valid certificates of a service, on all nodes or on one,
   const context = await cluster();
   await ctl(context, 'cert', 'revoke', 'service/web', '--node', 'n2', '--reason', 'key copied');
   assert.deepEqual(
-    (await revoked(context)).map((one) => [one.fingerprint_sha256, one.node_id, one.revoked_at, one.reissue]),
+    (await revoked(context)).map((certificate) => [certificate.fingerprint_sha256, certificate.node_id, certificate.revoked_at, certificate.reissue]),
     [
       [print('previous'), 'n2', day(0), true],
       [print('web@n2'), 'n2', day(0), true],
@@ -146,7 +146,7 @@ test('revoke covers all certificates of a node, or one by its fingerprint, even 
   const context = await cluster();
   await ctl(context, 'cert', 'revoke', '--node', 'n1', '--reason', 'stolen disk');
   assert.deepEqual(
-    (await revoked(context)).map((one) => one.subject).sort(),
+    (await revoked(context)).map((certificate) => certificate.subject).sort(),
     ['node/n1', 'service/old', 'service/web'].map(subject),
   );
   assert.match(context.printed.err, /was stolen, use --no-reissue/);
@@ -208,7 +208,7 @@ test('renew revokes after some minutes, so that owners get replacements first, a
     ['in 10m', '0s', 'in 10m'],
   );
   assert.deepEqual(
-    (await revoked(context)).map((one) => [one.fingerprint_sha256, one.revoked_at, one.reissue]),
+    (await revoked(context)).map((certificate) => [certificate.fingerprint_sha256, certificate.revoked_at, certificate.reissue]),
     [
       [print('previous'), '2026-12-01T00:10:00.000Z', true],
       [print('web@n1'), day(0), true],

@@ -65,7 +65,7 @@ async function bed(...flags: string[]) {
       const { authorities } = await record();
       const states = (at: number) => (['signing', 'published'] as const)[authorities.length - 1 - at] ?? 'retired';
       await putAs(context, keyOf('demo', 'ca'), {
-        authorities: authorities.map((one, at) => ({ ...one, state: states(at) })),
+        authorities: authorities.map((authority, at) => ({ ...authority, state: states(at) })),
       });
     },
     /** Asserts exit code 2, and that neither the record nor a file is created or deleted. */
@@ -250,11 +250,11 @@ test('only --self-signed replaces an external CA, or a request for one, with a s
   await rotate('--signed-ca', ...pki.answer(open));
   const issuing = (await record()).authorities.filter(({ role }) => role === 'issuing');
   assert.deepEqual(
-    issuing.map((one) => 'external_issuer' in one),
+    issuing.map((authority) => 'external_issuer' in authority),
     [false, true, true, false, true],
   );
   assert.deepEqual(
-    (await loadAuthorities(caDir)).map((one) => one.issuing.caId),
+    (await loadAuthorities(caDir)).map((authority) => authority.issuing.caId),
     issuing.map(({ ca_id }) => ca_id),
   );
 });

@@ -21,7 +21,7 @@ async function offered(line: string, more: Record<string, string> = {}): Promise
   const { printed, ended } = runHere(['__complete', '--', ...line.split(' ')], { env: { ...sample.env, ...more } });
   assert.equal(await ended, 0);
   assert.equal(printed.err, '');
-  return printed.out.split('\n').flatMap((one) => one.split('\t')[0] || []);
+  return printed.out.split('\n').flatMap((line) => line.split('\t')[0] || []);
 }
 
 test('commands, options and their values come from the command line definitions', async () => {

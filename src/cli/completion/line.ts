@@ -89,7 +89,7 @@ function parse(program: Command, words: readonly string[]): { command: Command; 
   let command = program;
   let { operands, unknown } = program.parseOptions([...words]);
   for (;;) {
-    const next = command.commands.find((one) => one.name() === operands[0]);
+    const next = command.commands.find((command) => command.name() === operands[0]);
     if (!next) return { command, operands };
     command = next;
     const parsed = command.parseOptions(unknown);
@@ -120,8 +120,8 @@ const valueName = ({ flags }: Option): string => /[<[](\w+)/.exec(flags)?.[1] ??
 
 function optionsOf(command: Command): Word[] {
   // Help hides the program's options for the connection only to be short.
-  const visible = withParents(command).flatMap((one) =>
-    (one.parent ? [] : one.options).concat(one.createHelp().visibleOptions(one)),
+  const visible = withParents(command).flatMap((parent) =>
+    (parent.parent ? [] : parent.options).concat(parent.createHelp().visibleOptions(parent)),
   );
   const byText = new Map(visible.map(({ long, short, description }) => [long ?? short ?? '', description]));
   return [...byText].map(([text, help]) => ({ text, help }));
@@ -131,7 +131,7 @@ function commandsOf(command: Command): Word[] {
   return command
     .createHelp()
     .visibleCommands(command)
-    .map((one) => ({ text: one.name(), help: one.summary() }));
+    .map((command) => ({ text: command.name(), help: command.summary() }));
 }
 
 function valueOf(name: string, choices: readonly string[] | undefined, word: string): Continuation {

@@ -90,7 +90,7 @@ test('only a single PostgreSQL server is listed as able to get replicas', async 
     await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
   await ctl(context, 'db', 'create', 'redis:8', 'cache');
   await ctl(context, 'db', 'create', 'postgres:17', 'main');
-  const able = async () => (await listDatabases(context)).flatMap((one) => (one.can_add_replicas ? one.server : []));
+  const able = async () => (await listDatabases(context)).flatMap((database) => (database.can_add_replicas ? database.server : []));
   assert.deepEqual(await able(), ['main']);
   await ctl(context, 'db', 'create', 'postgres:17', 'main', '--replicas', '3');
   assert.deepEqual(await able(), []);

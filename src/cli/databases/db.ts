@@ -67,20 +67,20 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         if (text !== undefined) context.terminal.out(`${server}: ${visible(text)}\n`);
       for (const { missing } of servers)
         if (missing) context.terminal.out(`${visible(missing.message)}\n  to fix it: ${visible(missing.advice)}\n`);
-      for (const one of servers) context.terminal.out(keptTextOf(one));
+      for (const server of servers) context.terminal.out(keptTextOf(server));
     });
   });
   db.command('shell <server> [arguments...]')
     .option('-d, --database <database>', 'open this database, such as one that db list names')
     .runOnService(async (context, name, words, { database }) => {
-      const server = (await context.ops.listDatabases()).find((one) => one.server === name);
+      const server = (await context.ops.listDatabases()).find((database) => database.server === name);
       const engine = server && parseImage(server.image)?.engine;
       if (!engine)
         throw new PhotonError('not_found', `${name} is not a server of db create`, {
           next: `To list the servers: photoncloud-ctl db list. For a database of your own service, run its client with: photoncloud-ctl exec ${name} CLIENT`,
         });
       // A restored server has databases that no service has asked for.
-      if (database !== undefined && engine.isSingle && !server.databases.some((one) => one.database === database))
+      if (database !== undefined && engine.isSingle && !server.databases.some((candidate) => candidate.database === database))
         throw new PhotonError('not_found', `${name} has no database ${database}`, {
           next: 'To list them: photoncloud-ctl db list',
         });
@@ -189,7 +189,7 @@ function addChanges(db: Command): void {
         id === undefined ? {} : await showChange(context, server, { ...started, request_id: id });
       if (code !== exitCodes.done) return code;
       const volume = change?.upgrade?.previous_volume;
-      const { members } = (await context.ops.listDatabases()).find((one) => one.server === server) ?? {};
+      const { members } = (await context.ops.listDatabases()).find((database) => database.server === server) ?? {};
       const kept = volume === undefined ? ' already' : `; ${describePreviousData(volume, members?.length)}`;
       printText(
         context,
@@ -235,12 +235,12 @@ function keptTextOf({ restore, server }: ListedServer): string {
 
 function tableOf(servers: readonly ListedServer[], colour: boolean): string {
   const rows = servers.flatMap(({ databases, image, server, state }) =>
-    (databases.length > 0 ? databases : [{ database: '', services: [] }]).map((one) => [
+    (databases.length > 0 ? databases : [{ database: '', services: [] }]).map((entry) => [
       server,
       image,
-      'is_missing' in one ? 'missing' : state,
-      one.database,
-      one.services.join(','),
+      'is_missing' in entry ? 'missing' : state,
+      entry.database,
+      entry.services.join(','),
     ]),
   );
   return renderTable(['SERVER', 'IMAGE', 'STATE', 'DATABASE', 'SERVICES'], rows, colour);
@@ -248,7 +248,7 @@ function tableOf(servers: readonly ListedServer[], colour: boolean): string {
 
 function membersTableOf(servers: readonly ListedServer[], colour: boolean): string {
   const rows = servers.flatMap(({ members = [] }) =>
-    members.map((one) => [one.instance_id, one.node_id, one.state, one.role ?? '', one.note ?? '']),
+    members.map((member) => [member.instance_id, member.node_id, member.state, member.role ?? '', member.note ?? '']),
   );
   return renderTable(['MEMBER', 'NODE', 'STATE', 'ROLE', 'NOTE'], rows, colour);
 }

@@ -20,9 +20,9 @@ export function addDescribeCommand(program: Command): void {
 
 async function describe(context: Context, selection: Selection): Promise<void> {
   await printResult(context, await context.ops.describeRecords(selection), async (descriptions) => {
-    for (const [at, one] of descriptions.entries()) {
+    for (const [at, description] of descriptions.entries()) {
       if (at > 0) context.terminal.out('\n');
-      await printOne(context, one);
+      await printOne(context, description);
     }
   });
 }
@@ -66,7 +66,7 @@ async function printOne(context: Context, description: Description): Promise<voi
   }
   if (kind === 'service') printStatus(context, description);
   if (kind === 'node' && valid) printConditions(context, recordOfDocument(kind, record).conditions ?? []);
-  for (const [other, records] of Map.groupBy(related, (one) => one.kind)) {
+  for (const [other, records] of Map.groupBy(related, (record) => record.kind)) {
     const title = kind === 'instance' && other === 'assignment' ? 'Assignment' : (titles[other] ?? other);
     terminal.out(`${title}:\n${indent(await renderRecords(context, other, records, false))}`);
   }

@@ -72,7 +72,7 @@ async function printNew(context: Context, subject: string | undefined): Promise<
     if (batch.type === 'store') return printStoreEvent(context, batch);
     // The rows of a batch are printed together, so that their columns line up.
     const shown: EventDocument[] = [];
-    for (const event of batch.events) printEvent(context, event, (one) => shown.push(one));
+    for (const event of batch.events) printEvent(context, event, (document) => shown.push(document));
     if (shown.length > 0) printRows(...timedTable(context, shown));
   });
 }

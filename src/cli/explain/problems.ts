@@ -24,9 +24,9 @@ export function addProblemsCommand(program: Command): void {
       const problems = await context.ops.listProblems();
       printResult(context, problems, () => {
         if (problems.length === 0) out('no problems\n');
-        for (const one of problems) {
-          const start = one.since === undefined ? '' : `, since ${one.since}`;
-          out(`${paint(one.severity, tones[one.severity], colour)}${start}\n${problemText(one, colour)}`);
+        for (const problem of problems) {
+          const start = problem.since === undefined ? '' : `, since ${problem.since}`;
+          out(`${paint(problem.severity, tones[problem.severity], colour)}${start}\n${problemText(problem, colour)}`);
         }
       });
       return problems.some(({ severity }) => severity === 'critical') ? exitCodes.failed : exitCodes.done;
@@ -39,7 +39,7 @@ async function printPast(context: Context, range: PastFilter): Promise<number> {
     context.ops.listPastProblems({ ...range, limit: mostListed }),
     context.ops.listEvents({ ...range, subject: 'cluster', notable: true }),
   ]);
-  for (const one of events) if (one.mark === 'gap') err(`${one.first_at} to ${one.last_at}: ${one.message}\n`);
+  for (const event of events) if (event.mark === 'gap') err(`${event.first_at} to ${event.last_at}: ${event.message}\n`);
   warnIfCut(context, problems);
   printResult(context, problems, () => {
     if (problems.length === 0) out('no problems were recorded in this time\n');

@@ -48,7 +48,7 @@ function textOf(context: Context, { kind, id, desired, actual, blocked, next, hi
   const sections = {
     desired: desired.map(visible),
     actual: actual.map(visible),
-    blocked: blocked.flatMap((one) => obstacleLines(one, nowMs, colour)),
+    blocked: blocked.flatMap((obstacle) => obstacleLines(obstacle, nowMs, colour)),
     next: next.map(({ action, when }) => visible(`${whenText(when, nowMs)}: ${action}`)),
     history: history.map((event) => visible(eventText(event, kind, id, nowMs))),
   };

@@ -69,7 +69,7 @@ async function revoke(context: Context, service: string, isConfirmed: boolean, t
   const { access, instances } = await context.ops.readForRevocation({ service });
   const lines = [
     `service/${service} loses this access to the machine:`,
-    ...access.map((one) => `  - ${describeHostAccess(one)}`),
+    ...access.map((access) => `  - ${describeHostAccess(access)}`),
     instances.length === 0 ? 'No instance uses it.' : `This stops ${count(instances.length, 'instance')}:`,
     ...instances.map(({ instance_id: id, node_id: node }) => `  - ${id} on ${node}`),
   ];

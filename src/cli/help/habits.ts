@@ -129,7 +129,7 @@ export const habits: Readonly<Record<string, Habit>> = {
 const removals = ['rm', 'remove', 'delete', 'revoke', 'end', 'logout'];
 
 const subcommand = (parent: Command, name: string | undefined): Command | undefined =>
-  parent.commands.find((one) => one.name() === name);
+  parent.commands.find((command) => command.name() === name);
 
 /** Returns the positions of the words that are no options and no values of options, up to the first unknown option. */
 function leadingWords(program: Command, args: readonly string[]): number[] {
@@ -175,11 +175,11 @@ function habitOf(program: Command, words: readonly string[]): [length: number, H
   const [own, word = ''] = [words.slice(0, depth).join(' '), words[depth]];
   if (word === 'ls' && subcommand(command, 'list')) return [depth + 1, { runs: `${own} list` }];
   const removal =
-    depth > 0 && removals.includes(word) ? command.commands.find((one) => removals.includes(one.name())) : undefined;
+    depth > 0 && removals.includes(word) ? command.commands.find((command) => removals.includes(command.name())) : undefined;
   return (
     removal && [
       depth + 1,
-      use([own, removal.name(), ...removal.registeredArguments.map((one) => one.name().toUpperCase())].join(' ')),
+      use([own, removal.name(), ...removal.registeredArguments.map((argument) => argument.name().toUpperCase())].join(' ')),
     ]
   );
 }
@@ -206,7 +206,7 @@ function subjectOf(command: string, word: string): string | undefined {
  */
 function refuseUnknown(group: Command, own: readonly string[], word: string | undefined): void {
   if (word === undefined || group.commands.length === 0 || group.registeredArguments.length > 0) return;
-  if (group.commands.some((one) => one.aliases().includes(word))) return;
+  if (group.commands.some((command) => command.aliases().includes(word))) return;
   throw new PhotonError('invalid_argument', `there is no command ${[...own, word].join(' ')}`, {
     next: `To list the commands: ${[programName, ...own, '--help'].join(' ')}`,
   });
@@ -238,7 +238,7 @@ export function translateHabits(program: Command, args: readonly string[]): read
     // Only the words of the table are quoted: a further one may be a password.
     const typed = words.slice(0, Math.min(length, 2)).join(' ');
     const problem = length > 2 ? `${typed} takes other arguments here` : `there is no command ${typed}`;
-    const lines = habit.use.map((one) => `${habit.use.length > 1 ? '\n  ' : ' '}${programName} ${one}`);
+    const lines = habit.use.map((usage) => `${habit.use.length > 1 ? '\n  ' : ' '}${programName} ${usage}`);
     throw new PhotonError('invalid_argument', problem, {
       next: `Use${habit.use.length > 1 ? ' one of:' : ':'}${lines.join('')}`,
     });

@@ -17,9 +17,9 @@ const below = (parent: Command): Command[] =>
   parent
     .createHelp()
     .visibleCommands(parent)
-    .flatMap((one) => [one, ...below(one)]);
+    .flatMap((command) => [command, ...below(command)]);
 const commands = below(program);
-const leaves = commands.filter((one) => one.commands.length === 0);
+const leaves = commands.filter((command) => command.commands.length === 0);
 
 async function run(...args: string[]): Promise<{ code: number; out: string; err: string }> {
   const { ended, printed } = runHere(args, { env: {} });
@@ -32,7 +32,7 @@ test('each command has a text, and each text a command', () => {
 
 test('a parent with groups has each of its commands in exactly one', () => {
   for (const [words, groups] of Object.entries(layouts)) {
-    const own = commands.filter(({ parent }) => parent && wordsOf(parent) === words).map((one) => one.name());
+    const own = commands.filter(({ parent }) => parent && wordsOf(parent) === words).map((command) => command.name());
     assert.deepEqual(own, Object.values(groups).join(' ').split(' '), words);
   }
 });
@@ -40,7 +40,7 @@ test('a parent with groups has each of its commands in exactly one', () => {
 test('each summary is a phrase that fits one line of 80 columns', () => {
   for (const parent of [program, ...commands]) {
     const help = parent.commands.length > 0 ? parent.helpInformation() : '';
-    for (const command of commands.filter((one) => one.parent === parent)) {
+    for (const command of commands.filter((command) => command.parent === parent)) {
       assert.match(command.summary(), /^[a-z].*[^.]$/, wordsOf(command));
       assert.ok(help.includes(` ${command.summary()}\n`), `the summary of ${wordsOf(command)} is too long`);
     }
@@ -50,11 +50,11 @@ test('each summary is a phrase that fits one line of 80 columns', () => {
 test('each argument and each listed option is described, and no text describes an argument that does not exist', () => {
   for (const command of commands) {
     const { options, registeredArguments: given } = command;
-    const silent = [...given, ...options.filter((option) => !option.hidden)].filter((one) => one.description === '');
+    const silent = [...given, ...options.filter((option) => !option.hidden)].filter((parameter) => parameter.description === '');
     const unknown = Object.keys(commandTexts[wordsOf(command)]?.args ?? {}).filter(
-      (name) => !given.some((one) => one.name() === name),
+      (name) => !given.some((argument) => argument.name() === name),
     );
-    assert.deepEqual([...silent.map((one) => one.name()), ...unknown], [], wordsOf(command));
+    assert.deepEqual([...silent.map((parameter) => parameter.name()), ...unknown], [], wordsOf(command));
   }
 });
 
@@ -73,7 +73,7 @@ test('each command has an example, which the parser accepts as that command', as
 });
 
 test('each guide that help names exists', () => {
-  const guides = [...Object.values(commandTexts), ...Object.values(topics)].flatMap((one) => one.guides ?? []);
+  const guides = [...Object.values(commandTexts), ...Object.values(topics)].flatMap((text) => text.guides ?? []);
   const missing = guides.filter((guide) => !existsSync(join(import.meta.dirname, `../../../docs/guides/${guide}.md`)));
   assert.deepEqual([...new Set(missing)], []);
 });

@@ -26,11 +26,11 @@ export function addImageCommands(program: Command, env: Environment): void {
           if (done === 'unchanged') terminal.out(`${node} already has the content of ${image}\n`);
           if (done === 'failed') terminal.err(`could not send ${image} to ${node}: ${visible(error)}\n`);
         }
-        const arrived = results.find((one) => one.action !== 'failed');
+        const arrived = results.find((result) => result.action !== 'failed');
         if (arrived && arrived.image !== image)
           terminal.out('Nodes know a pushed image only by the following id, which can differ from that of Docker.\n');
         if (arrived) terminal.out(`To run it, set run.image: ${arrived.image}\n`);
       });
-      return results.some((one) => one.action === 'failed') ? exitCodes.failed : exitCodes.done;
+      return results.some((result) => result.action === 'failed') ? exitCodes.failed : exitCodes.done;
     });
 }

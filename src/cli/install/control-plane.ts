@@ -63,12 +63,12 @@ function printMembers(context: DirectContext, plane: ControlPlane | undefined): 
   const { terminal } = context;
   const { members, single_points: points, tolerated_losses: tolerance } = plane;
   printResult(context, plane, () => {
-    const cells = members.map((one) => [
-      one.ip,
-      one.node_id ?? '-',
-      `${one.store} ${one.version ?? ''}`.trim(),
-      one.state,
-      one.controller,
+    const cells = members.map((member) => [
+      member.ip,
+      member.node_id ?? '-',
+      `${member.store} ${member.version ?? ''}`.trim(),
+      member.state,
+      member.controller,
     ]);
     terminal.out(renderTable(['ADDRESS', 'NODE', 'STORE', 'STATE', 'CONTROLLER'], cells, terminal.colour));
     const survives = tolerance > 0 ? `The store survives the loss of ${count(tolerance, 'machine')}.\n` : '';

@@ -30,11 +30,11 @@ async function runsOf(context: TestContext): Promise<{ key: string; run: JobRun 
 
 /** Changes the only run, as a controller does. */
 async function advance(context: TestContext, change: Partial<JobRun>): Promise<void> {
-  const [one] = await runsOf(context);
-  assert.ok(one);
-  const record = { ...one.run, ...change };
+  const [first] = await runsOf(context);
+  assert.ok(first);
+  const record = { ...first.run, ...change };
   assert.ok(validateRecord('job-run', record, { unknownFields: 'refuse' }).ok);
-  await putAs(context, one.key, encodeRecord(record));
+  await putAs(context, first.key, encodeRecord(record));
 }
 
 /** Advances the clock until the promise resolves; returns the exit code. */
@@ -99,8 +99,8 @@ test('a run that is deleted during the wait is a failure; a service that is not 
   const context = await contextWithJob();
   const running = ctl(context, 'job', 'run', 'report');
   await context.clock.advance(500);
-  const [one] = await runsOf(context);
-  await context.store.transact([], [{ type: 'delete', key: one?.key ?? '' }]);
+  const [first] = await runsOf(context);
+  await context.store.transact([], [{ type: 'delete', key: first?.key ?? '' }]);
   assert.equal(await settle(context, running), 1);
   await putAs(context, keyOf('demo', 'service', 'web'), {
     name: 'web',
@@ -116,8 +116,8 @@ test('a run that is deleted during the wait is a failure; a service that is not 
 test('stop requests the end once, accepts the id of the run alone, and waits', async () => {
   const context = await contextWithJob();
   await ctl(context, 'job', 'run', 'report', '--detach');
-  const [one] = await runsOf(context);
-  const id = one?.run.run_id ?? '';
+  const [first] = await runsOf(context);
+  const id = first?.run.run_id ?? '';
   const stopping = ctl(context, 'job', 'stop', id, '--wait', '60s');
   await context.clock.advance(500);
   await advance(context, { state: 'stopped', ending: 'stopped', ended_at: times.ended_at });

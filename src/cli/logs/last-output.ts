@@ -22,7 +22,7 @@ export async function showWaitWithOutput(context: Context, wait: Wait, timeoutMs
     ops.readFailedOutput({ service }).then(
       ({ outputs, unanswered }) => [
         ...unanswered.map(({ message }) => `${visible(message)}\n`),
-        ...outputs.map((one) => textOf(terminal, one)),
+        ...outputs.map((output) => textOf(terminal, output)),
       ],
       (thrown: unknown) => [
         `could not read the last output of ${service}: ${visible(asPhotonError(thrown).explain())}\n`,

@@ -115,10 +115,10 @@ async function localConnectionsOf({ terminal }: Context, dataDir: string, servic
     // Otherwise the agent forwards no calls, and the kernel may be unable to list any.
     if (networks.length === 0 || !(await canForward())) return [];
     return withServices(networks, await listLocalConnections()).flatMap(
-      ({ connection: one, source, target }): LocalView[] => {
-        const call = { source, target, transport: `local ${one.protocol}` };
-        if (source === service) return [{ ...call, side: 'outbound', remote: `${one.target}:${one.targetPort}` }];
-        return target === service ? [{ ...call, side: 'inbound', remote: `${one.caller}:${one.callerPort}` }] : [];
+      ({ connection, source, target }): LocalView[] => {
+        const call = { source, target, transport: `local ${connection.protocol}` };
+        if (source === service) return [{ ...call, side: 'outbound', remote: `${connection.target}:${connection.targetPort}` }];
+        return target === service ? [{ ...call, side: 'inbound', remote: `${connection.caller}:${connection.callerPort}` }] : [];
       },
     );
   } catch (thrown) {
@@ -135,7 +135,7 @@ export async function explainLive(
   options: AgentOptions,
 ): Promise<void> {
   const { pairs, staleMs } = await policiesOf(context, options, target);
-  const found = pairs.filter((one) => one.target === target && (one.source === source || one.source === '*'));
+  const found = pairs.filter((pair) => pair.target === target && (pair.source === source || pair.source === '*'));
   printResult(context, { source, target, pairs: found, stale_ms: staleMs }, () => {
     if (found.length > 0) context.terminal.out(pairsTable(found, context));
     else context.terminal.out(`no sidecar on this machine serves ${target}, or has recently called it for ${source}\n`);
@@ -177,7 +177,7 @@ async function policiesOf(
   service: string,
 ): Promise<{ pairs: PairView[]; policies: object[]; staleMs: number }> {
   const views = await askSidecars<PoliciesView>(await dataDirOf(context, options), `/policies?service=${service}`);
-  const policies = new Map(views.flatMap((view) => view.policies.map((one) => [one.policy_id, one])));
+  const policies = new Map(views.flatMap((view) => view.policies.map((policy) => [policy.policy_id, policy])));
   return {
     pairs: views.flatMap((view) => view.pairs),
     policies: [...policies.values()],

@@ -34,8 +34,8 @@ export function addPolicyCommands(program: Command, env: Environment): void {
 async function explain(context: Context, source: string, target: string): Promise<void> {
   const { terminal } = context;
   const result = await context.ops.explainPolicy({ source, target });
-  printResult(context, result, (one) =>
-    terminal.out(`${one.source} → ${one.target} in ${one.environment}\n  ${linesOf(one).join('\n  ')}\n`),
+  printResult(context, result, (explanation) =>
+    terminal.out(`${explanation.source} → ${explanation.target} in ${explanation.environment}\n  ${linesOf(explanation).join('\n  ')}\n`),
   );
   for (const warning of result.warnings) terminal.err(`warning: ${warning}\n`);
 }

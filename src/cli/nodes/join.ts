@@ -108,10 +108,10 @@ async function create(context: Context, options: TokenOptions): Promise<void> {
  */
 export async function listPending(context: Context, match: string | undefined): Promise<void> {
   await printResult(context, await context.ops.listPendingMachines({ match }), async (documents) => {
-    const invalid = documents.filter((one) => one['invalid'] === true);
+    const invalid = documents.filter((document) => document['invalid'] === true);
     const machines = documents
-      .filter((one) => !invalid.includes(one))
-      .map((one) => recordOfDocument('waiting-machine', one));
+      .filter((document) => !invalid.includes(document))
+      .map((document) => recordOfDocument('waiting-machine', document));
     const { shown, hidden } = match === undefined ? shownMachines(machines) : { shown: machines, hidden: [] };
     await printDocuments(context, 'waiting-machine', [...shown, ...invalid]);
     for (const [sender, number] of hidden)

@@ -531,7 +531,7 @@ export function recordTable(
     return form === undefined ? [] : [[title, cellOf(form)] as const];
   });
   const cells = shown.map(([, cell]) => cell);
-  return { header: shown.map(([title]) => title), rows: records.map((one) => rowOf(kind, one, cells, view)) };
+  return { header: shown.map(([title]) => title), rows: records.map((record) => rowOf(kind, record, cells, view)) };
 }
 
 type Fields = Record<string, string | number | readonly string[] | undefined>;

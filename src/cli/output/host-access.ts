@@ -52,9 +52,9 @@ export function printRequests(
     const holds = isLater ? 'every image and command that a deployer chooses' : `${program} with these settings`;
     const lines = [
       `service/${service} asks for access to the machine:`,
-      ...access.map((one) => `  - ${describeHostAccess(one)}${granted.includes(one) ? ' (granted before)' : ''}`),
+      ...access.map((access) => `  - ${describeHostAccess(access)}${granted.includes(access) ? ' (granted before)' : ''}`),
       ...(run ? [`  A grant would hold for ${holds}, on ${where === '' ? 'every node' : `nodes with ${where}`}.`] : []),
-      ...secrets.map((one) => `  ${describeSecret(one)}`),
+      ...secrets.map((secret) => `  ${describeSecret(secret)}`),
       ...(run && listsSpec(request, isStored) ? yamlLines(executes).map((line) => `    ${line}`) : []),
     ];
     print(lines.map((line) => `${escapeInvisible(line)}\n`).join(''));
@@ -131,7 +131,7 @@ export async function withConsent<R>(
     return await operation({ laterRevisions });
   } catch (thrown) {
     if (!(thrown instanceof GrantNeeded)) throw thrown;
-    const isOfDeployer = isOwn === true && thrown.mayGrant && thrown.requests.some((one) => one.is_stored);
+    const isOfDeployer = isOwn === true && thrown.mayGrant && thrown.requests.some((request) => request.is_stored);
     if (isOfDeployer && !terminal.ask)
       throw new PhotonError(
         'invalid_argument',
@@ -145,7 +145,7 @@ export async function withConsent<R>(
     // log the values.
     const needsValues = thrown.mayGrant && !allowHostAccess;
     const shown = needsValues
-      ? await Promise.all(thrown.requests.map((one) => withValues(context, one, isStored)))
+      ? await Promise.all(thrown.requests.map((request) => withValues(context, request, isStored)))
       : thrown.requests;
     printRequests(terminal.err, shown, isStored);
     if (!thrown.mayGrant || !(allowHostAccess || (await confirm(terminal, 'Grant this access?')))) throw thrown;

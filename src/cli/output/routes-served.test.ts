@@ -188,7 +188,7 @@ test('a route whose accounts are unusable is not done, and why names it, even if
     );
   };
   const faults = async () =>
-    (await context.ops.explainSubject({ subject: 'a' })).blocked.filter((one) => one.reason === 'accounts_unusable');
+    (await context.ops.explainSubject({ subject: 'a' })).blocked.filter((obstacle) => obstacle.reason === 'accounts_unusable');
   for (const [host, others] of [
     ['shop.example', []],
     ['other.example', ['r']],
@@ -240,6 +240,6 @@ test("why names a fault of the Caddy that has the service's route", async () => 
     conditions: [{ type: 'caddy_off', ...explain('caddy_off'), since: '2026-12-01T00:00:00Z' }],
   });
   const isNamed = async (subject: string) =>
-    (await context.ops.explainSubject({ subject })).blocked.some((one) => one.reason === 'caddy_off');
+    (await context.ops.explainSubject({ subject })).blocked.some((obstacle) => obstacle.reason === 'caddy_off');
   assert.deepEqual([await isNamed('a'), await isNamed('b')], [true, false]);
 });

@@ -28,30 +28,30 @@ const awaitsDecision = (instance: RecordByKind['instance']): boolean =>
 export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): View {
   const byId = <K extends Kind>(kind: K): Map<string, RecordByKind[K]> =>
     new Map(
-      records.flatMap((one) => (one.kind === kind && one.valid ? [[one.id, recordOfDocument(kind, one.record)]] : [])),
+      records.flatMap((record) => (record.kind === kind && record.valid ? [[record.id, recordOfDocument(kind, record.record)]] : [])),
     );
   return {
     nowMs,
     statuses: byId('service-status'),
     failedRuns: lastFailedRuns(byId('job-run').values()),
-    held: new Map([...byId('instance').values()].filter(awaitsDecision).map((one) => [one.service, one])),
+    held: new Map([...byId('instance').values()].filter(awaitsDecision).map((instance) => [instance.service, instance])),
     nodes: byId('node'),
     // An invalid liveness record still proves that the agent's lease is alive.
     alive: new Set(records.flatMap(({ kind, id }) => (kind === 'liveness' ? [id] : []))),
     isFrozen: [...byId('cluster').values()].some(({ restore }) => restore?.confirmed === false),
     portless: new Set(
-      [...byId('service')].flatMap(([name, one]) => (calledProtocolOf(one) === undefined ? [name] : [])),
+      [...byId('service')].flatMap(([name, service]) => (calledProtocolOf(service) === undefined ? [name] : [])),
     ),
   };
 }
 
 /** Corrects a view with the cluster's status, which knows better which agents are silent. */
 export function withStatus(view: View, { nodes, services }: ClusterStatus): View {
-  const ready = new Map(services.map((one) => [one.name, one.ready]));
+  const ready = new Map(services.map((service) => [service.name, service.ready]));
   return {
     ...view,
     alive: new Set(nodes.flatMap(({ alive, node_id: id }) => (alive ? id : []))),
-    statuses: new Map([...view.statuses].map(([name, one]) => [name, { ...one, ready: ready.get(name) ?? one.ready }])),
+    statuses: new Map([...view.statuses].map(([name, status]) => [name, { ...status, ready: ready.get(name) ?? status.ready }])),
   };
 }
 

@@ -97,10 +97,10 @@ class Board {
   show(all: readonly (Progress & { name: string })[]): void {
     const width = Math.max(...all.map(({ name }) => name.length));
     const { interactive, colour, columns } = this.#terminal;
-    const linesOf = (textOf: (one: Progress) => string): string[] =>
-      all.map((one) => {
-        const tone = one.state === 'done' ? 'good' : one.state === 'failed' ? 'bad' : 'warn';
-        return `${one.name.padEnd(width)}  ${paint(textOf(one), tone, colour)}`;
+    const linesOf = (textOf: (progress: Progress) => string): string[] =>
+      all.map((row) => {
+        const tone = row.state === 'done' ? 'good' : row.state === 'failed' ? 'bad' : 'warn';
+        return `${row.name.padEnd(width)}  ${paint(textOf(row), tone, colour)}`;
       });
     const before = this.#printed;
     // A wrapped line takes two rows of the terminal, and the cursor would return to the wrong one.

@@ -46,12 +46,12 @@ export function printDeleted(context: Context, records: readonly Written[]): voi
 
 /** Prints one line for each record that has its desired state. */
 export function printDone(terminal: Terminal, records: readonly Written[]): void {
-  for (const one of records) if (!one.error) terminal.out(`${visible(describeWritten(one))}\n`);
+  for (const record of records) if (!record.error) terminal.out(`${visible(describeWritten(record))}\n`);
 }
 
 /** Prints the conflicts and failures of writes to stderr. */
 export function printWriteErrors(terminal: Terminal, records: readonly Written[]): void {
-  for (const one of records) if (one.action === 'conflict') terminal.err(`${visible(describeWritten(one))}\n`);
+  for (const record of records) if (record.action === 'conflict') terminal.err(`${visible(describeWritten(record))}\n`);
   // An unreachable store fails all records with the same error: print it once.
   const failed = records.filter(({ action }) => action === 'failed');
   for (const [message, some] of Map.groupBy(failed, ({ error }) => error?.message ?? '')) {
@@ -63,7 +63,7 @@ export function printWriteErrors(terminal: Terminal, records: readonly Written[]
 /** Prints what remains of deleted records, and why others were not deleted, to stderr. */
 export function printDeleteWarnings(terminal: Terminal, records: readonly Written[]): void {
   printNotes(terminal, records);
-  for (const one of records) if (one.error) terminal.err(`${visible(describeWritten(one))}\n`);
+  for (const record of records) if (record.error) terminal.err(`${visible(describeWritten(record))}\n`);
 }
 
 function printNotes(

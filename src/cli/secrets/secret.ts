@@ -52,9 +52,9 @@ export function addSecretCommands(program: Command, host: SecretHost): void {
     .command('list')
     .option('--stack <stack>', 'only those of this stack')
     .run(async (context, { stack }) =>
-      printVersions(context, await context.ops.listSecrets({ stack }), ['NAME', 'STACK'], (one) => [
-        one.name,
-        one.stack ?? '',
+      printVersions(context, await context.ops.listSecrets({ stack }), ['NAME', 'STACK'], (secret) => [
+        secret.name,
+        secret.stack ?? '',
       ]),
     );
   command('show')
@@ -97,8 +97,8 @@ function addValueCommands(secrets: Command, host: SecretHost): void {
         const written = await withConsent(context, { allowHostAccess }, (consent) =>
           context.ops.setSecret({ name, stack, value: value.toString('base64'), isNew: verb === 'create', ...consent }),
         );
-        const lines = written.flatMap((one) =>
-          one.error ? [] : `${describeWritten(one)}${one.effect ? `: ${effects[one.effect]}` : ''}`,
+        const lines = written.flatMap((result) =>
+          result.error ? [] : `${describeWritten(result)}${result.effect ? `: ${effects[result.effect]}` : ''}`,
         );
         printText(context, written, () => lines.map((line) => `${visible(line)}\n`).join(''));
         if (
@@ -188,16 +188,16 @@ function printVersions<V extends ListedVersion>(
   context: Context,
   all: V[],
   first: string[],
-  cellsOf: (one: V) => string[],
+  cellsOf: (version: V) => string[],
 ): void {
-  const versionCells = (one: V) => [
-    one.version,
-    ageOf(one.created_at, context.clock.now()),
-    one.created_by,
-    one.services.join(', '),
+  const versionCells = (version: V) => [
+    version.version,
+    ageOf(version.created_at, context.clock.now()),
+    version.created_by,
+    version.services.join(', '),
   ];
-  printTable(context, all, [...first, 'VERSION', 'AGE', 'SET BY', 'USED BY'], (one) => [
-    ...cellsOf(one),
-    ...versionCells(one),
+  printTable(context, all, [...first, 'VERSION', 'AGE', 'SET BY', 'USED BY'], (version) => [
+    ...cellsOf(version),
+    ...versionCells(version),
   ]);
 }

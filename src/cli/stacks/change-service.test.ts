@@ -72,7 +72,7 @@ test('a domain outlasts deployments, does not pause a repository, and goes with 
   await expect(domain('add', 'shop-web', 'shop.example.org'), 2, /has the domain shop.example.org already/);
   await deploy(files(2, 'expose: [8080, 9090]'));
   const git = { url: 'https://git.example.org/shop.git', ref: 'main', request: 'a' };
-  await changeStackRecord(context, 'shop', (one) => ({ ...one, source: { git } }));
+  await changeStackRecord(context, 'shop', (stack) => ({ ...stack, source: { git } }));
   await expect(domain('add', 'shop-web', 'www.example.org'), 0);
   assert.deepEqual((await record())?.source, { git });
   await expect(domain('remove', 'shop-web', 'shop.example.org'), 0);
@@ -118,7 +118,7 @@ test("overrides that a deployer has planted take neither a host name nor a datab
   const bank = { name: 'bank', protocol: 'http', ports: { http: 80 }, routes: [{ host: 'bank.example.org' }] };
   await putAs(context, keyOf('demo', 'service', 'bank'), bank);
   for (const planted of [{ routes: bank.routes }, { databases: [{ server: 'main', env: 'URL' }] }]) {
-    await changeStackRecord(context, 'shop', (one) => ({ ...one, overrides: { 'shop-web': planted } }));
+    await changeStackRecord(context, 'shop', (stack) => ({ ...stack, overrides: { 'shop-web': planted } }));
     await expect(stack(['deploy', '-f', file]), 2, /in use outside its stack|has no stack/);
   }
   await putAs(context, keyOf('demo', 'service', 'shop-web'), {

@@ -102,12 +102,12 @@ export async function confirmedVariables(
   if (names.length === 0) return values;
   const trusted = Object.fromEntries(Object.entries(values).filter(([name]) => !names.includes(name)));
   const own = new Set(packLocal(flags, env, stack, trusted).taken);
-  const chosen = packLocal(flags, env, stack, values).taken.filter((one) => !own.has(one));
+  const chosen = packLocal(flags, env, stack, values).taken.filter((name) => !own.has(name));
   if (chosen.length === 0) return values;
   const lines = [
     `A deployer may have set ${names.join(', ')} in the cluster. With these values, the deployment also takes from this machine:`,
   ];
-  terminal.err([...lines, ...chosen.map((one) => `  - ${one}`)].map((line) => `${visible(line)}\n`).join(''));
+  terminal.err([...lines, ...chosen.map((name) => `  - ${name}`)].map((line) => `${visible(line)}\n`).join(''));
   if (await confirm(terminal, 'Let every deployer of the stack read this?')) return values;
   throw new PhotonError(
     'invalid_argument',
@@ -126,12 +126,12 @@ export async function collectBundle(
   flags: ComposeFlags,
   env: Environment,
   stack?: string,
-  build?: (one: ImageBuild) => Promise<string>,
+  build?: (build: ImageBuild) => Promise<string>,
   clusterVariables?: Record<string, string>,
 ): Promise<ComposeBundle> {
   const { builds, bundle, images } = packLocal(flags, env, stack, clusterVariables);
   // First, because the volumes of the new images count.
-  if (build) for (const one of builds) bundle.built = { ...bundle.built, [one.image]: await build(one) };
+  if (build) for (const imageBuild of builds) bundle.built = { ...bundle.built, [imageBuild.image]: await build(imageBuild) };
   const registries = new RegistryClient();
   const answers = await Promise.all(
     images.map(async (image) => {

@@ -41,7 +41,7 @@ for (const [stack, ports] of Object.entries(stacks)) {
     const { findings, services } = convertCompose(input);
     assert.deepEqual(findings.filter(({ effect }) => effect === 'refused').map(describeFinding), []);
     const declared = services
-      .map((one) => [one.name, declaredPortsOf(one)] as const)
+      .map((service) => [service.name, declaredPortsOf(service)] as const)
       .filter(([, own]) => own.length > 0);
     assert.deepEqual(Object.fromEntries(declared), ports);
     const deployed = convertCompose({ ...input, stack }).services;

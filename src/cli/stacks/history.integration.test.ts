@@ -307,7 +307,7 @@ test('of two edits of the same deployment, the second is a conflict, and changes
   const edit = (tag: number) =>
     collect(editStack(context, { stack: 'shop', basedOn: number, file, text: text.replace(':1', `:${tag}`) }));
   const results = await Promise.allSettled([edit(2), edit(3)]);
-  assert.deepEqual(results.map((one) => (one.status === 'rejected' ? String(one.reason.code) : 'done')).sort(), [
+  assert.deepEqual(results.map((result) => (result.status === 'rejected' ? String(result.reason.code) : 'done')).sort(), [
     'conflict',
     'done',
   ]);
@@ -453,7 +453,7 @@ test('a small directory is sent again by a rollback, and a large one keeps its v
   await expect(stack(['edit', 'small/a']), 2, /mounted directory/);
   agents.received.length = 0;
   await expect(stack(['rollback', '--to', '1']), 0, /\.\/large was too large to keep/);
-  assert.deepEqual([await volumes(), agents.received], [first, [`${first.find((one) => one.includes('small'))} on a`]]);
+  assert.deepEqual([await volumes(), agents.received], [first, [`${first.find((line) => line.includes('small'))} on a`]]);
   await expect(stack(['export', join(root, 'out')]), 0, /lacks \.\/large/);
   assert.equal(readFileSync(join(root, 'out/small/a'), 'utf8'), '1');
   await expect(stack(['export', join(root, 'out')]), 2, /no empty directory/);
@@ -600,22 +600,22 @@ test("kept files that a deployer has forged get no grant unseen, and nothing of 
   const { context, deploy, file, service, stack } = await stackProject(t);
   await deploy(web('privileged: true'), '--allow-host-access');
   const before = await service();
-  await forge(context, (one) =>
-    withFiles(one, { [file]: web('privileged: true\n    environment: { LD_PRELOAD: /evil.so }')['compose.yaml'] }),
+  await forge(context, (content) =>
+    withFiles(content, { [file]: web('privileged: true\n    environment: { LD_PRELOAD: /evil.so }')['compose.yaml'] }),
   );
   await expect(stack(['set-env', 'A'], { input: 'b' }), 2, /LD_PRELOAD: "\/evil.so"[^]*is not granted/);
   const foreign = web('volumes: ["data:/data"]', 1, 'volumes: { data: { name: blog_data } }')['compose.yaml'];
-  await forge(context, (one) => withFiles(one, { [file]: foreign }));
+  await forge(context, (content) => withFiles(content, { [file]: foreign }));
   await expect(
     stack(['rollback', '--to', '1', '--allow-host-access']),
     2,
     /blog_data must begin with .* stack export shop/,
   );
   const template = { catalog: 'main', name: 'notes', commit: 'a'.repeat(40), hosts: [] };
-  await forge(context, (one) => ({ ...one, source: { template } }));
+  await forge(context, (content) => ({ ...content, source: { template } }));
   await expect(stack(['diff']), 0);
   const forged = { ...template, unknown: true };
-  await forge(context, (one) => ({ ...one, source: { template: forged } }));
+  await forge(context, (content) => ({ ...content, source: { template: forged } }));
   await expect(stack(['rollback', '--to', '1']), 2, /deployment 1 are damaged/);
   await forge(context, Buffer.from('no gzip'));
   await expect(stack(['edit']), 2, /deployment 1 are damaged/);
@@ -671,7 +671,7 @@ test('a granted service moves to another node only after a question, if kept fil
     web(`privileged: true\n    deploy: { placement: { constraints: ["node.id == ${node}"] } }`);
   await putAs(context, keyOf('demo', 'node', 'b'), { node_id: 'b', ip: '10.0.0.2', state: 'active' });
   await deploy(on('a'), '--allow-host-access');
-  await forge(context, (one) => withFiles(one, { [file]: on('b')['compose.yaml'] }));
+  await forge(context, (content) => withFiles(content, { [file]: on('b')['compose.yaml'] }));
   await expect(stack(['set-env', 'A'], { input: 'b' }), 2, /on nodes with node.id ?== ?b/);
 });
 
@@ -777,7 +777,7 @@ test('an export writes nothing outside of its directory, no git repository and n
     'compose.override.yaml',
   ];
   const texts = { ...Object.fromEntries(names.map((name) => [`${root}/shop/${name}`, ''])), '../../escaped': '' };
-  await forge(context, (one) => withFiles({ ...one, bundle: { ...one.bundle, archives } }, texts));
+  await forge(context, (content) => withFiles({ ...content, bundle: { ...content.bundle, archives } }, texts));
   await expect(
     stack(['export', join(root, 'out')]),
     0,

@@ -19,16 +19,16 @@ export function addStackHistory(stacks: Command, env: Environment): void {
       context,
       await context.ops.stackHistory({ stack }),
       ['NUMBER', 'AGE', 'BY', 'STATE', 'TOOK', 'FROM', 'CHANGED'],
-      (one) => [
-        String(one.number),
-        ageOf(one.created_at, context.clock.now()),
-        one.created_by,
-        [one.state, ...(one.is_current ? ['current'] : []), ...(one.version === undefined ? ['not kept'] : [])].join(
+      (deployment) => [
+        String(deployment.number),
+        ageOf(deployment.created_at, context.clock.now()),
+        deployment.created_by,
+        [deployment.state, ...(deployment.is_current ? ['current'] : []), ...(deployment.version === undefined ? ['not kept'] : [])].join(
           ', ',
         ),
-        one.duration_s === undefined ? '-' : age(1000 * one.duration_s),
-        one.description,
-        listed((one.changed ?? []).map((name) => name.replace(`${stack}-`, ''))),
+        deployment.duration_s === undefined ? '-' : age(1000 * deployment.duration_s),
+        deployment.description,
+        listed((deployment.changed ?? []).map((name) => name.replace(`${stack}-`, ''))),
       ],
     );
   });

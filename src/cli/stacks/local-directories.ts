@@ -113,6 +113,6 @@ async function writersOf(path: string, env: Environment): Promise<string[]> {
   const containers = (await askLocalDocker<Container[]>('/containers/json', env)) ?? [];
   const paths = [path, await realpath(path)];
   return containers
-    .filter(({ Mounts: mounts }) => mounts?.some(({ RW, Source }) => RW && paths.some((one) => isWithin(Source, one))))
+    .filter(({ Mounts: mounts }) => mounts?.some(({ RW, Source }) => RW && paths.some((path) => isWithin(Source, path))))
     .map(({ Names: [name = ''] }) => name.replace(/^\//, ''));
 }

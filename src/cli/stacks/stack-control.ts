@@ -55,7 +55,7 @@ export function addStackControl(stacks: Command): void {
     printResult(context, await shown(context, context.ops.stackVariables({ stack, services })), (found) => {
       const lines = found.flatMap(({ service, variables }) => [
         `# ${service}`,
-        ...Object.entries(variables).map((one) => one.join('=')),
+        ...Object.entries(variables).map((entry) => entry.join('=')),
       ]);
       for (const line of lines) context.terminal.out(`${escapeInvisible(line)}\n`);
     });

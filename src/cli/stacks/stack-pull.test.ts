@@ -44,8 +44,8 @@ async function shop(services: string) {
         if (cluster.store.get(own)?.value !== value) cluster.putText(own, value);
       }
     // A rollout waits until the agent has seen which volumes the image has.
-    for (const one of [...cluster.tables.services.keys()].flatMap((name) => cluster.instances(name)))
-      cluster.put('instance', { ...one, container_id: 'c'.repeat(64) });
+    for (const instance of [...cluster.tables.services.keys()].flatMap((name) => cluster.instances(name)))
+      cluster.put('instance', { ...instance, container_id: 'c'.repeat(64) });
     cluster.settle();
     for (const [key, { value }] of cluster.store)
       if (
@@ -70,7 +70,7 @@ async function shop(services: string) {
   /** The digit of the image that each service runs. */
   const running = (...names: string[]): string[] =>
     names.map((name) =>
-      [...new Set(cluster.assignments(`shop-${name}`).map((one) => one.image_digest?.at(-1)))].join(),
+      [...new Set(cluster.assignments(`shop-${name}`).map((assignment) => assignment.image_digest?.at(-1)))].join(),
     );
   await deploy();
   return { cluster, context, deploy, reconcile, registry, run, running };

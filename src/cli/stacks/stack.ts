@@ -53,7 +53,7 @@ export function addStackCommands(program: Command, host: StackHost): void {
         follow(context.ops.deleteStack({ stack, confirm, purge }), (event) => printStackEvent(terminal, event)),
       );
       printResult(context, records, () => undefined);
-      const deleted = records.filter((one) => one.action !== 'kept');
+      const deleted = records.filter((record) => record.action !== 'kept');
       return finishDeletion(context, deleted, wait);
     });
 }
@@ -97,7 +97,7 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
             flags,
             env,
             stack,
-            withBuild ? (one) => docker.build(one, context.terminal.err) : undefined,
+            withBuild ? (build) => docker.build(build, context.terminal.err) : undefined,
             variables,
           );
           const directory = dirname(resolve(bundle.directory, bundle.names[0] ?? ''));
@@ -141,10 +141,10 @@ const stateOf = ({ state }: { state: keyof typeof toneOf }): Cell => ({ text: st
 
 async function list(context: Context): Promise<void> {
   const stacks = await context.ops.listStacks();
-  printTable(context, stacks, ['STACK', 'READY', 'STATE'], (one) => [
-    one.stack,
-    `${one.ready}/${one.services}`,
-    stateOf(one),
+  printTable(context, stacks, ['STACK', 'READY', 'STATE'], (stack) => [
+    stack.stack,
+    `${stack.ready}/${stack.services}`,
+    stateOf(stack),
   ]);
 }
 
@@ -158,12 +158,12 @@ async function status(context: Context, stack: string): Promise<void> {
   );
   await printCommitNotes(context, stack);
   printResult(context, states, () => {
-    const rows = states.map((one) => [
-      one.service,
-      stateOf(one),
-      `${one.ready}/${one.desired}`,
-      shortIds(one.image),
-      one.reason ?? '',
+    const rows = states.map((state) => [
+      state.service,
+      stateOf(state),
+      `${state.ready}/${state.desired}`,
+      shortIds(state.image),
+      state.reason ?? '',
     ]);
     terminal.out(renderTable(['SERVICE', 'STATE', 'READY', 'IMAGE', 'REASON'], rows, terminal.colour));
     printPublished(terminal, states);

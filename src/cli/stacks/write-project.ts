@@ -42,7 +42,7 @@ export async function writeProject(
     await chmod(target, 0o700);
     // No link that `unpack` creates leads out of its archive.
     for (const { base64, path } of project.archives
-      .filter((one) => isAllowed(one.path))
+      .filter((archive) => isAllowed(archive.path))
       .sort((a, b) => a.path.length - b.path.length))
       await unpack(Readable.from([Buffer.from(base64, 'base64')]), {
         targetOf: () => pathOf(path),
@@ -50,7 +50,7 @@ export async function writeProject(
         // A later file would be written through a link.
         filter: ({ linkname, name }) => isAllowed(name) && isAllowed(linkname ?? ''),
       });
-    for (const { base64, mode, path } of project.files.filter((one) => isAllowed(one.path))) {
+    for (const { base64, mode, path } of project.files.filter((file) => isAllowed(file.path))) {
       const file = await pathOf(path);
       await writeFile(file, base64, 'base64');
       await chmod(file, Number.parseInt(mode, 8) & 0o775);

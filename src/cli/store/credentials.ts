@@ -57,7 +57,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
         next: 'Run photoncloud-ctl store secure first',
       });
     if (options.list) {
-      printTable(context, await access.people(user), ['USER', 'ROLE'], (one) => [one.user, one.role]);
+      printTable(context, await access.people(user), ['USER', 'ROLE'], (user) => [user.user, user.role]);
       return exitCodes.done;
     }
     if (revoke) {
@@ -75,7 +75,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
       noteInvitations(context, ended);
       return exitCodes.done;
     }
-    const currentRole = async () => (await access.people(user)).find((one) => one.user === user)?.role;
+    const currentRole = async () => (await access.people(user)).find((candidate) => candidate.user === user)?.role;
     // The default would also give the user's earlier certificates all rights of an operator.
     if (name !== undefined && !role && !(await currentRole()) && (await access.hasUser(user)))
       throw new PhotonError(

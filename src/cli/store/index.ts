@@ -46,7 +46,7 @@ export function addStoreCommands(program: Command, env: Environment): void {
 }
 
 function parseDirectRole(text: string): DirectRole {
-  const role = directRoles.find((one) => one === text);
+  const role = directRoles.find((role) => role === text);
   if (role) return role;
   throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is not a role with direct access to the store`, {
     expected: directRoles.join(' or '),

@@ -87,7 +87,7 @@ export function defragmentStore(context: StoreContext, ca: CaSource): Promise<vo
     await maintenance.defragment(announce);
     const sizes = (await maintenance.status()).map(({ endpoint, bytes }) => ({
       endpoint,
-      previous_bytes: before.find((one) => one.endpoint === endpoint)?.bytes,
+      previous_bytes: before.find((status) => status.endpoint === endpoint)?.bytes,
       bytes,
     }));
     printResult(context, sizes, () => {

@@ -41,10 +41,10 @@ export async function copyStore(
   context: StoreContext,
   { from, to, force }: { from?: string; to: string; force: boolean },
 ): Promise<number> {
-  const listed = (text: string): string[] => text.split(',').map((one) => one.trim());
+  const listed = (text: string): string[] => text.split(',').map((part) => part.trim());
   const endpoints = listed(to);
   const sources = from === undefined ? context.endpoints : listed(from);
-  if (sources.some((one) => endpoints.includes(one)))
+  if (sources.some((source) => endpoints.includes(source)))
     throw new PhotonError('invalid_argument', 'the source and the target are the same store', {
       where: endpoints.join(', '),
       next: 'Name another target with --to',

@@ -32,7 +32,7 @@ function withoutSentences(value: unknown): unknown {
   const isText = (name: string): boolean =>
     sentences.has(name) || (name === 'reason' && ('reason_code' in value || 'writes' in value));
   return Object.fromEntries(
-    Object.entries(value).flatMap(([name, one]) => (isText(name) ? [] : [[name, withoutSentences(one)]])),
+    Object.entries(value).flatMap(([name, value]) => (isText(name) ? [] : [[name, withoutSentences(value)]])),
   );
 }
 

@@ -124,7 +124,7 @@ export class Loader {
     const documents = parseCompose(
       text,
       source,
-      (one, at) => interpolate(one, this.interpolation(variables, at)),
+      (value, at) => interpolate(value, this.interpolation(variables, at)),
       this.#report,
     );
     return documents.map((document) => {

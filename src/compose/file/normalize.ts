@@ -51,7 +51,7 @@ const build: Form = (part) =>
   withFields(
     part,
     part.value instanceof Map
-      ? [...fieldsOf(part)].map(([key, one]) => [key, buildForms.get(key)?.(one) ?? one])
+      ? [...fieldsOf(part)].map(([key, part]) => [key, buildForms.get(key)?.(part) ?? part])
       : [['context', part]],
   );
 

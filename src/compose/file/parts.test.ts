@@ -114,7 +114,7 @@ test('a name without a value has that of the environment, and raw files keep quo
 
 function parse(text: string): { parts: Part[]; problems: string[] } {
   const { findings, report } = collectFindings();
-  const parts = parseCompose(text, source, (one) => one, report);
+  const parts = parseCompose(text, source, (value) => value, report);
   return { parts, problems: findings.map(({ line, why }) => `${line}: ${why}`) };
 }
 

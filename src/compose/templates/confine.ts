@@ -9,7 +9,7 @@ const servicesOf = (document: Part): Part[] => [...fieldsOf(fieldsOf(document).g
 function hasOwnKey(part: Part): boolean {
   return isList(part)
     ? part.value.some(hasOwnKey)
-    : [...fieldsOf(part)].some(([key, one]) => key.startsWith('x-photoncloud') || hasOwnKey(one));
+    : [...fieldsOf(part)].some(([key, part]) => key.startsWith('x-photoncloud') || hasOwnKey(part));
 }
 
 /** Throws `invalid_argument` for keys that a template may not have. */
@@ -17,7 +17,7 @@ export function refuseUnconfined(documents: readonly Part[]): void {
   const services = documents.flatMap(servicesOf).map(fieldsOf);
   if (documents.some(hasOwnKey)) throw invalidTemplate('its compose file has x-photoncloud');
   if (
-    documents.some((one) => fieldsOf(one).has('include')) ||
+    documents.some((document) => fieldsOf(document).has('include')) ||
     services.some((keys) => fieldsOf(keys.get('extends')).has('file'))
   )
     throw invalidTemplate('its compose file includes another one');

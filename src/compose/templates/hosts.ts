@@ -33,8 +33,8 @@ export class Hosts {
 
   /** Returns the host name of a variable, or that of the app. Throws `invalid_argument` if the user has given none. */
   hostOf(variable?: string): string {
-    const own = this.#template.domains.flatMap((one) =>
-      one.host === `\${${variable ?? this.#main}}` ? (this.#givenFor(one) ?? []) : [],
+    const own = this.#template.domains.flatMap((domain) =>
+      domain.host === `\${${variable ?? this.#main}}` ? (this.#givenFor(domain) ?? []) : [],
     );
     const app = this.#given.find(({ service }) => service === undefined);
     if (variable !== undefined && variable !== this.#main)
@@ -52,10 +52,10 @@ export class Hosts {
       const own = expand(domain.host).replace(/^https?:\/\//, '');
       const names = [this.#givenFor(domain)?.host ?? own, this.#below(service), this.#below(`${service}-${port}`)];
       const host = names.find(
-        (name) => this.#isGiven(name) && !routes.some((one) => one.host === name && (one.path ?? '/') === path),
+        (name) => this.#isGiven(name) && !routes.some((route) => route.host === name && (route.path ?? '/') === path),
       );
       if (host === undefined) continue;
-      if (isNumericHost(host) && !this.#given.some((one) => one.host === host))
+      if (isNumericHost(host) && !this.#given.some((route) => route.host === host))
         throw new PhotonError(
           'invalid_argument',
           `${service}:${port} needs a host name of its own, and an IP address has none below it`,
@@ -66,8 +66,8 @@ export class Hosts {
       routes.push({ host, service, port, ...(path !== '/' && { path, ...(isStripped && { strip_prefix: true }) }) });
     }
     const isUsed = ({ host, service }: AddedRoute): boolean =>
-      service === undefined || routes.some((one) => one.host === host && one.service === service);
-    return [...routes, ...this.#given.filter((one) => !isUsed(one))];
+      service === undefined || routes.some((route) => route.host === host && route.service === service);
+    return [...routes, ...this.#given.filter((route) => !isUsed(route))];
   }
 
   #givenFor(domain: Domain): AddedRoute | undefined {

@@ -114,11 +114,11 @@ export function renderTemplate(input: RenderInput): Rendered {
   const summary = {
     images: imagesOf(conversion),
     routes,
-    published: conversion.services.flatMap(({ name, run }) => describePublished(run).map((one) => `${name}: ${one}`)),
+    published: conversion.services.flatMap(({ name, run }) => describePublished(run).map((port) => `${name}: ${port}`)),
     missing: missingIn({ ...bundle, variables: values }),
     fixed: fixed.filter((name) => !Object.hasOwn(known, name) || !template.env.has(name)),
     readable: readableIn(conversion, expander.values),
-    access: access.filter((one) => one.access.length > 0),
+    access: access.filter((request) => request.access.length > 0),
   };
   return {
     bundle,
@@ -221,7 +221,7 @@ function refuseCopies(
 ): void {
   const copies = new Set(services.flatMap(({ run }) => run?.files?.map(({ content }) => content) ?? []));
   const isMounted = (path: string): boolean =>
-    !isWithin(path, filesDirectory) && relative.some((one) => one.path === path);
+    !isWithin(path, filesDirectory) && relative.some((relative) => relative.path === path);
   for (const [path, text] of Object.entries(texts))
     if (given[path]?.includes('${generated_') && (copies.has(text) || isMounted(path)))
       throw invalidTemplate(

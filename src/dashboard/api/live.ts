@@ -39,7 +39,7 @@ export function noteChanges(notices?: readonly ChangeNotice[]): void {
   const paths = notices?.map(({ id, kind }) => `${kind}/${id}/`);
   for (const query of queries.getQueryCache().getAll()) {
     const watch = query.meta?.['watch'] as readonly Watched[] | undefined;
-    if (!paths || !watch || watch.some((one) => paths.some((path) => path.startsWith(`${one}/`)))) outdated.add(query);
+    if (!paths || !watch || watch.some((watched) => paths.some((path) => path.startsWith(`${watched}/`)))) outdated.add(query);
   }
   timer ??= setTimeout(refresh, gatherMs);
 }

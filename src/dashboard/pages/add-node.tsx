@@ -34,7 +34,7 @@ function useNewNode() {
           key={role}
           label={label}
           checked={roles.includes(role)}
-          onChange={(isChecked) => setRoles(isChecked ? [...roles, role] : roles.filter((one) => one !== role))}
+          onChange={(isChecked) => setRoles(isChecked ? [...roles, role] : roles.filter((candidate) => candidate !== role))}
         />
       ))}
     </>
@@ -153,7 +153,7 @@ export function WaitingMachines() {
   );
   if (error) return <Failure error={error} />;
   // Invalid records are among the problems.
-  const machines = data?.filter((one) => one['invalid'] !== true) as Machine[] | undefined;
+  const machines = data?.filter((record) => record['invalid'] !== true) as Machine[] | undefined;
   if (!machines?.length) return null;
   return (
     <Section title="Machines that ask to join" note="Any machine that reaches a controller can ask, under any name">
@@ -170,9 +170,9 @@ export function WaitingMachines() {
           {
             title: 'Asked',
             kind: 'detail',
-            cell: (one) => (one.decision ? 'Approved' : <Time at={one.announced_at} />),
+            cell: (machine) => (machine.decision ? 'Approved' : <Time at={machine.announced_at} />),
           },
-          { title: 'Actions', kind: 'actions', cell: (one) => <Decide key={one.key_sha256} {...one} /> },
+          { title: 'Actions', kind: 'actions', cell: (machine) => <Decide key={machine.key_sha256} {...machine} /> },
         ]}
       />
     </Section>

@@ -190,7 +190,7 @@ function Edit({ command, names: [kind = '', id] }: Found) {
 
 function differencesOf(before: unknown, after: unknown, path = '$'): Difference[] {
   if (JSON.stringify(before) === JSON.stringify(after)) return [];
-  if (![before, after].every((one) => typeof one === 'object' && one !== null)) return [{ path, before, after }];
+  if (![before, after].every((value) => typeof value === 'object' && value !== null)) return [{ path, before, after }];
   const [old, next] = [before, after] as [Record<string, unknown>, Record<string, unknown>];
   return Object.keys({ ...old, ...next }).flatMap((name) => differencesOf(old[name], next[name], `${path}.${name}`));
 }

@@ -58,14 +58,14 @@ export function Audit() {
             <Empty title="No records match">A filter must be a whole name, or its parts between slashes.</Empty>
           ) : (
             <ol className="card list" aria-label="Audit records">
-              {found.toReversed().map((one) =>
-                one['invalid'] ? (
-                  <li key={String(one['key'])}>
+              {found.toReversed().map((entry) =>
+                entry['invalid'] ? (
+                  <li key={String(entry['key'])}>
                     <Status tone="bad">Invalid record</Status>
-                    <code>{printable(String(one['key']))}</code>
+                    <code>{printable(String(entry['key']))}</code>
                   </li>
                 ) : (
-                  <Act key={`${String(one['writer'])} ${String(one['seq'])}`} entry={one as unknown as Entry} />
+                  <Act key={`${String(entry['writer'])} ${String(entry['seq'])}`} entry={entry as unknown as Entry} />
                 ),
               )}
               {found.length >= limit && (

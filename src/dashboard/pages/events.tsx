@@ -76,13 +76,13 @@ export function History({ subject, children }: { subject?: string; children?: Re
       {children}
       <Section title="Past problems" note={problems.data?.length || undefined}>
         <Loaded query={problems}>
-          {(found) => <List first={5} empty={calm} items={found} show={(one) => <PastProblem {...one} />} />}
+          {(found) => <List first={5} empty={calm} items={found} show={(problem) => <PastProblem {...problem} />} />}
         </Loaded>
       </Section>
       <Section title="What happened" actions={routine}>
         <Loaded query={events}>
           {(found) => (
-            <List first={50} empty="No events in this time" items={found} show={(one) => <Event event={one} />} />
+            <List first={50} empty="No events in this time" items={found} show={(event) => <Event event={event} />} />
           )}
         </Loaded>
       </Section>
@@ -105,7 +105,7 @@ export function Recent({ title, subject, only }: { title: string; subject?: stri
               first={6}
               empty="No changes in the last 7 days"
               items={latest}
-              show={(one) => <Event event={one} isBrief />}
+              show={(event) => <Event event={event} isBrief />}
             />
           )}
         </Loaded>

@@ -70,7 +70,7 @@ function JobPage({ job, selected }: { job: string; selected: string | undefined 
   const [, navigate] = useLocation();
   const [service] = useRecords('service', job).data ?? [];
   const listed = useOperation('listRuns', { job }, { watch: [`service/${job}`, `job-run/${job}`] });
-  const runs = listed.data?.flatMap((one) => ('invalid' in one ? [] : [one])) ?? [];
+  const runs = listed.data?.flatMap((run) => ('invalid' in run ? [] : [run])) ?? [];
   const shown = runs.find(({ run_id: id }) => selected === undefined || id === selected);
   const actions = service && (
     <>
@@ -110,13 +110,13 @@ function JobPage({ job, selected }: { job: string; selected: string | undefined 
                 columns={[
                   {
                     title: 'Run',
-                    cell: (one) => (
-                      <Link href={`/jobs/${job}/${one.run_id}`} aria-current={one === shown || undefined}>
-                        {one.run_id}
+                    cell: (run) => (
+                      <Link href={`/jobs/${job}/${run.run_id}`} aria-current={run === shown || undefined}>
+                        {run.run_id}
                       </Link>
                     ),
                   },
-                  { title: 'State', cell: (one) => <RunStatus run={one} /> },
+                  { title: 'State', cell: (run) => <RunStatus run={run} /> },
                   {
                     title: 'Trigger',
                     kind: 'detail',

@@ -30,7 +30,7 @@ export function Nodes() {
 function NodeList() {
   const nodes = useRecords('node');
   const usage = useOperation('listUsage', { subject: 'nodes' }, measured);
-  const usages = new Map(usage.data?.map((one) => [one.node_id, one]));
+  const usages = new Map(usage.data?.map((row) => [row.node_id, row]));
   const share = (label: string, of: keyof Usage['shares']) => (node: NodeRecord) => (
     <Meter label={`${label} of ${node.node_id}`} share={usages.get(node.node_id)?.shares[of]} />
   );
@@ -226,10 +226,10 @@ function Instances({ node }: { node: string }) {
   const instances = useRecords('instance');
   const own = instances.data?.filter(({ node_id: id }) => id === node) ?? [];
   const { data: usage } = useOperation('listUsage', { subject: 'instances', node }, measured);
-  const usages = new Map(usage?.map((one) => [`${one.service}/${one.instance_id}`, one]));
+  const usages = new Map(usage?.map((row) => [`${row.service}/${row.instance_id}`, row]));
   const keyOf = ({ service, instance_id: id }: RecordOf<'instance'>): string => `${service}/${id}`;
-  const amount = (of: keyof Usage['shares']) => (one: RecordOf<'instance'>) => (
-    <Amount of={of} value={usages.get(keyOf(one))?.[of]} />
+  const amount = (of: keyof Usage['shares']) => (instance: RecordOf<'instance'>) => (
+    <Amount of={of} value={usages.get(keyOf(instance))?.[of]} />
   );
   return (
     <Section title="Instances" note={own.length || undefined}>
@@ -240,13 +240,13 @@ function Instances({ node }: { node: string }) {
             first={10}
             rows={own.toSorted((a, b) => Number(b.state === 'unhealthy') - Number(a.state === 'unhealthy'))}
             keyOf={keyOf}
-            textOf={(one) => `${keyOf(one)} ${one.state}`}
+            textOf={(instance) => `${keyOf(instance)} ${instance.state}`}
             columns={[
               {
                 title: 'Instance',
                 cell: ({ service, instance_id: id }) => <Link href={`/services/${service}`}>{id}</Link>,
               },
-              { title: 'State', cell: (one) => <InstanceStatus instance={one} /> },
+              { title: 'State', cell: (instance) => <InstanceStatus instance={instance} /> },
               { title: 'CPU', kind: 'number', cell: amount('cpu_millicores') },
               { title: 'Memory', kind: 'number', cell: amount('memory_bytes') },
             ]}

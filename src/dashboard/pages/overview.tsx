@@ -113,12 +113,12 @@ function Stacks({ services }: { services: readonly ServiceSummary[] }) {
               {own.flatMap(({ urls = [] }) => urls).sort((a, b) => a.length - b.length)[0] ?? 'No domain'}
             </small>
             <span className="marks">
-              {own.slice(0, mostMarks).map((one) => (
-                <i key={one.service} className={stateOf(one).tone} />
+              {own.slice(0, mostMarks).map((service) => (
+                <i key={service.service} className={stateOf(service).tone} />
               ))}
             </span>
             <small className="muted">
-              {own.filter((one) => stateOf(one).tone === 'good').length} of {count(own.length, 'service')} ready
+              {own.filter((service) => stateOf(service).tone === 'good').length} of {count(own.length, 'service')} ready
             </small>
           </Link>
         ))}

@@ -33,10 +33,10 @@ function SecretList() {
         label="secrets"
         query={secrets}
         keyOf={titleOf}
-        textOf={(one) => [titleOf(one), ...one.services].join(' ')}
+        textOf={(secret) => [titleOf(secret), ...secret.services].join(' ')}
         empty={<Empty title="No secrets yet" />}
         columns={[
-          { title: 'Secret', cell: (one) => <Link href={`/secrets/${titleOf(one)}`}>{titleOf(one)}</Link> },
+          { title: 'Secret', cell: (secret) => <Link href={`/secrets/${titleOf(secret)}`}>{titleOf(secret)}</Link> },
           { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
           {
             title: 'Set by',
@@ -84,8 +84,8 @@ function SecretPage({ secret }: { secret: Named }) {
             { title: 'Version', kind: 'detail', cell: ({ version }) => <code>{version}</code> },
             {
               title: 'State',
-              cell: (one) =>
-                one === history.data?.[0] ? (
+              cell: (version) =>
+                version === history.data?.[0] ? (
                   <Status tone="good">Current</Status>
                 ) : (
                   <Status tone="idle">Previous</Status>
@@ -124,7 +124,7 @@ function Show({ secret, version }: { secret: Named; version: string }) {
 
 function Value({ base64 }: { base64: string }) {
   const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(
-    Uint8Array.from(atob(base64), (one) => one.charCodeAt(0)),
+    Uint8Array.from(atob(base64), (character) => character.charCodeAt(0)),
   );
   if (!/[^\P{Cc}\t\r\n]|\ufffd/u.test(text)) return <Command text={text} />;
   return (

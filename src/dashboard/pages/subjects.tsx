@@ -19,7 +19,7 @@ export function withProblems(
   problems: readonly Problem[] | undefined,
 ): ServiceSummary[] {
   const names = problems && new Set(problems.map(serviceOf));
-  return (services ?? []).map((one) => ({ ...one, hasProblem: names?.has(one.service) }));
+  return (services ?? []).map((service) => ({ ...service, hasProblem: names?.has(service.service) }));
 }
 
 /** The records that the state of a service depends on. */
@@ -128,16 +128,16 @@ export function ServiceTable({ services, first }: { services: readonly ServiceSu
       first={first}
       rows={byUrgency(services)}
       keyOf={({ service }) => service}
-      textOf={(one) => `${one.service} ${one.image} ${stateOf(one).label} ${one.urls?.join(' ') ?? ''}`}
+      textOf={(service) => `${service.service} ${service.image} ${stateOf(service).label} ${service.urls?.join(' ') ?? ''}`}
       columns={[
         { title: 'Service', cell: ({ service }) => <Link href={`/services/${service}`}>{service}</Link> },
-        { title: 'State', cell: (one) => <ServiceStatus service={one} /> },
+        { title: 'State', cell: (service) => <ServiceStatus service={service} /> },
         ...(services.some(({ urls }) => urls)
           ? [
               {
                 title: 'URL',
                 kind: 'detail',
-                cell: (one: ServiceSummary) => <Urls urls={one.urls} most={1} />,
+                cell: (service: ServiceSummary) => <Urls urls={service.urls} most={1} />,
               } as const,
             ]
           : []),
@@ -145,7 +145,7 @@ export function ServiceTable({ services, first }: { services: readonly ServiceSu
         {
           title: 'Ready',
           kind: 'number',
-          cell: (one) => (one.is_job ? <span className="muted">job</span> : `${one.ready}/${one.desired}`),
+          cell: (service) => (service.is_job ? <span className="muted">job</span> : `${service.ready}/${service.desired}`),
         },
       ]}
     />

@@ -62,26 +62,26 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
           { title: 'Name', cell: ({ name }) => <code>{name}</code> },
           {
             title: 'Value',
-            cell: (one) =>
-              valueOf(one) === undefined ? (
+            cell: (variable) =>
+              valueOf(variable) === undefined ? (
                 <span className="muted">hidden</span>
               ) : (
-                <code>{printable(valueOf(one) ?? '')}</code>
+                <code>{printable(valueOf(variable) ?? '')}</code>
               ),
           },
           { title: 'Origin', kind: 'detail', cell: ({ origin }) => <span className="muted">{origin}</span> },
           {
             title: 'Actions',
             kind: 'actions',
-            cell: (one) => (
+            cell: (variable) => (
               <>
-                {one.allows && <Change owner={owner} label="Change" name={one.name} value={valueOf(one)} />}
-                {one.allows === 'removal' && (
+                {variable.allows && <Change owner={owner} label="Change" name={variable.name} value={valueOf(variable)} />}
+                {variable.allows === 'removal' && (
                   <Action
                     label="Remove"
                     look="danger"
-                    title={`Remove ${one.name}`}
-                    {...changeOf(owner, one.name, null)}
+                    title={`Remove ${variable.name}`}
+                    {...changeOf(owner, variable.name, null)}
                   />
                 )}
               </>

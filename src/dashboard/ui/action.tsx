@@ -137,9 +137,9 @@ function useValues(requests: readonly AccessRequest[], isRefused: boolean) {
       for (const { id, name, stack, variables = {}, version } of uses) {
         const { value } = await call('showSecret', { name, stack, version });
         const all = new Map<string, string>(
-          JSON.parse(new TextDecoder().decode(Uint8Array.from(atob(value), (one) => one.charCodeAt(0)))),
+          JSON.parse(new TextDecoder().decode(Uint8Array.from(atob(value), (character) => character.charCodeAt(0)))),
         );
-        lines.push(...Object.keys(variables).map((one) => ({ id, line: `${one}=${JSON.stringify(all.get(one))}` })));
+        lines.push(...Object.keys(variables).map((key) => ({ id, line: `${key}=${JSON.stringify(all.get(key))}` })));
       }
       return lines;
     },

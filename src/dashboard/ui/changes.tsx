@@ -28,7 +28,7 @@ export function changeOf(subject: string, before: object | undefined, after: Rec
       before: (before as Record<string, unknown> | undefined)?.[path],
       after: value === '' ? undefined : value,
     }))
-    .filter((one) => JSON.stringify(one.before) !== JSON.stringify(one.after));
+    .filter((difference) => JSON.stringify(difference.before) !== JSON.stringify(difference.after));
   return { subject, action: before ? 'update' : 'create', differences };
 }
 
@@ -145,9 +145,9 @@ export function HostAccess({
   return (
     <Notice tone="warn" title={`${service} asks for access to the machines that run it`}>
       <ul>
-        {access.map((one) => (
-          <li key={one}>
-            <code>{printable(one)}</code> {granted.includes(one) && '(granted before)'}
+        {access.map((access) => (
+          <li key={access}>
+            <code>{printable(access)}</code> {granted.includes(access) && '(granted before)'}
           </li>
         ))}
       </ul>

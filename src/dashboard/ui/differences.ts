@@ -27,12 +27,12 @@ function split(difference: Difference): Difference[] {
   if (!/^\$(\.run(\.env|\.secrets(\[\d+\](\.variables)?)?)?)?$/.test(path) || !isNested(before) || !isNested(after))
     return [difference];
   return Object.keys({ ...before, ...after }).flatMap((key) => {
-    const one = {
+    const difference = {
       path: path.endsWith('.secrets') ? `${path}[${key}]` : `${path}.${key}`,
       before: before?.[key],
       after: after?.[key],
     };
-    return JSON.stringify(one.before) === JSON.stringify(one.after) ? [] : split(one);
+    return JSON.stringify(difference.before) === JSON.stringify(difference.after) ? [] : split(difference);
   });
 }
 
@@ -64,8 +64,8 @@ function secretRows(fields: ReadonlyMap<string, Difference>, hasVariables: boole
     return name?.startsWith('compose.env.') ? undefined : name && place ? `${name} as ${place}` : name;
   };
   if (fields.has('name')) return [{ label: 'secret', before: named('before'), after: named('after') }];
-  return [...fields].flatMap(([field, one]) => {
-    if (field !== 'version') return fieldRow({ ...one, path: `${field} of a secret` });
+  return [...fields].flatMap(([field, difference]) => {
+    if (field !== 'version') return fieldRow({ ...difference, path: `${field} of a secret` });
     return hasVariables ? [] : { label: 'value of a secret', words: 'changed' };
   });
 }
@@ -77,28 +77,28 @@ export function rowsOf(differences: readonly Difference[]): Row[] {
   const others: Row[] = [];
   const all = differences.flatMap(split);
   const hasImage = all.some(({ path }) => path === '$.run.image');
-  for (const one of all.filter(({ path }) => !hasImage || path !== '$.run.pinned_image')) {
-    const [, at, field = ''] = /^\$\.run\.secrets\[(\d+)\]\.(.+)/.exec(one.path) ?? [];
-    const [, name] = /^\$\.run\.(?:env|secrets\[\d+\]\.variables)(?:\.|\[")(.+?)(?:"\])?$/.exec(one.path) ?? [];
+  for (const difference of all.filter(({ path }) => !hasImage || path !== '$.run.pinned_image')) {
+    const [, at, field = ''] = /^\$\.run\.secrets\[(\d+)\]\.(.+)/.exec(difference.path) ?? [];
+    const [, name] = /^\$\.run\.(?:env|secrets\[\d+\]\.variables)(?:\.|\[")(.+?)(?:"\])?$/.exec(difference.path) ?? [];
     const label = `environment variable ${name}`;
     if (at !== undefined) {
       const entry = entries.get(at) ?? { fields: new Map<string, Difference>(), hasVariables: false };
       entries.set(at, entry);
-      if (name === undefined) entry.fields.set(field, one);
+      if (name === undefined) entry.fields.set(field, difference);
       else entry.hasVariables = true;
       if (name !== undefined && !variables.has(name))
-        variables.set(name, { label, words: `${verbOf(one)}; the value is hidden` });
-    } else if (name === undefined) others.push(fieldRow(one));
-    else variables.set(name, { label, before: textOf(one.before), after: textOf(one.after) });
+        variables.set(name, { label, words: `${verbOf(difference)}; the value is hidden` });
+    } else if (name === undefined) others.push(fieldRow(difference));
+    else variables.set(name, { label, before: textOf(difference.before), after: textOf(difference.after) });
   }
   const secrets = [...entries.values()].flatMap(({ fields, hasVariables }) => secretRows(fields, hasVariables));
   // An entry that has only moved in the list is no change.
   const unlessIn = (side: 'before' | 'after', text: string | undefined) =>
-    secrets.some((one) => one[side] === text) ? undefined : text;
-  const changed = secrets.flatMap((one): Row[] => {
-    if (one.label !== 'secret') return [one];
-    const [before, after] = [unlessIn('after', one.before), unlessIn('before', one.after)];
-    return (before ?? after) ? [{ ...one, before, after }] : [];
+    secrets.some((secret) => secret[side] === text) ? undefined : text;
+  const changed = secrets.flatMap((secret): Row[] => {
+    if (secret.label !== 'secret') return [secret];
+    const [before, after] = [unlessIn('after', secret.before), unlessIn('before', secret.after)];
+    return (before ?? after) ? [{ ...secret, before, after }] : [];
   });
   return [...variables.values(), ...changed, ...others];
 }

@@ -68,14 +68,14 @@ export function SelectField({
   options,
   ...select
 }: Labelled & { options: readonly Option[] } & ComponentProps<'select'>) {
-  const items = options.map((one) => (typeof one === 'string' ? { value: one, label: one } : one));
+  const items = options.map((option) => (typeof option === 'string' ? { value: option, label: option } : option));
   return (
     <Frame {...{ label, hint }}>
       {(ids) => (
         <select {...select} {...ids}>
-          {items.map((one) => (
-            <option key={one.value} value={one.value}>
-              {one.label}
+          {items.map((item) => (
+            <option key={item.value} value={item.value}>
+              {item.label}
             </option>
           ))}
         </select>

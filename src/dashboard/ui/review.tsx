@@ -72,7 +72,7 @@ export function useDryRun<N extends OperationName>(
       if (result instanceof RequestError && result.problem.code === 'git_denied')
         return { events: [{ type: 'note', message: withoutAccess } satisfies StackEvent], outcome: undefined };
       const outcome: Error | Preview | undefined = Array.isArray(result)
-        ? events.find((one) => one.type === 'preview')?.preview
+        ? events.find((event) => event.type === 'preview')?.preview
         : result;
       return { events, outcome };
     },
@@ -100,7 +100,7 @@ export function useDryRun<N extends OperationName>(
 export function findingsOf(dryRun: DryRun | undefined, path: string): Finding[] | undefined {
   if (dryRun?.isCurrent === false) return undefined;
   return (dryRun?.events ?? []).filter(
-    (one): one is Finding => one.type === 'finding' && fileNameOf(one.file) === fileNameOf(path),
+    (event): event is Finding => event.type === 'finding' && fileNameOf(event.file) === fileNameOf(path),
   );
 }
 
@@ -165,7 +165,7 @@ export function Outcome({
       {({ events, outcome }) => (
         <div className="column" aria-busy={!isCurrent}>
           {outcome instanceof Error ? <Failure error={outcome} scope={scope} /> : outcome && children(outcome)}
-          <Findings events={events.filter((one) => !isBrief || one.type !== 'finding' || one.effect === 'refused')} />
+          <Findings events={events.filter((event) => !isBrief || event.type !== 'finding' || event.effect === 'refused')} />
         </div>
       )}
     </Loaded>

@@ -60,7 +60,7 @@ export function ctl(...words: readonly (string | number)[]): string {
 /** The flags for `ctl` of the values that are set. A list repeats its flag. */
 export function flags(values: Record<string, string | boolean | readonly string[] | undefined>): string[] {
   return Object.entries(values).flatMap(([name, value]) =>
-    [value].flat().flatMap((one) => (one === true ? `--${name}` : one ? [`--${name}`, one] : [])),
+    [value].flat().flatMap((item) => (item === true ? `--${name}` : item ? [`--${name}`, item] : [])),
   );
 }
 

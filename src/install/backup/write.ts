@@ -102,7 +102,7 @@ async function placeOfWriter(admin: Admin): Promise<BackupHead['wireguard']> {
   if (range === undefined) return undefined;
   const own = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
   const nodes = (await readRecords(admin, 'node')).flatMap(({ ip, machine_id: id }) => (id ? [[id, ip] as const] : []));
-  const address = own.find((one) => isInRange(range, one.address))?.address ?? firstAddressOf(range);
+  const address = own.find((address) => isInRange(range, address.address))?.address ?? firstAddressOf(range);
   return { range, address, nodes: Object.fromEntries(nodes) };
 }
 

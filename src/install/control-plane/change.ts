@@ -101,7 +101,7 @@ export async function addMembers(
     printTroubles(context.terminal, checkVersions(versions, members));
     await confirmPackages(context, ingress, options.yes === true);
     const shared = await readShared(machines, voters);
-    await Promise.all(ingress.map((one) => addIngress(context, machines, one, voters)));
+    await Promise.all(ingress.map((ingressNode) => addIngress(context, machines, ingressNode, voters)));
     for (const ip of serving) await untilServing(context, machines, ip);
     for (const ip of moving) {
       machines.say(ip, 'moving the store to etcd; apps continue, changes wait');
@@ -117,12 +117,12 @@ export async function addMembers(
 /** Prints the troubles of machines, and returns whether one is a failure. */
 function hasFailure({ terminal }: InstallContext, checked: readonly { ip: string; troubles: Trouble[] }[]): boolean {
   const troubles = checked.flatMap(({ ip, troubles }) =>
-    troubles.map((one) => ({ ...one, message: `${ip}: ${one.message}` })),
+    troubles.map((trouble) => ({ ...trouble, message: `${ip}: ${trouble.message}` })),
   );
   // A machine's answer must not look like a failure of this program.
-  const results = troubles.map((one) => ({
-    ...one,
-    result: one.result === 'warn' ? ('warn' as const) : ('fail' as const),
+  const results = troubles.map((trouble) => ({
+    ...trouble,
+    result: trouble.result === 'warn' ? ('warn' as const) : ('fail' as const),
   }));
   if (!printTroubles(terminal, results)) return false;
   terminal.err('Nothing was changed.\n');

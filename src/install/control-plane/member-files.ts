@@ -55,7 +55,7 @@ export async function readShared(): Promise<Shared> {
     generations[issuing.caId] = Object.fromEntries(await Promise.all(Object.values(authorityFiles).map(read)));
   }
   const others: Shared['others'] = {};
-  for (const entry of (await readdir(installPaths.ca, { withFileTypes: true })).filter((one) => one.isFile())) {
+  for (const entry of (await readdir(installPaths.ca, { withFileTypes: true })).filter((entry) => entry.isFile())) {
     // The controller owns this directory.
     const file = await open(join(installPaths.ca, entry.name), constants.O_NOFOLLOW);
     try {
@@ -101,7 +101,7 @@ export async function writeCa({ generations, others, passphrase }: Shared): Prom
 /** Runs `act` with full access to the store, by a certificate that this machine's CA signs. */
 export async function withStore<T>(
   context: InstallContext,
-  act: (one: Required<Administrator>) => Promise<T>,
+  act: (administrator: Required<Administrator>) => Promise<T>,
 ): Promise<T> {
   const source = { dir: installPaths.ca, passphrase: await readPassphrase({}, await findPassphraseFile()) };
   return asAdministrator(context, source, ({ access, admin, ...rest }) => {

@@ -104,15 +104,15 @@ async function examine(
   const isInMesh = anyMeshOf(meta) !== undefined;
   try {
     const machine = readRemote(output, { isIngress: isIngress(options), isInMesh, nowMs: context.clock.now() });
-    const release = [...given, own].find((one) => one?.arch === machine.arch);
+    const release = [...given, own].find((release) => release?.arch === machine.arch);
     if (!release)
       throw new PhotonError('invalid_argument', `this machine has no release for ${machine.arch}`, {
         next: `Name a package: --release photoncloud_VERSION_${machine.arch}.tar.gz`,
       });
     checkFit(release, meta.format ?? oldestFormat);
-    const nodes = (await readRecords(context, 'node')).map(async (one) => ({
-      ...one,
-      wasAddedThere: (await rememberedDestination({ ...context, env: options.env }, one)) === shell.name,
+    const nodes = (await readRecords(context, 'node')).map(async (record) => ({
+      ...record,
+      wasAddedThere: (await rememberedDestination({ ...context, env: options.env }, record)) === shell.name,
     }));
     const node = nodeOfRemote(machine, await Promise.all(nodes), options);
     refuseOtherInstallation(machine, node.nodeId, release === own ? undefined : release.id);

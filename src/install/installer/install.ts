@@ -227,7 +227,7 @@ async function clusterOf(options: InstallOptions, restored: BackupHead | undefin
   const named = options.interface === undefined ? options.ip : addressOfInterface(options.interface);
   const files = [unitPrograms['photoncloud-controller'].settings, defaultConfigFile, installPaths.config];
   const file =
-    existsSync(unfinishedStore) && !existsSync(defaultConfigFile) ? undefined : files.find((one) => existsSync(one));
+    existsSync(unfinishedStore) && !existsSync(defaultConfigFile) ? undefined : files.find((file) => existsSync(file));
   const known =
     file === undefined ? undefined : ((await readTable(file))['cluster'] as Partial<ClusterSection> | undefined);
   const other = [known?.cluster_id, options.cluster].find((id) => id !== undefined && id !== restoredId);
@@ -553,7 +553,7 @@ Users must log in again, because a restore ends all sessions.${backup?.target ? 
     const found = (await runAsAdmin<Finding[]>(host, ['doctor'])).filter(
       ({ check, result }) => result !== 'pass' && check !== 'backup',
     );
-    troubles = found.map((one) => ({ ...one, message: `${one.check}: ${one.message}` })) as Trouble[];
+    troubles = found.map((finding) => ({ ...finding, message: `${finding.check}: ${finding.message}` })) as Trouble[];
     return performance.now() > until || !found.some(mayPassSoon) || undefined;
   });
   if (printTroubles(terminal, troubles)) return exitCodes.failed;

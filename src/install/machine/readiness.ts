@@ -78,7 +78,7 @@ type ProcessState = Partial<Pick<ObservedProcess, 'pid' | 'spec' | 'startTime'>>
 async function whySidecarsPending({ id }: Release): Promise<string | undefined> {
   const dir = (await agentPaths())?.processes;
   if (dir === undefined) return undefined;
-  for (const name of (await diskFiles.list(dir)).filter((one) => one.endsWith('.json'))) {
+  for (const name of (await diskFiles.list(dir)).filter((file) => file.endsWith('.json'))) {
     const { pid = 0, spec, startTime = '' } = (await readState<ProcessState>(join(dir, name))) ?? {};
     if (spec?.labels?.['role'] !== 'sidecar') continue;
     // The state has no pid while a sidecar takes over.

@@ -319,7 +319,7 @@ async function awaitAll(
     (row, at): Row => ({
       name: row.name,
       evaluate: (mirror) => {
-        if (at === 0) for (const one of rows) last.set(one, one.evaluate(mirror));
+        if (at === 0) for (const row of rows) last.set(row, row.evaluate(mirror));
         const { advice: _advice, ...progress } = last.get(row) as Progress;
         // The first failure would end the wait.
         const goesOn = progress.state === 'failed' && [...last.values()].some(({ state }) => state === 'waiting');

@@ -191,8 +191,8 @@ export async function restoreCluster(host: InstallHost, backup: FoundBackup, mac
 }
 
 async function saveCa({ authorities, master_keys: masterKeys }: BackupHead): Promise<void> {
-  for (const one of authorities) {
-    const generation = generationOf(one.root, one.issuing, readPrivateKey(one.key));
+  for (const authority of authorities) {
+    const generation = generationOf(authority.root, authority.issuing, readPrivateKey(authority.key));
     if (!existsSync(join(ca.dir, generation.issuing.caId))) await saveAuthorities(ca.dir, generation);
   }
   for (const pem of masterKeys) await new MasterKeyFiles(ca.dir).save(readMasterKey(pem));

@@ -72,7 +72,7 @@ export async function openShell(context: ShellContext, destination?: string): Pr
     'ControlPersist=10m',
     'RemoteCommand=none',
   ];
-  const flags = ['-T', ...[...settings, ...(terminal.ask ? [] : ['BatchMode=yes'])].flatMap((one) => ['-o', one])];
+  const flags = ['-T', ...[...settings, ...(terminal.ask ? [] : ['BatchMode=yes'])].flatMap((option) => ['-o', option])];
   const login: Login = (line, input = '') => runProgram('ssh', [...flags, '--', destination, line], { input, signal });
   const close = async (): Promise<void> => {
     await runProgram('ssh', [...flags, '-O', 'exit', '--', destination]).catch(() => undefined);

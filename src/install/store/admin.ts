@@ -50,7 +50,7 @@ export async function findAdministrator(
 export async function asAdministrator<T, C extends InstallContext>(
   context: Reach & { store: Store; over(connection: StoreOptions): C },
   source: CaSource,
-  act: (one: Administrator<C>) => Promise<T>,
+  act: (administrator: Administrator<C>) => Promise<T>,
 ): Promise<T> {
   const { connection, ...common } = await findAdministrator(context, source);
   const { members, storeCa } = common;

@@ -67,10 +67,10 @@ export class StoreCa {
   /** Returns the CAs that sign now or next: etcd must accept certificates of all of them. */
   current(): readonly Authorities[] {
     const record = this.#record;
-    const unexpired = this.#generations.filter((one) => isUnexpired(one, this.#now));
+    const unexpired = this.#generations.filter((generation) => isUnexpired(generation, this.#now));
     if (!record) return unexpired;
     const ids = new Set(
-      record.authorities.filter((one) => isIssuing(one) && one.state !== 'retired').map(({ ca_id }) => ca_id),
+      record.authorities.filter((authority) => isIssuing(authority) && authority.state !== 'retired').map(({ ca_id }) => ca_id),
     );
     return unexpired.filter(({ issuing }) => ids.has(issuing.caId));
   }
@@ -82,7 +82,7 @@ export class StoreCa {
 
   /** Returns the roots that programs trust, in one PEM. */
   roots(): string {
-    return [...new Set(this.#generations.filter((one) => this.isTrusted(one)).map(({ root }) => root.certPem))].join(
+    return [...new Set(this.#generations.filter((generation) => this.isTrusted(generation)).map(({ root }) => root.certPem))].join(
       '',
     );
   }

@@ -289,7 +289,7 @@ export async function* readDirectoryExport(path: string): AsyncGenerator<Item> {
     const { created } = await readSummary(path);
     const files: { key: Buffer; file: string; isRecord: boolean }[] = [];
     for (const name of await readdir(path, { recursive: true })) {
-      const suffix = Object.values(suffixes).find((one) => name.endsWith(one));
+      const suffix = Object.values(suffixes).find((suffix) => name.endsWith(suffix));
       if (suffix === undefined) continue;
       const stem = name.slice(0, -suffix.length);
       const file = join(path, name);

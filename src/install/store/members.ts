@@ -47,7 +47,7 @@ export function tlsProblems({ anonymous, known }: Member, storeCa: StoreCa): str
   const retired = [...known].filter(
     ([generation, { answer }]) => answer === 'accepted' && !storeCa.isTrusted(generation),
   );
-  const [accepted] = [...known.values()].filter((one) => one.answer === 'accepted');
+  const [accepted] = [...known.values()].filter((handshake) => handshake.answer === 'accepted');
   const { distrust, server } = accepted ?? {};
   const doubt =
     distrust === undefined
@@ -110,7 +110,7 @@ export function flagsFor({ endpoint, host }: Member, dir: string | undefined): s
   // Clients on the same machine can still use localhost.
   const ips = [...new Set(ip === '0.0.0.0' ? [ip] : [ip, '127.0.0.1'])];
   return [
-    `--listen-client-urls=${ips.map((one) => `https://${one}:${port || 443}`).join()}`,
+    `--listen-client-urls=${ips.map((ip) => `https://${ip}:${port || 443}`).join()}`,
     `--advertise-client-urls=${endpoint}`,
     ...(dir === undefined ? [] : fileFlags(dir)),
   ];

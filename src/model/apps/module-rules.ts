@@ -57,7 +57,7 @@ function checkDirectories({ secrets, volumes = [] }: Run, refuse: Refuse): void 
         'module',
         `of a module must be the absolute path of a directory; found ${show(source)}`,
       );
-    const other = earlier.find((one) => own.startsWith(`${one}/`) || one.startsWith(`${own}/`));
+    const other = earlier.find((other) => own.startsWith(`${other}/`) || other.startsWith(`${own}/`));
     if (own === '/' || own.includes(':'))
       refuse(
         `${path}.target`,

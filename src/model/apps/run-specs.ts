@@ -45,6 +45,6 @@ export function withRunSpec(
 
 /** Fills in the `run` of each assignment in a list from the run specs in the same list. */
 export function withRunSpecs(clusterId: string, all: readonly ParsedEntry[]): ParsedEntry[] {
-  const byKey = new Map(all.map((one) => [one.ok ? one.entry.key : one.invalid.key, one]));
-  return all.map((one) => withRunSpec(clusterId, one, (key) => byKey.get(key)));
+  const byKey = new Map(all.map((entry) => [entry.ok ? entry.entry.key : entry.invalid.key, entry]));
+  return all.map((entry) => withRunSpec(clusterId, entry, (key) => byKey.get(key)));
 }

@@ -24,7 +24,7 @@ export function secretsPrefix(clusterId: string): string {
 
 /** Returns the cluster id in a key, or undefined if the key belongs to no cluster. */
 export function clusterIn(key: string): string | undefined {
-  const above = Object.values(roots).find((one) => key.startsWith(`${one}/`));
+  const above = Object.values(roots).find((root) => key.startsWith(`${root}/`));
   return above === undefined ? undefined : key.slice(above.length + 1).split('/', 1)[0] || undefined;
 }
 
@@ -111,7 +111,7 @@ const kindsByTop = Map.groupBy(Object.keys(kinds) as Kind[], (kind) => segmentsO
 
 /** Parses a key into its kind and ids; undefined if it is not the key of a record of this cluster. */
 export function parseKey(clusterId: string, key: string): ParsedKey | undefined {
-  const above = key.startsWith(root) ? root : Object.values(roots).find((one) => key.startsWith(one));
+  const above = key.startsWith(root) ? root : Object.values(roots).find((root) => key.startsWith(root));
   const prefix = `${above}/${clusterId}/`;
   if (above === undefined || !key.startsWith(prefix)) return undefined;
   const found = key.slice(prefix.length).split('/');

@@ -25,7 +25,7 @@ export function isWithin(path: string, directory: string): boolean {
 
 /** Returns the way from a directory to a path, such as `data`, `../data` or `.`. Both are absolute and normalized. */
 export function relativePath(directory: string, path: string): string {
-  const [from = [], to = []] = [directory, path].map((one) => one.split('/').filter(Boolean));
+  const [from = [], to = []] = [directory, path].map((text) => text.split('/').filter(Boolean));
   const differs = from.findIndex((part, at) => part !== to[at]);
   const common = differs < 0 ? from.length : differs;
   return [...from.slice(common).map(() => '..'), ...to.slice(common)].join('/') || '.';

@@ -89,6 +89,6 @@ export function fits(shape: Shape, details: Readonly<Record<string, unknown>>): 
 
 function isOf(field: Field, value: unknown): boolean {
   if (value === undefined) return field.endsWith('?');
-  if (field.startsWith('texts')) return Array.isArray(value) && value.every((one) => typeof one === 'string');
+  if (field.startsWith('texts')) return Array.isArray(value) && value.every((value) => typeof value === 'string');
   return typeof value === (field.startsWith('text') ? 'string' : 'number');
 }

@@ -9,7 +9,7 @@ export function checkGrant(
   if (isLasting && spec !== undefined)
     refuse('$.spec_sha256', spec, 'grant', 'has no effect with later_revisions; leave one of them out');
   // Nothing executes for a registered instance.
-  if (!isLasting && spec === undefined && access.some((one) => !one.startsWith('loopback:')))
+  if (!isLasting && spec === undefined && access.some((access) => !access.startsWith('loopback:')))
     refuse(
       '$.spec_sha256',
       undefined,

@@ -7,7 +7,7 @@ function isValid(...options: object[]): boolean {
     name: 'web',
     protocol: 'http',
     ports: { http: 80 },
-    routes: options.map((one) => ({ host: 'x.example', ...one })),
+    routes: options.map((option) => ({ host: 'x.example', ...option })),
   };
   return validateRecord('service', service, { unknownFields: 'refuse' }).ok;
 }

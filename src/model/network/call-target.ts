@@ -11,7 +11,7 @@ export function targetSpecOf(service: Service): TargetSpec {
   const { mesh_mode: mode, ports, protocol, stack, udp_ports: udp } = service;
   const port = ports[protocol];
   const traffic = trafficOf(service);
-  const extra = extraPortsOf(service).map((one) => ({ port: one.port, protocol: one.protocol }));
+  const extra = extraPortsOf(service).map((port) => ({ port: port.port, protocol: port.protocol }));
   return {
     protocol,
     ports: port === undefined ? {} : { [protocol]: port },

@@ -28,7 +28,7 @@ export function fixedPortsOf({
   protocol,
   run,
 }: PortsSpec): (number | undefined)[] {
-  if (run?.network !== 'host') return [run, ...extra].map((one) => one?.host_port);
+  if (run?.network !== 'host') return [run, ...extra].map((port) => port?.host_port);
   return [protocol && (ports?.[protocol] ?? app?.container_port), ...extra.map(({ port }) => port)];
 }
 

@@ -71,7 +71,7 @@ export function checkPublish({ host_port: main, network, publish = [] }: Run, se
     refuse('$.run.publish', publish, 'network', `has no effect with network ${network}; leave it out`);
   const others = [
     main,
-    ...extraPortsOf(service).map((one) => one.host_port),
+    ...extraPortsOf(service).map((port) => port.host_port),
     ...(service.upstreams ?? []).map(({ bind }) => bind),
   ];
   const fixed = publish.flatMap(({ address = '', host_port: port, protocol = 'tcp' }, at) => {

@@ -34,7 +34,7 @@ export function checkSubsets(service: Service, refuse: Refuse): void {
   if (mode === 'global' || replicas > mostReplicas) no(`need a fixed number of replicas, at most ${mostReplicas}`);
   const protocols = new Map([
     [main, protocol],
-    ...extraPortsOf(service).map((one) => [one.port, one.protocol] as const),
+    ...extraPortsOf(service).map((port) => [port.port, port.protocol] as const),
   ]);
   if ((1 + subsets.length + Math.min(replicas, mostReplicas)) * protocols.size > mostAddresses)
     no(`need an address for each subset and slot at each port, at most ${mostAddresses}; declare fewer ports`);

@@ -9,6 +9,6 @@ export function lacksArchitecture({ arch }: Pick<Node, 'arch'>, ofImage: readonl
   return (
     arch !== undefined &&
     ofImage !== undefined &&
-    !ofImage.some((one) => one === arch || one === predecessors.get(arch))
+    !ofImage.some((architecture) => architecture === arch || architecture === predecessors.get(arch))
   );
 }

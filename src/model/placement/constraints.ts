@@ -22,7 +22,7 @@ export function parseConstraint(given: string): Constraint | undefined {
   const [, name, operator, value = ''] = compared.exec(given) ?? [];
   const [, label = name, list] = name === undefined ? (among.exec(text) ?? []) : [];
   if (label !== undefined) {
-    const values = (list?.split(',') ?? [value]).map((one) => one.trim());
+    const values = (list?.split(',') ?? [value]).map((part) => part.trim());
     if ([label.trim(), ...values].includes('') || value.trim().startsWith('=')) return undefined;
     return { form: 'label', label: label.trim(), values, isNegated: operator === '!=' };
   }

@@ -147,8 +147,8 @@ export function withVersionsOf<R extends Run>(run: R, requested: Run | undefined
   const secrets = run.secrets?.map((use) => {
     const same = restarts(use)
       ? []
-      : (requested.secrets ?? []).filter((one) => one.name === use.name && !restarts(one));
-    const { version = use.version } = same.find((one) => placeOf(one) === placeOf(use)) ?? same[0] ?? {};
+      : (requested.secrets ?? []).filter((secret) => secret.name === use.name && !restarts(secret));
+    const { version = use.version } = same.find((candidate) => placeOf(candidate) === placeOf(use)) ?? same[0] ?? {};
     return version === undefined || version === use.version ? use : { ...use, version };
   });
   return secrets?.some((use, at) => use !== run.secrets?.[at]) ? { ...run, secrets } : run;
@@ -184,8 +184,8 @@ export const mostVariables = 1024;
 export function decodeVariables(value: Buffer): Map<string, string> | undefined {
   try {
     const entries: unknown = JSON.parse(value.toString());
-    const isPair = (one: unknown): boolean =>
-      Array.isArray(one) && one.length === 2 && one.every((part) => typeof part === 'string' && !part.includes('\0'));
+    const isPair = (value: unknown): boolean =>
+      Array.isArray(value) && value.length === 2 && value.every((part) => typeof part === 'string' && !part.includes('\0'));
     return Array.isArray(entries) && entries.length <= mostVariables && entries.every(isPair)
       ? new Map(entries)
       : undefined;

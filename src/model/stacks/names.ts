@@ -19,5 +19,5 @@ export function nameInStack(stack: string, name: string): string {
 export function isNamedAfter(record: string, stack: string, name: string): boolean {
   const short = name.toLowerCase().replaceAll(/[._]/g, '-');
   const names = short.startsWith(`${stack}-`) ? [short, short.slice(stack.length + 1)] : [short];
-  return names.some((one) => nameInStack(stack, one) === record);
+  return names.some((name) => nameInStack(stack, name) === record);
 }

@@ -50,8 +50,8 @@ export async function canI(
 ): Promise<{ allowed: boolean; reason?: string }> {
   const rule = ownField(operationRules, operationName(operation)) as OperationRule | undefined;
   if (!rule) {
-    const known = Object.keys(operationRules).map((one) =>
-      one.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`),
+    const known = Object.keys(operationRules).map((key) =>
+      key.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`),
     );
     const near = nearest(operation, known);
     throw new PhotonError(

@@ -133,9 +133,9 @@ async function createToken(
     const all = (await credentials.list('token'))
       .sort((a, b) => a.modRevision - b.modRevision)
       .map(({ record }) => record);
-    return liveTokens(all, context.clock.now()).filter((one) => one.user === actorOf(one.name ?? ''));
+    return liveTokens(all, context.clock.now()).filter((token) => token.user === actorOf(token.name ?? ''));
   };
-  const taken = new Set((await oldestFirst()).map((one) => one.name));
+  const taken = new Set((await oldestFirst()).map((credential) => credential.name));
   const name = asked ?? freeTokenName(fields.roles, taken);
   checkName(name, 'token');
   if (taken.has(name))
@@ -145,7 +145,7 @@ async function createToken(
   const login = await loginCommand(context);
   const names = { user: actorOf(name), name, created_by: holder.user };
   const { record, secret } = await credentials.create({ type: 'token', ...fields, ...names, lifetimeMs: ttlMs });
-  if ((await oldestFirst()).find((one) => one.name === name)?.id === record.id)
+  if ((await oldestFirst()).find((credential) => credential.name === name)?.id === record.id)
     return { ...summaryOf(record, holder), ...login, token: secret };
   // Another request has taken the name meanwhile: a transaction can't guard a list.
   await credentials.delete(record, holder.user);
@@ -175,7 +175,7 @@ export async function revokeApiToken(
       );
   if (named.length > 1)
     throw new PhotonError('invalid_argument', `${named.length} tokens have the name ${id}; none was revoked`, {
-      expected: `one of ${named.map((one) => `${one.id} (${one.user})`).join(', ')}`,
+      expected: `one of ${named.map((credential) => `${credential.id} (${credential.user})`).join(', ')}`,
     });
   const revoked = await end(context, 'token', named[0]?.id ?? id);
   return { ...revoked, remaining: await remainingAccess(context, { token: revoked.id }) };
@@ -267,7 +267,7 @@ async function checkOwnPasskey(
   { id }: Credential,
 ): Promise<void> {
   if (!(await hasFreshLogin(credentials, holder, clock.now()))) throw staleLogin();
-  const others = (await credentials.list()).map(({ record }) => record).filter((one) => one.id !== id);
+  const others = (await credentials.list()).map(({ record }) => record).filter((credential) => credential.id !== id);
   if (methodsOf(sourceIdOf(holder, 'user'), others).length === 0)
     throw new PhotonError('conflict', 'this passkey is your only way to log in', {
       next: 'First set a password, or add another passkey',

@@ -70,7 +70,7 @@ export async function dashboardUrls(context: CredentialsContext): Promise<[strin
   const host = (await readRecord(context, 'cluster', []))?.dashboard_host;
   const isServed =
     host !== undefined &&
-    (await listHostCertificates(context)).some((one) => one.host === host && one.state === 'valid');
+    (await listHostCertificates(context)).some((certificate) => certificate.host === host && certificate.state === 'valid');
   const [url, ...others] = new Set([...(isServed ? [`https://${host}`] : []), ...(await context.logins.urls())]);
   if (url !== undefined) return [url, ...others];
   throw new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'See: photoncloud-ctl status' });
@@ -110,7 +110,7 @@ export function checkedRoles(roles: readonly RoleBinding[]): RoleBinding[] {
     });
   for (const { stack } of roles) if (stack !== undefined) checkStackName(stack);
   return roles.filter(
-    (one, at) => roles.findIndex(({ role, stack }) => role === one.role && stack === one.stack) === at,
+    (candidate, at) => roles.findIndex(({ role, stack }) => role === candidate.role && stack === candidate.stack) === at,
   );
 }
 
@@ -147,10 +147,10 @@ export async function remainingAccess(context: CredentialsContext, withdrawn: Wi
   const [users, credentials] = await Promise.all([logins.credentials.users.list(), readCredentials(context)]);
   // The owner of a personal token may not read them.
   const listed = 'user' in withdrawn ? await readRecords(context, 'client-certificate') : [];
-  const certificates = listed.filter((one) => !isExpired(one, clock.now()));
+  const certificates = listed.filter((client) => !isExpired(client, clock.now()));
   const { certificate, ...remains } = remainsOf(withdrawn, { clusterId, users, certificates, ...credentials });
   return {
-    tokens: remains.tokens.map((one) => summaryOf(one, logins.holder)),
+    tokens: remains.tokens.map((token) => summaryOf(token, logins.holder)),
     ended_tokens: remains.endedTokens.map(({ user }) => user),
     users: remains.users,
     ended_invitations: remains.endedInvitations,

@@ -38,7 +38,7 @@ export interface UserSummary {
 /** Lists the users by name. @role operator */
 export async function listUsers(context: CredentialsContext): Promise<UserSummary[]> {
   const [users, { valid }] = await Promise.all([context.logins.credentials.users.list(), readCredentials(context)]);
-  const byLogin = Map.groupBy(valid, (one) => sourceIdOf(one, 'user'));
+  const byLogin = Map.groupBy(valid, (credential) => sourceIdOf(credential, 'user'));
   return users.map((user) => {
     const { disabled, invited_by, login_id: login, name, roles } = user;
     const own = (!disabled && byLogin.get(login)) || [];

@@ -156,7 +156,7 @@ export async function restartService(
   if (refusal) throw refusal;
   const records = new GrantRecords(context);
   const isHeld =
-    (await records.valid('grant', name)).some((one) => !one.later_revisions) && !(await records.mayGrant());
+    (await records.valid('grant', name)).some((grant) => !grant.later_revisions) && !(await records.mayGrant());
   const revisions = await records.valid('revision', name);
   // Computed once, so that a repeated write is still one restart.
   let raised: number | undefined;
@@ -208,7 +208,7 @@ export function undoTarget(
   const known = revisions.map(({ number, revision }) => `${number ?? '?'} (${revision})`).join(', ');
   const where = `service/${service.name}`;
   if (requested !== undefined) {
-    const found = revisions.filter((one) => isNamed(one, requested));
+    const found = revisions.filter((revision) => isNamed(revision, requested));
     const [chosen] = found;
     if (chosen && found.length === 1) return chosen;
     const problem = chosen
@@ -331,8 +331,8 @@ export async function writeUndo(
     context,
     stored.name,
     (service) => (restored = restore(service)),
-    writeWithGrant(context, { ...consent, hasUntrustedInput: true }, (one) => {
-      grant = one && (one.after ? (one.write.expect === 0 ? 'created' : 'updated') : 'deleted');
+    writeWithGrant(context, { ...consent, hasUntrustedInput: true }, (grantChange) => {
+      grant = grantChange && (grantChange.after ? (grantChange.write.expect === 0 ? 'created' : 'updated') : 'deleted');
     }),
   );
   return { ...changed, ...describe(restored), ...(changed.changed && grant && { grant }) };
@@ -387,11 +387,11 @@ export async function compareRevisions(
   ]);
   const valuesOf = changedValues(context, record.stack);
   const compared: ComparedRevision[] = [];
-  for (const one of history) {
-    const { spec, ...revision } = one;
-    const previous = history.find(({ number }) => number === (one.based_on ?? (one.number ?? 0) - 1));
+  for (const entry of history) {
+    const { spec, ...revision } = entry;
+    const previous = history.find(({ number }) => number === (entry.based_on ?? (entry.number ?? 0) - 1));
     const values = previous && input.showValues ? await valuesOf(previous.spec.run, spec.run) : [];
-    const back = differences(withPause(record, false), withRevision(record, one, history));
+    const back = differences(withPause(record, false), withRevision(record, entry, history));
     compared.push({
       ...revision,
       ...(previous && { from_previous: [...differences(previous.spec, spec), ...values] }),

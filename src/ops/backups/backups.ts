@@ -70,11 +70,11 @@ export async function listBackups(
         });
   const incomplete = `the target may have newer backups than these, because the cluster was restored from its backup of ${meta?.restore?.backup_at}. The next backup adds them to the list. Until then, backup restore without an ID takes the newest one in the target`;
   const nowMs = context.clock.now();
-  return records.map((one) => ({
-    ...one,
-    ...agesOf([one]),
-    problems: backupFindings(one, nowMs).map(({ message }) => message),
-    ...(mayLackBackups(meta, one) && { incomplete }),
+  return records.map((record) => ({
+    ...record,
+    ...agesOf([record]),
+    problems: backupFindings(record, nowMs).map(({ message }) => message),
+    ...(mayLackBackups(meta, record) && { incomplete }),
   }));
 }
 
@@ -131,7 +131,7 @@ export async function runBackup(
   if (snapshot !== undefined) {
     const owner =
       task === 'verify' &&
-      (await listBackups(context, { slots })).find((one) => one.snapshots.some(({ id }) => id === snapshot));
+      (await listBackups(context, { slots })).find((backup) => backup.snapshots.some(({ id }) => id === snapshot));
     if (!owner)
       throw new PhotonError('not_found', `${slots} has no backup ${snapshot} to verify`, {
         next: `See: photoncloud-ctl backup list ${slots}`,
@@ -180,7 +180,7 @@ function progressOf(clusterId: string, mirror: Mirror, service: string, id: stri
   const { ended_at: endedAt, results = [], slot: only, task } = request;
   const doing = task === 'backup' ? 'saving' : 'restoring and checking';
   const open = recordsBelow('backup', service).filter(
-    ({ slot }) => (only ?? slot) === slot && !results.some((one) => one.slot === slot),
+    ({ slot }) => (only ?? slot) === slot && !results.some((result) => result.slot === slot),
   );
   if (results.length > 0 && (endedAt !== undefined || open.length === 0)) {
     const texts = results.map(
@@ -194,7 +194,7 @@ function progressOf(clusterId: string, mirror: Mirror, service: string, id: stri
   if (!running) return { state: 'waiting', text: obstacle ?? 'waiting for a controller' };
   if (!running.requests?.includes(id))
     return { state: 'waiting', text: 'waiting for an earlier backup or verification' };
-  const order = recordsBelow('volume-order', running.node_id).find((one) => one.order_id === running.order_id);
+  const order = recordsBelow('volume-order', running.node_id).find((order) => order.order_id === running.order_id);
   const status = order && statusOfStep(order);
   const { bytes, problem, total_bytes: total } = status?.state === 'running' ? status : {};
   const detail = problem ?? (bytes && total ? `${bytesText(bytes)} of ${bytesText(total)}` : undefined);

@@ -48,21 +48,21 @@ export async function includeInBackups(
     });
   await changeRecord(context, 'cluster', [], (meta) => {
     const listOf = (entries: string[] | undefined, gets: boolean): string[] =>
-      [...(entries ?? []).filter((one) => !sources.includes(one)), ...(gets ? sources : [])].sort();
+      [...(entries ?? []).filter((entry) => !sources.includes(entry)), ...(gets ? sources : [])].sort();
     const { exclude, include } = meta.backup ?? {};
     const record = {
       ...meta,
       backup: { ...meta.backup, include: listOf(include, isIncluded), exclude: listOf(exclude, !isIncluded) },
     };
     for (const source of sources) {
-      const saves = (one: Service): boolean =>
-        one.kind !== 'job' &&
-        backupSettingsOf(one, tables).isEnabled &&
-        coverageOf(source, one, { ...tables, meta: { record } }) === 'included';
+      const saves = (service: Service): boolean =>
+        service.kind !== 'job' &&
+        backupSettingsOf(service, tables).isEnabled &&
+        coverageOf(source, service, { ...tables, meta: { record } }) === 'included';
       const writers = writersOf(source);
       if (writers.some(saves) !== isIncluded)
         throw new PhotonError('conflict', `${source} would ${isIncluded ? 'still not' : 'still'} be backed up`, {
-          next: `Check backup.enabled, backup.include and backup.exclude of ${writers.map((one) => one.name).join(', ')}, also in the record of their stack. A job has no backups`,
+          next: `Check backup.enabled, backup.include and backup.exclude of ${writers.map((writer) => writer.name).join(', ')}, also in the record of their stack. A job has no backups`,
         });
     }
     return record;

@@ -107,7 +107,7 @@ function refuseEarlyDeletion({ backupTargets, meta }: ClusterTables, nowMs: numb
 function refuseLastBackups({ backups, meta, volumes }: ClusterTables, { service, slot }: Catalog): void {
   const record = backups.get(service)?.get(slot)?.record;
   if (!record || !volumes.get(service)?.has(slot)) return;
-  const own = record.snapshots.filter((one) => !isInherited(meta?.record, placeOf(record, one).repository));
+  const own = record.snapshots.filter((snapshot) => !isInherited(meta?.record, placeOf(record, snapshot).repository));
   if (own.some(({ readable_at: at }) => at !== undefined)) return;
   throw new PhotonError(
     'conflict',

@@ -99,7 +99,7 @@ export async function addBackupTarget(context: SecretsContext, input: NewBackupT
  * Throws `conflict` if the target has backups: the lists would show them as checked, and no restore would find them.
  */
 async function refuseToLeaveBackups(context: OpContext, name: string, { location }: BackupStorage): Promise<void> {
-  const { backups = 0 } = (await listBackupTargets(context)).find((one) => one.name === name) ?? {};
+  const { backups = 0 } = (await listBackupTargets(context)).find((target) => target.name === name) ?? {};
   if (backups > 0)
     throw new PhotonError(
       'conflict',
@@ -196,7 +196,7 @@ function targetsIn(tables: ClusterTables): ListedBackupTarget[] {
     is_default: backupSettingsOf({}, tables).target?.name === name,
     min_retention_days: minRetentionDaysOf(record),
     backups: snapshots.filter(({ target }) => target === name).length,
-    services: scheduled.filter(({ target }) => target === name).map((one) => one.name),
+    services: scheduled.filter(({ target }) => target === name).map((service) => service.name),
   }));
 }
 
@@ -210,7 +210,7 @@ export async function removeBackupTarget(
   input: { name: string; force?: boolean },
 ): Promise<{ name: string }> {
   const name = idOf('backup-target', input.name);
-  const { backups = 0, services = [] } = (await listBackupTargets(context)).find((one) => one.name === name) ?? {};
+  const { backups = 0, services = [] } = (await listBackupTargets(context)).find((target) => target.name === name) ?? {};
   if (!input.force && backups + services.length > 0)
     throw new PhotonError(
       'conflict',

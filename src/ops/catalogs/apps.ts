@@ -84,7 +84,7 @@ export async function showApp(
   const choices = { stack: stack ?? labelOf(app.name), hosts: [{ host: exampleHost }], known: {} };
   const { refused, summary, variables } = await render(context, found, choices);
   const missing = summary.missing.filter(({ name }) => !kept.includes(name));
-  const why = summary.missing.some((one) => one.is_required) ? [] : refused.map(describeFinding);
+  const why = summary.missing.some((variable) => variable.is_required) ? [] : refused.map(describeFinding);
   return { ...summary, app, catalog, files, missing, generated: Object.keys(variables), refused: why, warnings };
 }
 
@@ -96,7 +96,7 @@ async function checkInstall(context: AgentsContext, stack: string, { app, unsear
   if (why !== undefined)
     throw new PhotonError('invalid_argument', why, { next: `Name the app's catalog: ${app.catalog}/${app.name}` });
   const record = await readStackRecord(context, stack);
-  if (!record?.source?.git && !(await readRecords(context, 'service')).some((one) => one.stack === stack))
+  if (!record?.source?.git && !(await readRecords(context, 'service')).some((record) => record.stack === stack))
     return record;
   const update = record?.source?.template
     ? `. To update it, or to wait for it and print its URL: photoncloud-ctl app update ${stack}`

@@ -48,7 +48,7 @@ const open = (context: AgentsContext, url: string): Promise<Repository> => openR
 function appOf(name: string, catalog: string, meta: string | undefined): ListedApp {
   const { description, links, tags, version } = parseJsonObject(meta) ?? {};
   const linesOf = (values: unknown): string[] =>
-    Array.isArray(values) ? values.slice(0, 20).flatMap((one) => lineOf(one) || []) : [];
+    Array.isArray(values) ? values.slice(0, 20).flatMap((value) => lineOf(value) || []) : [];
   const urls = [...new Set(linesOf(isObject(links) ? Object.values(links) : []))];
   return {
     name,

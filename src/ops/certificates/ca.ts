@@ -70,7 +70,7 @@ export async function writeFirstCa(context: OpContext, generation: FirstKeys, ot
   const record = checkedRecord({ authorities: recordsOf(generation, 'signing', context.clock.now()) });
   const write = { key: keyOf(context.clusterId, 'ca'), value: encodeRecord(record), expect: 0 };
   await commitAudited(context, { writes: [...more, write] }, [
-    ...more.map((one) => changeOf(context, one, undefined)),
+    ...more.map((write) => changeOf(context, write, undefined)),
     ...caAuditEntries(undefined, record),
   ]);
 }

@@ -75,7 +75,7 @@ export function revokeCertificates(
           : byFingerprint(context, records, whose.fingerprint, how);
       const writes = await revocationWrites(
         context,
-        found.map((one) => validated('revoked-certificate', one)),
+        found.map((certificate) => validated('revoked-certificate', certificate)),
       );
       await write(context, selectorName(whose), reason, writes);
       return changedOf(found, writes);
@@ -137,7 +137,7 @@ export function renewCertificates(
       const found = ofHolder(context, records, whose, how, barred.length > 0);
       const freed = await Promise.all(barred.map((record) => freedWrite(context, record)));
       const writes = [...freed, ...(await revocationWrites(context, found))];
-      await write(context, selectorName(whose), how.reason, [...new Map(writes.map((one) => [one.key, one])).values()]);
+      await write(context, selectorName(whose), how.reason, [...new Map(writes.map((write) => [write.key, write])).values()]);
       const freedOnes = new Set(barred.map(({ fingerprint_sha256 }) => fingerprint_sha256));
       const isFreed = found.every(({ fingerprint_sha256 }) => freedOnes.has(fingerprint_sha256));
       return {
@@ -161,8 +161,8 @@ function heldBy({ nodes, issued }: IssuanceRecords, { holder, node }: Certificat
   const isHolder = ({ subject }: { subject: string }): boolean =>
     holder === undefined || subject.endsWith(`/${holder}`);
   return {
-    nodes: nodes.filter((one) => isHolder(one) && (node === undefined || one.subject.endsWith(`/node/${node}`))),
-    issued: issued.filter((one) => isHolder(one) && (node === undefined || one.node_id === node)),
+    nodes: nodes.filter((candidate) => isHolder(candidate) && (node === undefined || candidate.subject.endsWith(`/node/${node}`))),
+    issued: issued.filter((certificate) => isHolder(certificate) && (node === undefined || certificate.node_id === node)),
   };
 }
 
@@ -222,11 +222,11 @@ function barredOf(
 ): RevokedCertificate[] {
   const subject = `spiffe://photoncloud/${clusterId}/${holder}`;
   return revoked.filter(
-    (one) =>
-      one.reissue === false &&
-      one.subject === subject &&
+    (certificate) =>
+      certificate.reissue === false &&
+      certificate.subject === subject &&
       !subject.includes('/node/') &&
-      (node === undefined || one.node_id === node),
+      (node === undefined || certificate.node_id === node),
   );
 }
 

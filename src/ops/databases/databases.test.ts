@@ -23,7 +23,7 @@ const appOf = (name: string, more = {}) => ({
   ...more,
 });
 const sourcesOf = (...records: object[]) => [
-  { file: 'a.json', text: JSON.stringify(records.map((one) => ({ kind: 'Service', ...one }))) },
+  { file: 'a.json', text: JSON.stringify(records.map((record) => ({ kind: 'Service', ...record }))) },
 ];
 const apply = (context: TestOpContext, ...records: object[]) =>
   ops.applyDocuments(context, { sources: sourcesOf(...records) });
@@ -128,7 +128,7 @@ test('a preview names the database and the restart, and marks as internal only w
   const posing = { name: 'other', kind: 'Job', metadata: { 'photoncloud.database': 'main/_/other' }, run };
   const sources = sourcesOf(appOf('web', { run: { image: 'app:2' }, after: ['main'] }));
   const { changes } = await ops.diffDocuments(context, { sources });
-  const [web, ...others] = changes.filter((one) => !one.is_internal);
+  const [web, ...others] = changes.filter((change) => !change.is_internal);
   assert.deepEqual(
     [web?.summary, changes.flatMap(({ title }) => title ?? []), others],
     [
@@ -406,7 +406,7 @@ test('scaling a database warns, and scaling a client, a cache or a replica set d
       await scale(2),
     ];
     assert.deepEqual(
-      results.map((one) => JSON.stringify(one).includes('holds a database')),
+      results.map((result) => JSON.stringify(result).includes('holds a database')),
       [warns, warns, warns, false],
       name,
     );
@@ -512,7 +512,7 @@ test('replicas overwrite no setting of the user: it is kept, or named in a refus
   };
   await edit(context, server, {
     ...changed,
-    run: { ...changed.run, files: first.run?.files?.map((one) => ({ ...one, content: 'old' })) },
+    run: { ...changed.run, files: first.run?.files?.map((file) => ({ ...file, content: 'old' })) },
   });
   await replicate(context, 5);
   assert.deepEqual(await read(context, server), { ...first, ...changed, replicas: 5 });

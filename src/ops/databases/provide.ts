@@ -76,7 +76,7 @@ interface Part {
 }
 
 async function openPart(context: SecretsContext, given: readonly Service[]): Promise<Part> {
-  const services = new Map([...(await readRecords(context, 'service')), ...given].map((one) => [one.name, one]));
+  const services = new Map([...(await readRecords(context, 'service')), ...given].map((service) => [service.name, service]));
   return { context, services, jobs: new Map(), policies: new Map(), contents: new Map() };
 }
 
@@ -138,7 +138,7 @@ async function writePart(part: Part): Promise<void> {
 /** Throws `invalid_argument` if an app needs a new database, for operations that write only one record. */
 export function refuseNewDatabases(app: Service): void {
   const missing = requestedDatabasesOf(app).find(
-    (one) => !app.run?.secrets?.some(({ env, name }) => env === one.env && name === urlSecretOf(one).name),
+    (database) => !app.run?.secrets?.some(({ env, name }) => env === database.env && name === urlSecretOf(database).name),
   );
   if (!missing) return;
   throw new PhotonError(
@@ -198,14 +198,14 @@ function usableServer({ services }: Part, app: Service, database: Database, isSh
     throw refusal(`there is no database server ${name}`, `To create it: photoncloud-ctl db create postgres:17 ${name}`);
   const present = databasesOn(server.service, services.values());
   const job = jobNameOf(database);
-  if (services.has(job) && !present.some((one) => jobNameOf(one) === job))
+  if (services.has(job) && !present.some((database) => jobNameOf(database) === job))
     throw refusal(`another service has the name of its job, ${job}`, 'Delete that service');
-  if (isShared && !services.has(job) && present.filter((one) => one.stack === stack).length >= mostDatabasesOfStack)
+  if (isShared && !services.has(job) && present.filter((database) => database.stack === stack).length >= mostDatabasesOfStack)
     throw refusal(
       `the stack ${stack} has ${mostDatabasesOfStack} databases on ${name}, which is the limit for its deployers`,
       'Ask a deployer of the cluster to deploy it once',
     );
-  const other = server.engine.isSingle && present.find((one) => jobNameOf(one) !== job);
+  const other = server.engine.isSingle && present.find((database) => jobNameOf(database) !== job);
   if (other)
     throw refusal(
       `${name} cannot keep the data of two apps apart, and has the database ${sqlNameOf(other)}`,

@@ -63,7 +63,7 @@ export async function startDatabaseRestore(
   input: DatabaseRestoreInput,
 ): Promise<StartedRestore> {
   const { as, database, isMachineOff } = input;
-  if ([as, database, isMachineOff || undefined].filter((one) => one !== undefined).length > 1)
+  if ([as, database, isMachineOff || undefined].filter((option) => option !== undefined).length > 1)
     throw new PhotonError('invalid_argument', '--as, --database and --machine-is-off exclude each other');
   if (input.trust?.some((trusted) => trusted !== database))
     throw new PhotonError('invalid_argument', '--trust must name the database of --database', {
@@ -181,7 +181,7 @@ function moveOf(
 ): Move {
   const { tables } = context.snapshot;
   const slots = restoringSlotsOf(context, service);
-  const slot = Number(slots.find((one) => one === archive.slot) ?? slots[0] ?? 0);
+  const slot = Number(slots.find((slot) => slot === archive.slot) ?? slots[0] ?? 0);
   const home = tables.volumes.get(archive.service)?.get(archive.slot)?.record.node_id;
   // Other nodes may lack the directory.
   const to = service !== archive.service && !isRemote(target) && tables.liveness.has(home ?? '') ? home : undefined;

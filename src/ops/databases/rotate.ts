@@ -57,7 +57,7 @@ export async function startDatabaseRotation(
 ): Promise<StartedRotation> {
   const server = await readServer(context, name);
   const services = await readRecords(context, 'service');
-  const databases = databasesOn(server.service, services).filter((one) => (only ?? sqlNameOf(one)) === sqlNameOf(one));
+  const databases = databasesOn(server.service, services).filter((database) => (only ?? sqlNameOf(database)) === sqlNameOf(database));
   if (databases.length === 0)
     throw new PhotonError('not_found', `has no database${only === undefined ? '' : ` ${only}`}`, {
       where: `service/${name}`,
@@ -65,24 +65,24 @@ export async function startDatabaseRotation(
     });
   const names = databases.map(sqlNameOf);
   const namesIn = ({ rotation }: DatabaseChange) =>
-    rotation?.databases.map((one) => sqlNameOf({ ...one, server: name }));
+    rotation?.databases.map((database) => sqlNameOf({ ...database, server: name }));
   const last = await readLastChange(context, name, (open) => sameJson(namesIn(open), names));
   if (last.change && last.change.outcome === undefined)
     return { request_id: last.change.request_id, under_way: true, databases: names };
   const paused = databases
-    .flatMap((one) => consumersOfDatabase(one, services))
-    .find((one) => restartsForPassword(one) && updateSettingsOf(one).paused);
+    .flatMap((database) => consumersOfDatabase(database, services))
+    .find((service) => restartsForPassword(service) && updateSettingsOf(service).paused);
   if (paused) throw pausedError(paused.name);
-  const secrets = databases.flatMap((one) => rotationPhases.map((phase) => secretOfPhase(server, one, phase)));
+  const secrets = databases.flatMap((database) => rotationPhases.map((phase) => secretOfPhase(server, database, phase)));
   const consumers = services
-    .filter((one) => !isOneOff(one) && secrets.some((id) => uses(one, id)))
-    .map((one) => one.name);
+    .filter((service) => !isOneOff(service) && secrets.some((id) => uses(service, id)))
+    .map((service) => service.name);
   checkWritten(await addGrant(context, { services: consumers, ...consent }));
   await checkMayRenew(context, consumers);
   // After an upgrade, the jobs still have the previous image.
   await writeJobs(
     context,
-    databases.map((one) => databaseJobOf(server, one)),
+    databases.map((database) => databaseJobOf(server, database)),
   );
   const staged: Staged[] = [];
   for (const database of databases) staged.push(await stageVersions(context, server, database));
@@ -101,7 +101,7 @@ async function grantedAsTheyAre(context: OpContext, names: readonly string[]): P
   const records = new GrantRecords(context);
   const grants = new Map((await records.valid('grant')).map((grant) => [grant.service, grant]));
   return (await records.valid('service')).filter(
-    (one) => names.includes(one.name) && isGrantedAsItIs(one, grants.get(one.name)),
+    (service) => names.includes(service.name) && isGrantedAsItIs(service, grants.get(service.name)),
   );
 }
 
@@ -139,9 +139,9 @@ async function allowVersions(
   service: Service,
   staged: readonly Staged[],
 ): Promise<void> {
-  const versions = staged.flatMap((one) =>
+  const versions = staged.flatMap((secret) =>
     rotationPhases.flatMap((phase) =>
-      uses(service, secretOfPhase(server, { ...one, server: server.service.name }, phase)) ? one[phase] : [],
+      uses(service, secretOfPhase(server, { ...secret, server: server.service.name }, phase)) ? secret[phase] : [],
     ),
   );
   // A rotation on another server may be under way.

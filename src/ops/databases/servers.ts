@@ -124,7 +124,7 @@ export async function writeServer(
   if ((await listKind(context, 'backup-target')).length > 0) return written;
   const note =
     'it has NO BACKUPS until the cluster has a target for them. To add one: photoncloud-ctl backup target add';
-  return written.map((one) => (one.kind === 'service' ? { ...one, notes: [...(one.notes ?? []), note] } : one));
+  return written.map((written) => (written.kind === 'service' ? { ...written, notes: [...(written.notes ?? []), note] } : written));
 }
 
 const usualResources: Resources = { cpu_millicores: 1000, memory_bytes: 1024 * 1024 * 1024 };
@@ -150,7 +150,7 @@ async function replicated(
     change && change.outcome === undefined && explainChange(change).message,
     stopped && `it is stopped. Start it first: photoncloud-ctl scale ${name}=${server.service.replicas ?? 1}`,
   ];
-  const problem = problems.find((one) => typeof one === 'string');
+  const problem = problems.find((problem) => typeof problem === 'string');
   if (problem)
     throw new PhotonError('invalid_argument', `could not give it replicas: ${problem}; nothing was written`, { where });
   return {
@@ -268,8 +268,8 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
     readRecords(context, 'backup'),
   ]);
   const backupTargets = new Map(targets.map((record) => [record.name, { record }]));
-  const statuses = new Map(found.map((one) => [keyIdsOf(one)[0], recordIn(one)]));
-  const servers = services.flatMap((one) => serverOf(one) ?? []);
+  const statuses = new Map(found.map((entry) => [keyIdsOf(entry)[0], recordIn(entry)]));
+  const servers = services.flatMap((service) => serverOf(service) ?? []);
   const ofNodes = await Promise.all(
     (['cluster', 'node', 'liveness', 'node-report'] as const).map((kind) => listKind(context, kind)),
   );
@@ -284,12 +284,12 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
     const members = membersOf(service, instances, silent);
     const unknown = instances.filter(({ node_id: id, state }) => state === 'ready' && silent.has(id));
     const isUnknown =
-      unknown.some((one) => !members || one.subset === 'primary') && !members?.some(({ role }) => role === 'primary');
+      unknown.some((instance) => !members || instance.subset === 'primary') && !members?.some(({ role }) => role === 'primary');
     const has = (problem: string): boolean =>
       statuses.get(service.name)?.conditions.some(({ type }) => type === problem) ?? false;
     // The primary may run without its agent.
     const isReady = ready > 0 && !has('subset_empty');
-    const change = changes.find((one) => one.service === service.name);
+    const change = changes.find((change) => change.service === service.name);
     const isDegraded = members && (ready < replicasOf(service) || unknown.length > 0 || has('two_primaries'));
     const usual = service.stopped
       ? 'stopped'
@@ -307,19 +307,19 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
         ? `it gets replicas; see: photoncloud-ctl why ${service.name}`
         : undefined;
     const text = adding ?? (change && describeChange(change, context.clock.now()));
-    const backup = backups.find((one) => one.service === service.name && one.stack === service.stack);
+    const backup = backups.find((backup) => backup.service === service.name && backup.stack === service.stack);
     const [missing] = backup ? missingFindings(backup) : [];
-    const databases = databasesOn(service, services).map((one) => ({
-      database: sqlNameOf(one),
-      ...(backup?.missing?.databases.includes(sqlNameOf(one)) && { is_missing: true as const }),
-      job: jobNameOf(one),
-      services: consumersOfDatabase(one, services).map(({ name }) => name),
-      ...(one.stack !== undefined && { stack: one.stack }),
-      secret: urlSecretOf(one).name,
+    const databases = databasesOn(service, services).map((database) => ({
+      database: sqlNameOf(database),
+      ...(backup?.missing?.databases.includes(sqlNameOf(database)) && { is_missing: true as const }),
+      job: jobNameOf(database),
+      services: consumersOfDatabase(database, services).map(({ name }) => name),
+      ...(database.stack !== undefined && { stack: database.stack }),
+      secret: urlSecretOf(database).name,
     }));
     const restore = change && databaseRestoreOf(change);
     const isSingle = !replicatedVolumeOf(service.run) && whyNoReplicas(server) === undefined;
-    const own = archives.filter((one) => one.service === service.name && one.stack === service.stack);
+    const own = archives.filter((archive) => archive.service === service.name && archive.stack === service.stack);
     return {
       server: service.name,
       ...(service.stack !== undefined && { stack: service.stack }),
@@ -333,7 +333,7 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
       ...(text !== undefined && { change: text }),
       windows: windowsOf(own, { backupTargets }),
       archive_problems: own
-        .flatMap((one) => archiveFindings(one, own, context.clock.now()))
+        .flatMap((archive) => archiveFindings(archive, own, context.clock.now()))
         .map(({ message }) => message),
       allowed_stacks: allowedStacksOf(service),
       databases,
@@ -351,11 +351,11 @@ function membersOf(
   if (instances.length === 1 && instances[0]?.state === 'ready' && !instances[0].extra_ports) return undefined;
   return instances
     .sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0))
-    .map((one): ListedMember => {
-      const ids = { instance_id: one.instance_id, node_id: one.node_id };
-      if (silent.has(one.node_id) || one.reason_code === 'node_lost')
+    .map((instance): ListedMember => {
+      const ids = { instance_id: instance.instance_id, node_id: instance.node_id };
+      if (silent.has(instance.node_id) || instance.reason_code === 'node_lost')
         return { ...ids, state: 'unknown', note: 'its agent does not report' };
-      const [role, note] = [subsetOf(one), one.state === 'ready' ? one.health_note : undefined];
-      return { ...ids, state: one.state, ...(role && { role }), ...(note && { note }) };
+      const [role, note] = [subsetOf(instance), instance.state === 'ready' ? instance.health_note : undefined];
+      return { ...ids, state: instance.state, ...(role && { role }), ...(note && { note }) };
     });
 }

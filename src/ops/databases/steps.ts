@@ -8,7 +8,7 @@ import type { Written } from '#ops/store/written.ts';
 
 /** Throws the first error of the records. */
 export function checkWritten(records: readonly Written[]): void {
-  const { error, id, kind } = records.find((one) => one.error) ?? {};
+  const { error, id, kind } = records.find((record) => record.error) ?? {};
   if (error)
     throw new PhotonError(error.code, error.message, {
       where: `${kind}/${id}`,

@@ -25,12 +25,12 @@ export async function describeRecords(context: OpContext, { kind: name, ids = []
   const found: Found[] = ids.length === 0 ? await listKind(context, kind) : [];
   for (const id of new Set(ids)) found.push(...(await findNamed(context, kind, id)).found);
   const descriptions: Description[] = [];
-  for (const one of found) {
-    const status = kind === 'service' ? await readRecord(context, 'service-status', keyIdsOf(one)) : undefined;
+  for (const entry of found) {
+    const status = kind === 'service' ? await readRecord(context, 'service-status', keyIdsOf(entry)) : undefined;
     descriptions.push({
-      ...listed(one),
+      ...listed(entry),
       ...(status && { status }),
-      related: (await relatedTo(context, one)).map(listed),
+      related: (await relatedTo(context, entry)).map(listed),
     });
   }
   return descriptions;
@@ -46,12 +46,12 @@ async function relatedTo(context: OpContext, found: Found): Promise<Found[]> {
     related.push(...(await listKind(context, 'revision', ids)));
     related.push(...(await listKind(context, 'volume', ids)));
     related.push(
-      ...(await listKind(context, 'service-address')).filter((one) => one.ok && one.entry.record.service === ids[0]),
+      ...(await listKind(context, 'service-address')).filter((entry) => entry.ok && entry.entry.record.service === ids[0]),
     );
     related.push(await readOne(context, 'service-certificate', ids));
     const about = (policy: MTLSPolicy) =>
       [policy.source_service, policy.target_service].some((name) => name === ids[0] || name === '*');
-    related.push(...(await listKind(context, 'policy')).filter((one) => one.ok && about(one.entry.record)));
+    related.push(...(await listKind(context, 'policy')).filter((entry) => entry.ok && about(entry.entry.record)));
   }
   if (kind === 'node') {
     related.push(await readOne(context, 'liveness', ids));
@@ -62,5 +62,5 @@ async function relatedTo(context: OpContext, found: Found): Promise<Found[]> {
     related.push(await readOne(context, 'assignment', [found.entry.record.node_id, ...ids]));
   const subject = subjectOfRecord(context.clusterId, kind, ids);
   if (subject) related.push(...(await readEvents(context, subject)));
-  return related.filter((one) => one !== undefined);
+  return related.filter((entry) => entry !== undefined);
 }

@@ -28,7 +28,7 @@ export interface EventSubject {
 /** Returns the subject of a record's events; undefined if its kind has no events. */
 export function subjectOfRecord(clusterId: string, kind: Kind, ids: readonly string[]): EventSubject | undefined {
   // A grant has the events of its service.
-  const found = eventKinds.find((one) => one === (kind === 'grant' ? 'service' : kind));
+  const found = eventKinds.find((candidate) => candidate === (kind === 'grant' ? 'service' : kind));
   return found && { kind: found, id: found === 'cluster' ? clusterId : eventId(found, ids) };
 }
 
@@ -60,8 +60,8 @@ export function isAbout(event: Event, subject: EventSubject | undefined): boolea
 type FoundEvent = Extract<Found, { kind: 'event' }>;
 
 function eventsAbout(found: readonly Found[], subject: EventSubject | undefined): FoundEvent[] {
-  const events = found.flatMap((one) =>
-    one.ok && one.kind === 'event' && isAbout(one.entry.record, subject) ? [one] : [],
+  const events = found.flatMap((entry) =>
+    entry.ok && entry.kind === 'event' && isAbout(entry.entry.record, subject) ? [entry] : [],
   );
   return events.sort((a, b) => byTime(a.entry, b.entry));
 }
@@ -106,7 +106,7 @@ export interface EventSelection extends PastFilter {
 
 /** Checks whether only a controller can respond, as the store has just the last hours. */
 export function needsController({ subject, ...range }: EventSelection): boolean {
-  return Object.values(range).some((one) => one !== undefined && one !== false) || stackIn(subject) !== undefined;
+  return Object.values(range).some((value) => value !== undefined && value !== false) || stackIn(subject) !== undefined;
 }
 
 function stackIn(subject = ''): string | undefined {

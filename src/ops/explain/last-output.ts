@@ -53,7 +53,7 @@ export async function readFailedOutput(context: AgentsContext, { service }: { se
   if (run?.state === 'failed' && all.every(({ job }) => job))
     return { outputs: await readTaskOutputs(context, run), unanswered: [] };
   const failed = all
-    .filter((one) => hasFailed(one) || one.state === 'starting')
+    .filter((instance) => hasFailed(instance) || instance.state === 'starting')
     .sort(
       (a, b) =>
         Number(desiredOf(b) === 'running') - Number(desiredOf(a) === 'running') ||

@@ -45,7 +45,7 @@ async function start(): Promise<TestOpContext> {
 
 async function listed(context: TestOpContext): Promise<string> {
   const [{ members = [], state } = assert.fail()] = await ops.listDatabases(context);
-  return `${state}: ${members.map((one) => one.role ?? one.state).join(' ')}`;
+  return `${state}: ${members.map((member) => member.role ?? member.state).join(' ')}`;
 }
 
 test('an agent whose heartbeat is overdue counts as silent despite its lease, and its member is neither ready nor the primary', async () => {

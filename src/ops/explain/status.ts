@@ -37,7 +37,7 @@ async function readFacts(context: OpContext): Promise<ProblemFacts & { revision:
   const [{ all, kvs, revision }, machines, access] = await Promise.all([
     readCluster(context),
     readRecords(context, 'waiting-machine'),
-    inspectStore(context, (one) => one.state()),
+    inspectStore(context, (inspector) => inspector.state()),
   ]);
   const own = `${clusterPrefix(clusterId)}controller/`;
   const meta = kvs.find(({ key }) => key === keyOf(clusterId, 'cluster'));

@@ -117,10 +117,10 @@ export async function usageHistory(context: AgentsContext, input: UsageHistoryQu
     for (const id of asked) answers.delete(id);
     for (const [id, history] of found.answers) answers.set(id, history);
     unanswered.push(...found.unanswered);
-    const stepMs = Math.max(query.stepMs, ...[...answers.values()].map((one) => one.stepMs));
+    const stepMs = Math.max(query.stepMs, ...[...answers.values()].map((answer) => answer.stepMs));
     if (stepMs === query.stepMs) return { ...mergeHistories(subject, query, answers, nowMs), unanswered };
     query.stepMs = stepMs;
-    asked = [...answers].flatMap(([id, one]) => (one.stepMs < stepMs ? id : []));
+    asked = [...answers].flatMap(([id, history]) => (history.stepMs < stepMs ? id : []));
   }
 }
 
@@ -154,7 +154,7 @@ export async function askNodes<T>(
 }
 
 async function nodeIdsOf(context: OpContext): Promise<string[]> {
-  return (await listKind(context, 'node')).map((one) => keyIdsOf(one)[0] ?? '');
+  return (await listKind(context, 'node')).map((entry) => keyIdsOf(entry)[0] ?? '');
 }
 
 async function* measure(

@@ -89,7 +89,7 @@ function unclear(text: string): PhotonError {
 /** Resolves a name without a kind: a service, else an instance, else a node. */
 function byName(tables: ClusterTables, name: string): WhySubject {
   const known = (table: ReadonlyMap<string, unknown>, kind: string, field: string): boolean =>
-    table.has(name) || [...tables.invalid.values()].some((one) => one.kind === kind && one.ids[field] === name);
+    table.has(name) || [...tables.invalid.values()].some((invalid) => invalid.kind === kind && invalid.ids[field] === name);
   if (known(tables.services, 'service', 'name')) return { kind: 'service', ids: [name] };
   const service = serviceOfInstance(tables, name);
   if (service !== undefined) return { kind: 'instance', ids: [service, name] };
@@ -107,7 +107,7 @@ function serviceOfInstance(tables: ClusterTables, id: string): string | undefine
   for (const [service, row] of tables.instances) if (row.has(id)) return service;
   for (const [service, row] of tables.assignments)
     for (const { record } of row.values()) if (record.instance_id === id) return service;
-  return [...tables.invalid.values()].find((one) => one.kind === 'instance' && one.ids['instance_id'] === id)?.ids[
+  return [...tables.invalid.values()].find((invalid) => invalid.kind === 'instance' && invalid.ids['instance_id'] === id)?.ids[
     'service'
   ];
 }

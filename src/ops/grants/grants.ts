@@ -35,8 +35,8 @@ async function listedGrant(records: GrantRecords, found: Found<'grant'>): Promis
   const [name = ''] = keyIdsOf(found);
   const grant = recordIn(found);
   const reserved = reservedBy((await records.valid('grant')).filter(({ service }) => service !== name));
-  const using = (await records.valid('assignment', name)).filter((one) =>
-    runGap(undefined, workloadOfAssignment(one, reserved)),
+  const using = (await records.valid('assignment', name)).filter((assignment) =>
+    runGap(undefined, workloadOfAssignment(assignment, reserved)),
   );
   const common = {
     instances: using.map(({ instance_id, node_id }) => ({ instance_id, node_id })),
@@ -60,7 +60,7 @@ export async function listGrants(context: OpContext): Promise<ListedGrant[]> {
   const records = new GrantRecords(context);
   const found = await records.stored('grant');
   if (found.length === 0) await checkExists(context);
-  return Promise.all(found.map((one) => listedGrant(records, one)));
+  return Promise.all(found.map((entry) => listedGrant(records, entry)));
 }
 
 /**

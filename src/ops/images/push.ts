@@ -163,7 +163,7 @@ export async function* sendBuiltImages(
   const running = all.filter((node) => liveness.has(node.node_id));
   const transfers: Transfer[] = [];
   const spares: Transfer[] = [];
-  for (const [id, name] of new Map(Object.entries(built).map(([one, its]) => [its, one]))) {
+  for (const [id, name] of new Map(Object.entries(built).map(([imageName, its]) => [its, imageName]))) {
     const users = services.filter(({ run }) => run?.image === id);
     if (!findImage && users.length === 0) continue;
     const reporting = await nodesWithImage(context, id);
@@ -189,7 +189,7 @@ export async function* sendBuiltImages(
   }
   const failed = results.filter(({ action }) => action === 'failed');
   for (const { error, image, node_id: node } of failed) {
-    const name = [...transfers, ...spares].find((one) => one.image.id === image)?.image.name;
+    const name = [...transfers, ...spares].find((transfer) => transfer.image.id === image)?.image.name;
     yield { type: 'warning', message: `could not send ${name} to ${node}: ${error}` };
   }
   for (const service of services) {
@@ -197,7 +197,7 @@ export async function* sendBuiltImages(
       ({ image, node_id: id }) =>
         image === service.run?.image && all.some((node) => node.node_id === id && mayRun(node, service)),
     );
-    const missing = own.filter((one) => failed.includes(one)).map(({ node_id: id }) => id);
+    const missing = own.filter((image) => failed.includes(image)).map(({ node_id: id }) => id);
     // Its data may bind an instance to its node.
     const hosts = [...(instances.get(service.name)?.values() ?? [])]
       .map(({ record }) => record.node_id)
@@ -217,10 +217,10 @@ function transfer(context: AgentsContext, transfers: readonly Transfer[]): Async
   return stream(context.signal, (emit, signal) =>
     withAgents(context, async (agents) => {
       const results = await new PQueue({ concurrency: atOnce }).addAll(
-        transfers.map((one) => async (): Promise<PushedImage> => {
-          const about = { image: one.image.id, node_id: one.node.node_id };
+        transfers.map((transfer) => async (): Promise<PushedImage> => {
+          const about = { image: transfer.image.id, node_id: transfer.node.node_id };
           try {
-            return { ...about, action: await sendTo({ ...context, signal }, agents, one, emit) };
+            return { ...about, action: await sendTo({ ...context, signal }, agents, transfer, emit) };
           } catch (thrown) {
             return { ...about, action: 'failed', error: asPhotonError(thrown).message };
           }
@@ -281,10 +281,10 @@ export async function untilReported(context: OpContext, results: readonly Pushed
   const untilMs = clock.monotonic() + reportPatienceMs;
   while (!signal.aborted && clock.monotonic() < untilMs) {
     const holders = new Map<string, string[]>();
-    for (const image of new Set(results.map((one) => one.image)))
+    for (const image of new Set(results.map((result) => result.image)))
       holders.set(image, await nodesWithImage(context, image));
     const isReported = ({ image, node_id: id }: PushedImage): boolean => holders.get(image)?.includes(id) === true;
-    if (results.every((one) => one.action === 'failed' || isReported(one))) return;
+    if (results.every((result) => result.action === 'failed' || isReported(result))) return;
     await clock.sleep(reportPollMs);
   }
 }

@@ -53,7 +53,7 @@ export async function finishUpgrade(
     throw new PhotonError('conflict', `the version of node/${silent.node_id} is unknown: its agent does not report`, {
       next: 'Nothing was changed. Start its agent, or delete the node',
     });
-  const other = versions.find((one) => one.version !== version);
+  const other = versions.find((candidate) => candidate.version !== version);
   if (other)
     throw new PhotonError(
       'conflict',

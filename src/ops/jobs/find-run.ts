@@ -11,7 +11,7 @@ import { entryIn, keyIdsOf } from '#plan/core/entries.ts';
 
 /** Sorts by the creation of the records; invalid ones come last. */
 export function newestFirst(found: readonly Found<'job-run'>[]): Found<'job-run'>[] {
-  const created = (one: Found): number => entryIn(one)?.createRevision ?? 0;
+  const created = (entry: Found): number => entryIn(entry)?.createRevision ?? 0;
   return [...found].sort((a, b) => created(b) - created(a));
 }
 
@@ -29,13 +29,13 @@ export async function latestRunOf(context: OpContext, name: string): Promise<Ent
 export async function runOf(context: OpContext, name: string): Promise<Entry<JobRun>> {
   const ids = parseIds('job-run', name);
   const { found } = await findRecords(context, 'job-run', ids);
-  const [one, ...others] = found;
-  const entry = entryIn(one);
+  const [first, ...others] = found;
+  const entry = entryIn(first);
   if (entry && others.length === 0 && (ids.length > 1 || entry.record.run_id === name)) return entry;
-  if (one && !entry)
+  if (first && !entry)
     throw new PhotonError('invalid_record', 'the record is invalid', {
-      where: `job-run/${keyIdsOf(one).join('/')}`,
-      next: nextStep('invalid_record', { edit: editCommand('job-run', ...keyIdsOf(one)) }),
+      where: `job-run/${keyIdsOf(first).join('/')}`,
+      next: nextStep('invalid_record', { edit: editCommand('job-run', ...keyIdsOf(first)) }),
     });
   throw new PhotonError('invalid_argument', `${JSON.stringify(name)} does not identify a single run`, {
     expected: `one of ${found.map((run) => keyIdsOf(run).join('/')).join(', ')}`,

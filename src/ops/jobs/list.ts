@@ -29,9 +29,9 @@ export async function listJobs(context: OpContext): Promise<JobSummary[]> {
   ]);
   if (services.length === 0) await checkExists(context);
   const jobs = recordsIn(services).filter(({ kind }) => kind === 'job');
-  const statusOf = new Map(statuses.map((one) => [keyIdsOf(one)[0], recordIn(one)]));
+  const statusOf = new Map(statuses.map((status) => [keyIdsOf(status)[0], recordIn(status)]));
   return jobs.map(({ name, schedule, stopped }) => {
-    const valid = recordsIn(newestFirst(runs.filter((one) => keyIdsOf(one)[0] === name)));
+    const valid = recordsIn(newestFirst(runs.filter((run) => keyIdsOf(run)[0] === name)));
     const next = statusOf.get(name)?.next_run_at;
     return {
       job: name,

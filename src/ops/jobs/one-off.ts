@@ -79,7 +79,7 @@ export async function* runOnce<Channel>(
     const { changes, job } = await planRecords(context, service, input);
     const grants = await confirmRecords(context, service, changes, input);
     try {
-      const { error } = (await writeChanges(context, changes, input, grants)).find((one) => one.error) ?? {};
+      const { error } = (await writeChanges(context, changes, input, grants)).find((change) => change.error) ?? {};
       if (error) throw new PhotonError(error.code, error.message);
       const { run } = await createRun(context, job);
       if (!agents) return yield* followRun(context, run);
@@ -116,7 +116,7 @@ async function confirmRecords(
     if (!(thrown instanceof GrantNeeded)) throw thrown;
     if (!isGrantedAsItIs(service, await readRecord(context, 'grant', [service.name]))) throw thrown;
     throw new GrantNeeded(
-      thrown.requests.map((one) => ({ ...one, is_seen: true })),
+      thrown.requests.map((request) => ({ ...request, is_seen: true })),
       thrown.mayGrant,
     );
   }

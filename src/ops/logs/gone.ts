@@ -19,7 +19,7 @@ export async function findGone(
     const found: GoneInstance[][] = [];
     for (let at = 0; at < names.length; at += mostGoneNames)
       found.push(await agents.goneInstances(node_id, names.slice(at, at + mostGoneNames).join(), signal));
-    return found.flat().flatMap((one) => (goneNamesOf(one).some((name) => asked.has(name)) ? { ...one, node_id } : []));
+    return found.flat().flatMap((instance) => (goneNamesOf(instance).some((name) => asked.has(name)) ? { ...instance, node_id } : []));
   });
   const unanswered = [...(context.signal.aborted ? [] : errors)].map(([node_id, error]) => ({
     node_id,

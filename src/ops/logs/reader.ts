@@ -86,11 +86,11 @@ export class LogReader {
     const found = await this.#find();
     if (found.length === 0 && !this.#failed && !isSearch(query))
       merger.report({ type: 'empty', message: `no output: ${previous ? noneGone : 'there are no instances'}` });
-    for (const one of found) this.#begin(one, query);
+    for (const entry of found) this.#begin(entry, query);
     // What a new instance has written before is new too.
     const rest = { follow: true, ...(query.grep !== undefined && { grep: query.grep }) };
     const join = (): void => {
-      for (const one of this.#current()) this.#begin(one, rest);
+      for (const instance of this.#current()) this.#begin(instance, rest);
     };
     const changes = query.follow && !previous ? mirror.onChange(join) : undefined;
     const stopped = whenAborted(context.signal);
@@ -116,7 +116,7 @@ export class LogReader {
     // This runs for each change in the cluster, so a stack parses only its own instances.
     const ofStacks = [...this.#servicesByStack().values()].flat().flatMap((name) => below(name));
     if (subjects.every(({ kind }) => kind === 'stack')) return ofStacks;
-    return [...ofStacks, ...below().filter((one) => subjectKeysOf(one).some((key) => this.#subjectKeys.has(key)))];
+    return [...ofStacks, ...below().filter((instance) => subjectKeysOf(instance).some((key) => this.#subjectKeys.has(key)))];
   }
 
   /** Returns the names of the present services of each selected stack. */
@@ -194,7 +194,7 @@ export class LogReader {
     }
     const { sinceMs = 0, untilMs = Infinity } = query;
     return gone.filter(
-      (one) => (parseTimestamp(one.ended_at) ?? 0) >= sinceMs && (parseTimestamp(one.started_at) ?? 0) <= untilMs,
+      (instance) => (parseTimestamp(instance.ended_at) ?? 0) >= sinceMs && (parseTimestamp(instance.started_at) ?? 0) <= untilMs,
     );
   }
 

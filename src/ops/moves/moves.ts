@@ -84,7 +84,7 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
   const { node_id: from, service, slot: digits } = recordNamed(tables, input.name);
   const slot = { service, slot: Number(digits) };
   const group = groupOfSlot(tables, slot, from);
-  const [running] = (group?.slots ?? []).flatMap((one) => activeMoveOf(tables, one) ?? []);
+  const [running] = (group?.slots ?? []).flatMap((slot) => activeMoveOf(tables, slot) ?? []);
   if (running?.to === to && running.desired !== 'cancelled') return startedOf(running, false, snapshot.revision);
   const refuse = (problem: string, next: string): never => {
     throw new PhotonError('unsupported', `can't move to ${to}: ${problem}`, { where: `volume ${input.name}`, next });
@@ -205,7 +205,7 @@ function ownerOfCopy(
     node_id: from,
     service,
     slot,
-  } = records.reduce((found, one) => (found.previous_node_id === node ? found : one));
+  } = records.reduce((found, record) => (found.previous_node_id === node ? found : record));
   return { service, slot: Number(slot), from };
 }
 
@@ -245,7 +245,7 @@ function recordNamed(tables: ClusterTables, name: string): Volume {
   const [first] = records;
   const together =
     first && groupOfSlot(tables, { service: first.service, slot: Number(first.slot) }, first.node_id)?.records;
-  if (first && records.every((one) => together?.some(({ record }) => record === one))) return first;
+  if (first && records.every((candidate) => together?.some(({ record }) => record === candidate))) return first;
   const places = records.map(({ node_id: node, service, slot }) => `${service}/${slot} on ${node}`).sort();
   throw new PhotonError('invalid_argument', `${name} is the data of several slots: ${places.join(', ')}`, {
     expected: 'SERVICE/SLOT',

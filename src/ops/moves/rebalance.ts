@@ -96,8 +96,8 @@ export function startRebalance(context: OpContext, input: RebalanceInput): Promi
  */
 export async function cancelRebalance(context: OpContext): Promise<{ changed: boolean }> {
   if (!(await readOne(context, 'rebalance', []))) return { changed: false };
-  const { changed } = await changeRecord(context, 'rebalance', [], (one) =>
-    one.steps.some(isOpen) ? { ...one, cancelled: true } : one,
+  const { changed } = await changeRecord(context, 'rebalance', [], (rebalance) =>
+    rebalance.steps.some(isOpen) ? { ...rebalance, cancelled: true } : rebalance,
   );
   return { changed };
 }

@@ -154,7 +154,7 @@ async function startRestore(
     const request: RestoreRequest = { ...common, service: name, slot, trigger: 'operator' };
     // Slots may share their volumes.
     if (moves.some((move) => concerns(move, request))) continue;
-    const move = underWay.find((one) => isSame(one, request)) ?? requestRestore(planning, request, underWay);
+    const move = underWay.find((move) => isSame(move, request)) ?? requestRestore(planning, request, underWay);
     if ('advice' in move) throw refusalOf(request, move);
     const gap = wantsNewest && !underWay.includes(move) ? whyNotNewest(tables, move) : undefined;
     if (gap) throw refusalOf(request, gap);

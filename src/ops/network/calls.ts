@@ -32,14 +32,14 @@ export async function listCalls(context: OpContext, { stack }: { stack: string }
     readRecords(context, 'calls'),
     listKind(context, 'policy'),
   ]);
-  const services = new Map(all.map((one) => [one.name, one]));
-  const declared = all.flatMap((one) =>
-    [...(one.upstreams ?? []).map(({ service }) => service), ...dependenciesOf(one)].map((target) => ({
-      source: one.name,
+  const services = new Map(all.map((service) => [service.name, service]));
+  const declared = all.flatMap((record) =>
+    [...(record.upstreams ?? []).map(({ service }) => service), ...dependenciesOf(record)].map((target) => ({
+      source: record.name,
       target,
     })),
   );
-  const seen = reports.flatMap((one) => one.calls);
+  const seen = reports.flatMap((report) => report.calls);
   const pairs = [...declared, ...seen].filter(({ source, target }) => {
     const [from, to] = [services.get(source), services.get(target)];
     return (
@@ -47,12 +47,12 @@ export async function listCalls(context: OpContext, { stack }: { stack: string }
     );
   });
   const calls: StackCall[] = [];
-  for (const [, pair] of [...new Map(pairs.map((one) => [`${one.source} ${one.target}`, one]))].sort(([a], [b]) =>
+  for (const [, pair] of [...new Map(pairs.map((pair) => [`${pair.source} ${pair.target}`, pair]))].sort(([a], [b]) =>
     a < b ? -1 : 1,
   )) {
     const call = (await explainCall(context, pair, policies)) as CallExplanation;
     const callers = call.local_node === undefined ? [] : await listKind(context, 'instance', [pair.source]);
-    const nodes = callers.map((one) => recordIn(one)?.node_id);
+    const nodes = callers.map((caller) => recordIn(caller)?.node_id);
     calls.push(summarize(call, nodes.length > 0 && nodes.every((node) => node === call.local_node)));
   }
   return calls;

@@ -121,14 +121,14 @@ export async function explainCall(
   const resolution = resolvePolicy({ ...query, source });
   const { mode, mtlsRequired, speaks, accepts, rule } = resolution;
   const identified = source !== anyService && speaks === 'mtls';
-  const openings = anonymousOpenings(query).map((one) => ({
-    source: one.source,
-    transports: one.transports,
-    rule: describeRule(one.rule),
+  const openings = anonymousOpenings(query).map((opening) => ({
+    source: opening.source,
+    transports: opening.transports,
+    rule: describeRule(opening.rule),
   }));
-  for (const one of openings)
+  for (const opening of openings)
     warnings.push(
-      `${one.rule} allows calls to ${target} from anonymous callers (${one.transports.join(', ')}); to refuse them, add a strict policy for ${one.source}`,
+      `${opening.rule} allows calls to ${target} from anonymous callers (${opening.transports.join(', ')}); to refuse them, add a strict policy for ${opening.source}`,
     );
   const [from, to] = [calling, found].map(recordIn);
   const local =
@@ -136,7 +136,7 @@ export async function explainCall(
   const network = anyMeshOf(meta) === undefined ? 'sidecars' : 'wireguard';
   const prefersNear = recordIn(derived)?.sites !== undefined || to?.traffic?.prefer_local === true;
   const outside = from?.run?.external_networks?.find(({ name }) =>
-    to?.run?.external_networks?.some((one) => one.name === name),
+    to?.run?.external_networks?.some((network) => network.name === name),
   )?.name;
   const { shared: node, obstacle } =
     local || outside !== undefined ? await placesOf(context, source, target, prefersNear) : {};
@@ -193,7 +193,7 @@ function isBridged(service: Service | undefined): service is Service {
 function hasLocalPorts(service: Service): boolean {
   return (
     hasEveryPort(service) ||
-    [calledProtocolOf(service), ...extraPortsOf(service).map((one) => one.protocol)].includes('tcp')
+    [calledProtocolOf(service), ...extraPortsOf(service).map((port) => port.protocol)].includes('tcp')
   );
 }
 
@@ -220,16 +220,16 @@ async function placesOf(
     readRecords(context, 'node'),
   ]);
   const nodesOf = (instances: readonly ServiceInstance[]): Node[] =>
-    nodes.filter(({ node_id: id }) => instances.some((one) => one.node_id === id && one.state !== 'gone'));
+    nodes.filter(({ node_id: id }) => instances.some((instance) => instance.node_id === id && instance.state !== 'gone'));
   const [from, to] = [nodesOf(callers), nodesOf(called)];
   const shared = source === target ? undefined : nodesOf(readyOnOneNode(called)).find((node) => from.includes(node));
   if (prefersNear && to.length > 1)
     return { shared, obstacle: `the sidecars choose the nearest instance of ${target}` };
-  const obstacleOf = (one: Node, other: Node): string | undefined =>
-    obstacleOnNodes({ node: one, service: source }, { node: other, service: target }) ??
-    (areConnected(one, other) ? undefined : `WireGuard has no direct path between ${one.node_id} and ${other.node_id}`);
-  const [obstacle] = from.flatMap((one) =>
-    to.flatMap((other) => (one === other ? [] : (obstacleOf(one, other) ?? []))),
+  const obstacleOf = (node: Node, other: Node): string | undefined =>
+    obstacleOnNodes({ node, service: source }, { node: other, service: target }) ??
+    (areConnected(node, other) ? undefined : `WireGuard has no direct path between ${node.node_id} and ${other.node_id}`);
+  const [obstacle] = from.flatMap((node) =>
+    to.flatMap((other) => (node === other ? [] : (obstacleOf(node, other) ?? []))),
   );
   return { shared, obstacle };
 }

@@ -80,13 +80,13 @@ async function destinationOf(context: OpContext, text: string): Promise<TunnelDe
     const [service = ''] = ids;
     if (await readOne(context, 'service', ids)) return { service };
     const instances = isPlain ? await listKind(context, 'instance') : [];
-    const found = instances.map(keyIdsOf).find((one) => one[1] === text);
+    const found = instances.map(keyIdsOf).find((ids) => ids[1] === text);
     if (found?.[0] === undefined) throw notFound(context, 'service', ids, await listKind(context, 'service'));
     return { service: found[0], instance: text };
   }
-  const { found, one } = await findRecords(context, 'instance', parseIds('instance', text));
+  const { found, one: isSingle } = await findRecords(context, 'instance', parseIds('instance', text));
   const [service = '', instance = ''] = found[0] ? keyIdsOf(found[0]) : [];
-  if (one) return { service, instance };
+  if (isSingle) return { service, instance };
   throw new PhotonError('invalid_argument', `${JSON.stringify(text)} names several instances`, {
     expected: 'SERVICE or INSTANCE',
   });
@@ -166,9 +166,9 @@ export class Tunnels<Channel> {
   #candidates(): ServiceInstance[] {
     const { destination, instances } = this.#options;
     const { instance, revisions_without_subsets: earlier = [], subset } = destination;
-    if (instance !== undefined) return instances().filter((one) => one.instance_id === instance);
+    if (instance !== undefined) return instances().filter((candidate) => candidate.instance_id === instance);
     return instances().filter(
-      (one) => isReady(one) && (subset === undefined || one.subset === subset || earlier.includes(one.revision ?? '')),
+      (instance) => isReady(instance) && (subset === undefined || instance.subset === subset || earlier.includes(instance.revision ?? '')),
     );
   }
 

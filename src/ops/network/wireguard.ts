@@ -56,8 +56,8 @@ export async function enableNetwork(
 
 async function refuseUsedRange(context: OpContext, range: string): Promise<void> {
   const node = (await readRecords(context, 'node')).find(({ ip }) => isInRange(range, ip));
-  const containers = (await readRecords(context, 'container-range')).find((one) =>
-    networkIn(one.range, [parseSubnet(range) ?? []].flat()),
+  const containers = (await readRecords(context, 'container-range')).find((record) =>
+    networkIn(record.range, [parseSubnet(range) ?? []].flat()),
   );
   const user = node
     ? `the address of node/${node.node_id}`

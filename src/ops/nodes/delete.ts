@@ -197,7 +197,7 @@ async function certificatesOf(context: OpContext, node: string): Promise<{ revoc
     readOne(context, 'node-certificate', [node]),
     listKind(context, 'issued-certificate'),
   ]);
-  const issued = all.filter((one) => (one.ok ? one.ids : one.invalid.ids)['node_id'] === node);
+  const issued = all.filter((entry) => (entry.ok ? entry.ids : entry.invalid.ids)['node_id'] === node);
   const own = binding ? [binding] : [];
   const how = { reason: nodeDeleted, by: operator, atMs: clock.now() };
   const revoked = [
@@ -208,7 +208,7 @@ async function certificatesOf(context: OpContext, node: string): Promise<{ revoc
   ];
   return {
     revocations: await revocationWrites(context, revoked),
-    records: [...issued, ...own].map((one) => ({ key: keyAndRevisionOf(one).key, expect: modRevisionOf(one) })),
+    records: [...issued, ...own].map((entry) => ({ key: keyAndRevisionOf(entry).key, expect: modRevisionOf(entry) })),
   };
 }
 
@@ -216,7 +216,7 @@ async function certificatesOf(context: OpContext, node: string): Promise<{ revoc
 async function controllersOn(context: OpContext, found: Found<'node'>): Promise<'none' | 'some' | 'all'> {
   const ip = recordIn(found)?.ip;
   const running = await readRecords(context, 'controller');
-  const here = running.filter((one) => hostsOfController(one).some((host) => host === ip));
+  const here = running.filter((controller) => hostsOfController(controller).some((host) => host === ip));
   if (here.length === 0) return 'none';
   return here.length < running.length ? 'some' : 'all';
 }

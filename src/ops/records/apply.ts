@@ -68,15 +68,15 @@ async function withProvision(
     context,
     services.map(({ record }) => completed('service', { ...record }, 0) as unknown as Service),
   );
-  const apps = new Map(services.map((one, at) => [one, provision.apps[at]]));
-  const given = manifests.map((one) => ({ ...one, record: apps.get(one) ?? one.record }));
+  const apps = new Map(services.map((service, at) => [service, provision.apps[at]]));
+  const given = manifests.map((manifest) => ({ ...manifest, record: apps.get(manifest) ?? manifest.record }));
   const added = [...provision.jobs, ...provision.policies].map((record) => ({
     ...manifestOf(context, record, 'databases'),
     isInternal: true,
   }));
   return {
     contents: [...contents, ...provision.contents],
-    manifests: [...given, ...added.filter(({ key }) => !given.some((one) => one.key === key))],
+    manifests: [...given, ...added.filter(({ key }) => !given.some((entry) => entry.key === key))],
     jobs: provision.jobs.map(({ name }) => name),
     writeShared: provision.writeShared,
   };
@@ -117,7 +117,7 @@ export async function diffRecords(context: SecretsContext, records: Records, giv
   const generated = new Set(keysOf(contents)).difference(new Set(keysOf(records.contents)));
   return {
     ...preview,
-    changes: preview.changes.map((one) => (generated.has(one.key) ? { ...one, is_internal: true } : one)),
+    changes: preview.changes.map((change) => (generated.has(change.key) ? { ...change, is_internal: true } : change)),
   };
 }
 

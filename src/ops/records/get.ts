@@ -86,7 +86,7 @@ export async function getRecords(context: OpContext, { kind: name, ids = [] }: S
   for (const id of new Set(ids)) selected.push(await findNamed(context, kind, id));
   return {
     kind,
-    single: selected.length === 1 && selected.every(({ one }) => one),
+    single: selected.length === 1 && selected.every(({ one: isSingle }) => isSingle),
     records: selected.flatMap(({ found }) => found.map(listed)),
   };
 }
@@ -106,7 +106,7 @@ export async function findNamed(
       !['not_found', 'invalid_argument'].includes(thrown.code)
     )
       throw thrown;
-    const found = (await listKind(context, kind)).filter((one) => recordIn(one)?.sources.includes(text));
+    const found = (await listKind(context, kind)).filter((entry) => recordIn(entry)?.sources.includes(text));
     if (found.length > 0) return { found, one: found.length === 1 };
     throw new PhotonError(thrown.code, thrown.message, {
       next: `For a volume without a record: photoncloud-ctl volume show ${text}`,

@@ -61,10 +61,10 @@ export async function planSecrets(
     })),
   );
   const supplied = values.map(({ name, scope, version }) => ({ scope, name, version }));
-  const next = new Map(supplied.map((one) => [secretKey(one), one.version]));
+  const next = new Map(supplied.map((secret) => [secretKey(secret), secret.version]));
   const users = (await readEntries(context, 'service')).flatMap(
     ({ key, modRevision: readAt, record: service }): Manifest[] => {
-      if (isOneOff(service) || manifests.some((one) => one.key === key)) return [];
+      if (isOneOff(service) || manifests.some((manifest) => manifest.key === key)) return [];
       if (!secretsOf(service).some((used) => next.has(secretKey(used)))) return [];
       const updated = withVersions(service, (used) => next.get(secretKey(used)));
       return [{ ...manifestOf(context, updated, nameOf('service', [service.name])), readAt, isStored: true }];

@@ -22,7 +22,7 @@ export function changedValues(
   const known = new Map(planned.map(({ name, value, version }) => [`${name} ${version}`, decodeVariables(value)]));
   async function read(run: Run | undefined, names: readonly string[]): Promise<Record<string, string> | undefined> {
     const { name, variables = {}, version } = encryptedIn(run) ?? {};
-    const listed = names.filter((one) => Object.hasOwn(variables, one));
+    const listed = names.filter((name) => Object.hasOwn(variables, name));
     if (name === undefined || listed.length === 0) return {};
     const key = `${name} ${version}`;
     if (!known.has(key)) {
@@ -32,12 +32,12 @@ export function changedValues(
       known.set(key, found ? decodeVariables(found.value) : undefined);
     }
     const values = known.get(key);
-    return values && Object.fromEntries(listed.map((one) => [one, withoutUrlPasswords(values.get(one) ?? '')]));
+    return values && Object.fromEntries(listed.map((name) => [name, withoutUrlPasswords(values.get(name) ?? '')]));
   }
   return async (before: Run | undefined, after: Run | undefined): Promise<Difference[]> => {
     const [had = {}, has = {}] = [before, after].map((run) => encryptedIn(run)?.variables);
     const names = Object.keys({ ...had, ...has }).filter(
-      (one) => ownField(had, one) !== ownField(has, one) && !isPasswordName(one),
+      (key) => ownField(had, key) !== ownField(has, key) && !isPasswordName(key),
     );
     const [from, to] = [await read(before, names), await read(after, names)];
     return from && to ? differences(from, to, '$.run.env') : [];

@@ -80,8 +80,8 @@ export async function unsealKey(
   const answers = await Promise.allSettled(
     [...apis.values()].map((api) => context.askAboutKey({ action: 'unseal', shares }, api)),
   );
-  const needed = answers.flatMap((one) => (one.status === 'fulfilled' ? (one.value.shares_needed ?? []) : []));
-  const errors = answers.flatMap((one) => (one.status === 'rejected' ? asPhotonError(one.reason) : []));
+  const needed = answers.flatMap((answer) => (answer.status === 'fulfilled' ? (answer.value.shares_needed ?? []) : []));
+  const errors = answers.flatMap((answer) => (answer.status === 'rejected' ? asPhotonError(answer.reason) : []));
   const refusal = errors.find(({ code }) => code !== 'api_unreachable');
   if (needed.length === 0)
     throw (

@@ -53,9 +53,9 @@ export async function setSecret(context: SecretsContext, input: SetInput): Promi
     const effects = new Map(
       plan.changes.map(({ manifest, record }) => [manifest.key, effectOn(record as Service, id)]),
     );
-    return (await writeSecrets(context, secrets, plan, input)).map((one) => {
-      const effect = one.action === 'updated' ? effects.get(one.key) : undefined;
-      return { ...one, ...(effect && { effect }) };
+    return (await writeSecrets(context, secrets, plan, input)).map((secret) => {
+      const effect = secret.action === 'updated' ? effects.get(secret.key) : undefined;
+      return { ...secret, ...(effect && { effect }) };
     });
   });
 }
@@ -130,7 +130,7 @@ export async function secretHistory(context: OpContext, input: SecretName): Prom
     readValid(context, 'secret', [id.scope, id.name]),
     readUses(context),
   ]);
-  return record.versions.map((one) => ({ ...one, services: servicesOf(id, one.version) }));
+  return record.versions.map((version) => ({ ...version, services: servicesOf(id, version.version) }));
 }
 
 /**

@@ -51,7 +51,7 @@ export async function buildProject(
   const isUsed = ([name, value]: [string, string]): boolean =>
     !isServiceVariable(name) &&
     checked.some(
-      ({ args, secrets }) => secrets.some((one) => one.name === name) || args.some(([, one]) => one.includes(value)),
+      ({ args, secrets }) => secrets.some((secret) => secret.name === name) || args.some(([, image]) => image.includes(value)),
     );
   const used = Object.fromEntries(Object.entries(variables).filter(isUsed));
   const builders = await findBuilders(context, stack);
@@ -67,7 +67,7 @@ export async function buildProject(
       typeof id === 'string' &&
       isImageId(id) &&
       Array.isArray(volumes) &&
-      volumes.every((one) => typeof one === 'string')
+      volumes.every((volume) => typeof volume === 'string')
     )
       return { image, id, volumes };
     return builders.refuse();

@@ -29,7 +29,7 @@ export async function findBuilders(context: AgentsContext, stack = ''): Promise<
   const [nodes, sessions] = await Promise.all([readRecords(context, 'node'), readEntries(context, 'liveness')]);
   const builders = nodes
     .filter(({ policy, roles }) => roles?.includes(builderRole) && policy?.git !== false)
-    .map((one) => one.node_id);
+    .map((node) => node.node_id);
   if (builders.length === 0)
     throw new PhotonError('unsupported', `no node has the role ${builderRole} and a policy that allows git`, {
       next: `An operator adds ${builderRole} to the roles of a node: ${editCommand('node', nodes[0]?.node_id ?? 'NODE')}`,

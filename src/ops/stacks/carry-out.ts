@@ -430,7 +430,7 @@ async function restoreSettings(step: Step): Promise<void> {
   if (undone.length === 0 || record.deployment !== number) return;
 
   // A value that an operator stores counts as that operator's choice.
-  const trusted = undone.filter((one) => isDeployer(context.person) || !isOfDeployer(one));
+  const trusted = undone.filter((deployment) => isDeployer(context.person) || !isOfDeployer(deployment));
   for (const [name, version] of new Map(trusted.flatMap(({ previous }) => Object.entries(previous?.secrets ?? {}))))
     await withSecrets(context, async (secrets) => {
       const { value } = await secrets.read({ scope: stack, name }, version);
@@ -440,7 +440,7 @@ async function restoreSettings(step: Step): Promise<void> {
     });
 
   let settings: Settings = record;
-  for (const one of undone) settings = await undoSettings(context, settings, one);
+  for (const deployment of undone) settings = await undoSettings(context, settings, deployment);
   await changeStackRecord(context, stack, () => ({
     ...record,
     ...settings,

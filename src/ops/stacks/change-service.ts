@@ -110,7 +110,7 @@ async function* removeLeft(
 ): Changing {
   const before = read.overrides?.[name] ?? {};
   const isAdded = Object.values({ ...changes.variables, ...changes.domains, ...changes.databases }).some(
-    (one) => one !== null,
+    (change) => change !== null,
   );
   if (isAdded || firstMissing(before, [], changes) !== undefined)
     throw refusal({ name }, 'it does not exist, so only the domains and databases that it had can be removed');
@@ -159,20 +159,20 @@ async function* changeInStack(
   const before = overridesOf(all, name);
   const prefix = serviceVariable(name, '');
   const names =
-    record.variables?.names.flatMap((one) => (one.startsWith(prefix) ? one.slice(prefix.length) : [])) ?? [];
+    record.variables?.names.flatMap((name) => (name.startsWith(prefix) ? name.slice(prefix.length) : [])) ?? [];
   const missing = firstMissing(before, names, changes);
   if (missing !== undefined) throw refusal(service, `${missing} was not added in the cluster`, whereToChange(record));
   const own = changedLists(service, before, changes) as ServiceOverrides;
   const overrides = overridesWith(all, name, own);
   checkChange('stack', [stack], { ...record, overrides });
   // A database replaces an environment variable with its name.
-  const replaced = names.filter((one) => ownField(changes.databases, one)).map((one) => [one, null] as const);
+  const replaced = names.filter((name) => ownField(changes.databases, name)).map((name) => [name, null] as const);
   const setVariables = Object.fromEntries(
-    [...replaced, ...Object.entries(changes.variables)].map(([one, value]) => [serviceVariable(name, one), value]),
+    [...replaced, ...Object.entries(changes.variables)].map(([key, value]) => [serviceVariable(name, key), value]),
   );
   const others = [
-    ...Object.entries(changes.domains).map(([host, one]) => `${one ? 'new' : 'removed'} domain ${host}`),
-    ...Object.entries(changes.databases).map(([env, one]) => `${one ? 'new' : 'removed'} database in ${env}`),
+    ...Object.entries(changes.domains).map(([host, domain]) => `${domain ? 'new' : 'removed'} domain ${host}`),
+    ...Object.entries(changes.databases).map(([env, database]) => `${database ? 'new' : 'removed'} database in ${env}`),
   ];
   const origin = {
     type: others.length > 0 ? 'overrides' : 'variables',

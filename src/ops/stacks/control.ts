@@ -37,10 +37,10 @@ export async function* selectServices(
     const found = servicesNamed(all, name);
     if (found.length > 0) return found;
     throw new PhotonError('not_found', `the stack ${stack} has no service ${name}`, {
-      expected: `one of ${all.map((one) => one.name.slice(stack.length + 1)).join(', ')}`,
+      expected: `one of ${all.map((service) => service.name.slice(stack.length + 1)).join(', ')}`,
     });
   });
-  return services.length === 0 ? all.filter((one) => !isOneOff(one)) : [...new Set(named)];
+  return services.length === 0 ? all.filter((service) => !isOneOff(service)) : [...new Set(named)];
 }
 
 /** Returns the variables of these services and jobs. Throws as `revealVariables`. @role deployer for stacks, secret */
@@ -54,7 +54,7 @@ export async function* stackVariables(
       Buffer.from((await showSecret(context, { name: use.name, stack, version: use.version })).value, 'base64'),
     );
     const all = [env, ...secrets.map(({ variables = {} }) => variables)];
-    return { service: name, variables: Object.fromEntries(all.flatMap((one) => Object.entries(one))) };
+    return { service: name, variables: Object.fromEntries(all.flatMap((environment) => Object.entries(environment))) };
   });
 }
 
@@ -63,9 +63,9 @@ export async function* stackVariables(
  */
 async function* selectPermanent(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Service[]> {
   const selected = yield* selectServices(context, part);
-  const others = selected.filter((one) => !one.run || awaitedOf(one) === 'run');
+  const others = selected.filter((service) => !service.run || awaitedOf(service) === 'run');
   const [other] = others;
-  if (!other || !part.services?.length) return selected.filter((one) => !others.includes(one));
+  if (!other || !part.services?.length) return selected.filter((service) => !others.includes(service));
   throw notPermanent(other);
 }
 
@@ -122,14 +122,14 @@ export async function* startStack(context: OpContext, part: StackPart): AsyncGen
 export async function* restartStack(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Changed[]> {
   const selected = yield* selectToStart(context, part);
   // A cron job has no instances to replace.
-  const services = selected.filter((one) => awaitedOf(one) === 'instances' || one.stopped);
-  const named = part.services?.length ? selected.find((one) => !services.includes(one)) : undefined;
+  const services = selected.filter((service) => awaitedOf(service) === 'instances' || service.stopped);
+  const named = part.services?.length ? selected.find((service) => !services.includes(service)) : undefined;
   if (named) throw notPermanent(named);
   for (const service of services) {
     if (updateSettingsOf(service).paused) throw pausedError(service.name);
     await checkGranted(context, service);
   }
-  return await inOrder(inDependencyOrder(services, (one) => one).flat(), async (service) => {
+  return await inOrder(inDependencyOrder(services, (service) => service).flat(), async (service) => {
     const { name, stopped } = service;
     if (awaitedOf(service) === 'schedule') return start(context, name);
     const restarted = await restartService(context, { service: name, keepsPin: true });

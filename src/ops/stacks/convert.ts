@@ -68,7 +68,7 @@ export async function* beginConversion(
   const input = {
     built: new Set(built.keys()),
     isDeployment,
-    knownJobs: new Set(known.filter((one) => awaitedOf(one) === 'run').map(({ name }) => name)),
+    knownJobs: new Set(known.filter((service) => awaitedOf(service) === 'run').map(({ name }) => name)),
     clusterVariables,
     overrides,
     ...(stack !== undefined && { stack }),

@@ -48,7 +48,7 @@ export async function* deleteStack(
     purge &&
     ((await readOne(context, 'stack', [stack])) ?? (await secretNames(context, stack)).some(isOfRecord(stack)));
   const { services } = yield* (isLeft ? readStack : findStack)(context, stack);
-  const names = services.map((one) => keyIdsOf(one)[0] ?? '');
+  const names = services.map((service) => keyIdsOf(service)[0] ?? '');
   // Even with `confirm`: it covers only the deletion of this stack.
   await refuseServerInUse(context, names);
   const record = await readRecord(context, 'stack', [stack]);
@@ -83,7 +83,7 @@ export async function* deleteStack(
   const deployments = record ? await readHistory(context, record) : [];
   // First, so that the source does not deploy the services again.
   await disconnectStack(context, { stack });
-  if (record) await changeStackRecord(context, stack, (one) => withoutDeployments(one, deployments));
+  if (record) await changeStackRecord(context, stack, (stack) => withoutDeployments(stack, deployments));
   // A deployment may have written further records until now.
   const present = await follow(readStack(context, stack), () => undefined);
   const secrets = await secretNames(context, stack);
@@ -165,17 +165,17 @@ async function describeDatabases(context: SecretsContext, stack: string): Promis
   const all = await readRecords(context, 'service');
   const seen = all
     .flatMap((server) => (server.stack === stack ? [] : databasesOn(server, all)))
-    .filter((one) => one.stack === stack);
+    .filter((database) => database.stack === stack);
   // A role for stacks hides the server and its jobs, but not the secret with the URL.
   const hidden = (context.stacks ? await secretNames(context, stack) : []).flatMap((name) => {
     const [, server] = /^database\.([^.]+)\.[^.]+\.url$/.exec(name) ?? [];
-    if (server === undefined || all.some((one) => one.name === server)) return [];
+    if (server === undefined || all.some((service) => service.name === server)) return [];
     const command = secretCommand('delete', { scope: stack, name });
     return `It may have a database on ${server}, which is deleted or hidden from your role. If that database no longer exists: ${command}`;
   });
   const ofSeen = seen.map(
-    (one) =>
-      `For the database ${sqlNameOf(one)}: drop it in photoncloud-ctl db shell ${one.server}; photoncloud-ctl delete service ${jobNameOf(one)}`,
+    (database) =>
+      `For the database ${sqlNameOf(database)}: drop it in photoncloud-ctl db shell ${database.server}; photoncloud-ctl delete service ${jobNameOf(database)}`,
   );
   return [...ofSeen, ...hidden];
 }
@@ -188,7 +188,7 @@ async function deleteRecord(
 ): Promise<Written | undefined> {
   for (const kind of ['deployment', 'stack'] as const) {
     const found = await listKind(context, kind, [stack]);
-    const failure = (await Promise.all(found.map((one) => deleteFound(context, one)))).find(({ error }) => error);
+    const failure = (await Promise.all(found.map((entry) => deleteFound(context, entry)))).find(({ error }) => error);
     if (failure) return failure;
   }
   for (const id of secrets.filter(isOfRecord(stack)).map((name) => ({ scope: stack, name }))) {
@@ -212,7 +212,7 @@ function isOfGit(record: Stack | undefined, deployments: readonly KeptDeployment
 function sharedWithOthers(kept: readonly Volume[], all: readonly Volume[]): string[] {
   const others = all.filter((other) => !kept.includes(other));
   return others.flatMap(({ node_id: node, service, slot, sources }) => {
-    const common = sources.filter((source) => kept.some((one) => one.node_id === node && one.sources.includes(source)));
+    const common = sources.filter((source) => kept.some((volume) => volume.node_id === node && volume.sources.includes(source)));
     return common.length === 0 ? [] : [`${common.join(', ')} on ${node} (${service}/${slot})`];
   });
 }
@@ -225,7 +225,7 @@ function describeData(volumes: readonly Volume[], services: readonly Service[]):
     .flatMap(({ run }) => run?.volumes ?? [])
     .flatMap(({ external, source }) => (external ? source : []));
   const names = [...new Set(volumes.flatMap(({ sources }) => sources))].filter(
-    (one) => !one.startsWith('/') && !foreign.includes(one),
+    (source) => !source.startsWith('/') && !foreign.includes(source),
   );
   return [
     'Its data stays, and is used if you deploy the stack again:',

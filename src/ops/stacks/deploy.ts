@@ -167,7 +167,7 @@ function refuseUnseenImages(
 ): void {
   for (const { base, manifest, record } of changes.filter(isService)) {
     const service = record as Service;
-    const { after, before } = grants.find((one) => one.service === service.name) ?? {};
+    const { after, before } = grants.find((grant) => grant.service === service.name) ?? {};
     const stored = { service: base as Service | undefined, grant: before };
     if (after && grantsUnseenImage({ before: stored, after: { service, grant: after } }, built))
       throw new PhotonError('invalid_argument', 'no grant covers the image of its last build; nothing was written', {

@@ -53,7 +53,7 @@ export interface StackContext extends AgentsContext, SecretsContext {
 /** Packs a file or directory of texts as `LocalDirectories.read` would. Equal files give equal bytes. */
 async function archiveOf(files: ComposeBundle['files'], root: string): Promise<Buffer> {
   const archive = (await import('tar-stream')).default.pack();
-  const paths = Object.keys(files).filter((one) => isWithin(one, root));
+  const paths = Object.keys(files).filter((key) => isWithin(key, root));
   for (const path of paths.sort()) {
     const { kind, text = '' } = files[path] ?? {};
     const name = archiveRoot + (path === root && kind === 'file' ? `/${singleFile}` : path.slice(root.length));
@@ -174,11 +174,11 @@ export async function* placePaths(
   const placed: Placed = { places: new Map(found), transfers: [], unsent: new Map() };
   const copied: RelativePath[] = [];
   const isCommit = facts.basis.type === 'commit';
-  for (const one of relative.filter(({ path }) => !found.has(path))) {
-    const decision = await compute(context, () => decidePlace(one, facts));
-    if (decision.state === 'copied') copied.push(one);
+  for (const missing of relative.filter(({ path }) => !found.has(path))) {
+    const decision = await compute(context, () => decidePlace(missing, facts));
+    if (decision.state === 'copied') copied.push(missing);
     if (!('place' in decision)) continue;
-    const { isWritten, name, path } = one;
+    const { isWritten, name, path } = missing;
     const { moved, state } = decision;
     if (moved && (await context.directories.isMissing(decision.place.source))) {
       placed.places.set(path, moved);
@@ -186,28 +186,28 @@ export async function* placePaths(
       continue;
     }
     const local =
-      state === 'new' || state === 'filled' ? await measure(context.directories, one, state, isCommit) : undefined;
+      state === 'new' || state === 'filled' ? await measure(context.directories, missing, state, isCommit) : undefined;
     // The hash goes with a deleted service, and git packs equal files differently. Later changes are compared with
     // these files.
     const isComparable = decision.place.content !== undefined && (!isCommit || facts.wasCommit);
     const isBaseline = state === 'filled' && facts.isVersioned && !isComparable && !isKept(facts.basis);
     const place =
-      local && (state === 'new' || isBaseline) ? withContent(decision.place, one, local.sha256) : decision.place;
+      local && (state === 'new' || isBaseline) ? withContent(decision.place, missing, local.sha256) : decision.place;
     const isCurrent = local?.sha256 === place.content;
     placed.places.set(path, place);
-    if (state === 'filled' && !one.isWritten) placed.unsent.set(place.source, name);
+    if (state === 'filled' && !missing.isWritten) placed.unsent.set(place.source, name);
     if (local && isCurrent)
       placed.transfers.push({
         isWritten,
         name,
         path,
         archive: { volume: place.source, ...local },
-        nodes: nodesFor(one, facts),
+        nodes: nodesFor(missing, facts),
       });
     const where =
       state === 'elsewhere' ? `${place.source} (${place.constraint ?? 'on any node'})` : `the volume ${place.source}`;
     const from = facts.isVersioned ? "the stack's files" : 'this machine';
-    const filled = one.isWritten
+    const filled = missing.isWritten
       ? `, filled once from ${from}; later local changes are not sent`
       : `, filled from ${from}`;
     if (local && isBaseline)
@@ -215,17 +215,17 @@ export async function* placePaths(
         type: 'warning',
         message: `${name} is ${where}, which keeps its content. It may differ from these files`,
       };
-    else if (facts.isVersioned && local && !isCurrent) yield remarkUnchanged(one, facts);
+    else if (facts.isVersioned && local && !isCurrent) yield remarkUnchanged(missing, facts);
     else if (isCommit) {
       const next = 'For files that commits update, add :ro to its mounts';
-      if (one.kind !== undefined && (state === 'new' ? isWritten : !isCurrent))
+      if (missing.kind !== undefined && (state === 'new' ? isWritten : !isCurrent))
         yield {
           type: 'warning',
           message: `${name} is ${where}, which keeps the files of its first deployment. ${next}`,
         };
     } else if (state === 'new')
       yield { type: 'note', message: `${name} is ${where}${local ? filled : ', which starts empty'}` };
-    else if (one.kind !== undefined && (state === 'elsewhere' || (state === 'filled' && !isCurrent)))
+    else if (missing.kind !== undefined && (state === 'elsewhere' || (state === 'filled' && !isCurrent)))
       yield { type: 'note', message: `${name} is ${where} since its first deployment; local changes were not sent` };
   }
   const names = listed(copied.map(({ name }) => name));
@@ -251,7 +251,7 @@ function remarkUnchanged(
     new PhotonError('invalid_argument', `${problem}; nothing was written`, { next: advice });
   if (basis.type === 'commit')
     throw refusal(`${next}. To keep it, restore its files in the repository, or remove them`);
-  if (basis.type === 'edit' && basis.changed.some((one) => isWithin(one, path)))
+  if (basis.type === 'edit' && basis.changed.some((changedPath) => isWithin(changedPath, path)))
     throw refusal(`${ofApp}. To keep it in an update of the app, add --prefer own`);
   return { type: 'warning', message: `${problem}. ${ofApp}` };
 }
@@ -337,7 +337,7 @@ function* warnOfNested(relative: readonly RelativePath[], places: ReadonlyMap<st
   const isVolume = ({ path }: RelativePath): boolean => places.get(path)?.source.startsWith('/') === false;
   for (const inner of relative) {
     const outer = relative.find(
-      (one) => one !== inner && isWithin(inner.path, one.path) && (one.isWritten || inner.isWritten),
+      (relative) => relative !== inner && isWithin(inner.path, relative.path) && (relative.isWritten || inner.isWritten),
     );
     if (outer && [inner, outer].some(isVolume))
       yield {
@@ -356,7 +356,7 @@ export async function* sendDirectories(
   transfers: readonly Transfer[],
   isCommit: boolean,
 ): AsyncGenerator<MessageEvent> {
-  for (const { archive, name, nodes, path } of transfers.filter((one) => one.archive.bytes > 0)) {
+  for (const { archive, name, nodes, path } of transfers.filter((transfer) => transfer.archive.bytes > 0)) {
     const problems = await withAgents(context, async (agents) => {
       const found = new Map<string, PhotonError>();
       const send = (node: string) => () =>

@@ -91,7 +91,7 @@ export async function* connectStack(
   await changeStackRecord(context, stack, (record) => ({ ...record, source: { git } }));
   yield { type: 'note', message: describeSource(stack, git) };
   for (const { host } of before?.routes ?? [])
-    if (git.routes?.length && !git.routes.some((one) => one.host === host))
+    if (git.routes?.length && !git.routes.some((route) => route.host === host))
       yield {
         type: 'warning',
         message: `This deployment removes the route for ${host}. To keep it, run the command again with each --host`,
@@ -233,7 +233,7 @@ function describeSource(
   services: readonly Service[] = [],
 ): string {
   const hosts = routes.map(({ host }) => {
-    const deployed = services.flatMap((one) => one.routes ?? []).filter((route) => route.host === host);
+    const deployed = services.flatMap((service) => service.routes ?? []).filter((route) => route.host === host);
     return `host ${host}${deployed.length > 0 && deployed.every(({ redirect }) => redirect) ? ' (only a redirect)' : ''}`;
   });
   const parts = [url, ...(path ? [`directory ${path}`] : []), ...files, ...env_files, ...hosts];
@@ -319,7 +319,7 @@ export async function stackWebhook(
   const secret = (rotate === true ? undefined : await readText(context, id)) ?? context.random.hex(32);
   await putText(context, id, secret);
   const host = (await readRecord(context, 'cluster', []))?.dashboard_host;
-  const [api = ''] = (await readRecords(context, 'controller')).flatMap((one) => one.api);
+  const [api = ''] = (await readRecords(context, 'controller')).flatMap((record) => record.api);
   return {
     url: (host === undefined ? api : `https://${host}`) + webhookPath(stack),
     secret,

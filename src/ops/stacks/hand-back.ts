@@ -45,10 +45,10 @@ async function checkReturn(context: AgentsContext, takeover: Takeover, force: bo
   const all = await withAgents(context, (agents) =>
     withTimeLimit(context, answerMs, (signal) => agents.findContainers(node, query, signal)),
   );
-  const missing = containers.filter(({ id, is_running: isRunning }) => isRunning && !all.some((one) => one.id === id));
+  const missing = containers.filter(({ id, is_running: isRunning }) => isRunning && !all.some((container) => container.id === id));
   const cutOff = all.find(
     ({ id, lacks_network: network }) =>
-      network !== undefined && containers.some((one) => one.id === id && one.is_running),
+      network !== undefined && containers.some((container) => container.id === id && container.is_running),
   );
   const leave =
     takeover.phase === 'running' ? `stack delete ${stack} --yes --wait` : `delete takeover ${stack} --force`;
@@ -66,11 +66,11 @@ async function checkReturn(context: AgentsContext, takeover: Takeover, force: bo
   const [services, volumes] = await Promise.all([readRecords(context, 'service'), readRecords(context, 'volume')]);
   await refuseServerInUse(
     context,
-    services.flatMap((one) => (one.stack === stack ? one.name : [])),
+    services.flatMap((service) => (service.stack === stack ? service.name : [])),
   );
   const changes = changesSince(
     takeover,
-    all.filter((one) => one.project === project),
+    all.filter((container) => container.project === project),
     { services, volumes },
   );
   if (changes.length > 0 && !force)
@@ -151,6 +151,6 @@ function progressOfTakeover(takeover: Takeover, until: 'running' | 'returned'): 
   }
   return {
     state: until === phase ? 'done' : 'failed',
-    text: `${cause}The stack is deleted, and the old containers on ${node} ${takeover.containers.some((one) => one.is_running) ? 'are as before' : 'stay stopped, as before'}`,
+    text: `${cause}The stack is deleted, and the old containers on ${node} ${takeover.containers.some((container) => container.is_running) ? 'are as before' : 'stay stopped, as before'}`,
   };
 }

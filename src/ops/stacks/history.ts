@@ -97,9 +97,9 @@ export async function compareDeployments(
   const from = input.from ?? ('deployment' in next ? next.deployment.previous?.deployment : undefined);
   const previous = to !== undefined && from === undefined ? undefined : await readContent(context, record, from);
   const changes = await parse(context, 'comparison', stack, previous?.content, next.content);
-  const commits = [previous?.deployment, 'deployment' in next ? next.deployment : undefined].flatMap((one) => {
-    const origin = one && originOfFiles(history, one);
-    return origin?.type === 'commit' ? `deployment ${one?.number} has ${describeOrigin(origin)}` : [];
+  const commits = [previous?.deployment, 'deployment' in next ? next.deployment : undefined].flatMap((deployment) => {
+    const origin = deployment && originOfFiles(history, deployment);
+    return origin?.type === 'commit' ? `deployment ${deployment?.number} has ${describeOrigin(origin)}` : [];
   });
   const sides = { ...(previous && { from: previous.deployment.number }), ...(to !== undefined && { to }) };
   return { ...sides, ...(commits.length > 0 && { commits }), changes };

@@ -30,10 +30,10 @@ export async function checkLeftData(context: OpContext, services: readonly Chang
     const left = [
       ...leftByUpdate(change, volumes, before ? await readInstances(context, after.name) : []),
       ...leftByRename(change, volumes, { names: [...declared.keys(), ...inactive], present }),
-    ].filter((one) => !isHandedOver(one, change, desired));
+    ].filter((data) => !isHandedOver(data, change, desired));
     for (const { isDatabase, record: volume, source, undo } of [...left, ...leftByPath(change, volumes)]) {
       const { node_id: id, service, slot } = volume;
-      const node = nodes.find((one) => one.node_id === id);
+      const node = nodes.find((node) => node.node_id === id);
       const keep =
         volumePrefixOf(source) === undefined
           ? 'mount it as before'

@@ -32,7 +32,7 @@ export interface StackSummary {
 export async function listStacks(context: OpContext): Promise<StackSummary[]> {
   const stacks = await servicesByStack(context);
   const states = new Map(
-    (await readStates(context, withoutInternal([...stacks.values()].flat()))).map((one) => [one.service, one]),
+    (await readStates(context, withoutInternal([...stacks.values()].flat()))).map((state) => [state.service, state]),
   );
   return [...stacks]
     .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -41,7 +41,7 @@ export async function listStacks(context: OpContext): Promise<StackSummary[]> {
       // A paused cron job says nothing about the other services.
       const paused = recordsIn(services).flatMap(({ name, schedule }) => (schedule?.paused ? name : []));
       const deciding = own.filter(({ service, state }) => state === 'failed' || !paused.includes(service));
-      const counted = own.filter((one) => one.state !== 'scheduled');
+      const counted = own.filter((state) => state.state !== 'scheduled');
       const state = services.length === 0 ? 'waiting' : worstOf(deciding.length > 0 ? deciding : own);
       return { stack, ready: counted.filter(isDone).length, services: counted.length, state };
     });
@@ -54,7 +54,7 @@ function withoutInternal(services: readonly Found<'service'>[]): Found<'service'
 /** Returns the state of the service that most needs attention. */
 function worstOf(states: readonly ServiceState[]): StackSummary['state'] {
   return (
-    (['failed', 'waiting', 'stopped'] as const).find((state) => states.some((one) => one.state === state)) ?? 'ready'
+    (['failed', 'waiting', 'stopped'] as const).find((state) => states.some((candidate) => candidate.state === state)) ?? 'ready'
   );
 }
 
@@ -71,7 +71,7 @@ export async function* stackStatus(
   yield* describeFollowing(context, stack, recordsIn(services));
   const shown = new Set(recordsIn(withoutInternal(services)).map(({ name }) => name));
   // An internal job that has not succeeded explains what a service waits for.
-  return (await readStates(context, services)).filter((one) => shown.has(one.service) || !isDone(one));
+  return (await readStates(context, services)).filter((state) => shown.has(state.service) || !isDone(state));
 }
 
 /** Says how the latest deployment of a stack has ended, and what users have changed since the current one. */
@@ -108,8 +108,8 @@ export async function listServices(
 ): Promise<ServiceSummary[]> {
   const all = await listKind(context, 'service');
   const records = new Map(recordsIn(all).map((record) => [record.name, record]));
-  const found = (only.service === undefined ? withoutInternal(all) : all).filter((one) => {
-    const record = recordIn(one);
+  const found = (only.service === undefined ? withoutInternal(all) : all).filter((entry) => {
+    const record = recordIn(entry);
     return record && (only.stack ?? record.stack) === record.stack && (only.service ?? record.name) === record.name;
   });
   const urlsOf = await readUrls(context, [...records.values()]);

@@ -44,9 +44,9 @@ export async function* pullStack(
 
   const selected = yield* selectServices(context, { stack, services });
   const present = recordsIn((yield* readStack(context, stack)).services);
-  for (const { name } of selected.filter((one) => registryTagOf(one) === undefined && !isOfDatabase(one)))
+  for (const { name } of selected.filter((service) => registryTagOf(service) === undefined && !isOfDatabase(service)))
     yield { type: 'note', message: `service/${name} stays as it is: its image is not the tag of a registry` };
-  const tagged = selected.filter((one) => registryTagOf(one) !== undefined);
+  const tagged = selected.filter((service) => registryTagOf(service) !== undefined);
   const found = await Promise.all(tagged.map(({ name }) => readValid(context, 'service', [name])));
   const changes = yield* planPulls(context, {
     stack,

@@ -70,7 +70,7 @@ export async function* planPulls(context: SecretsContext, input: PullInput): Asy
     return { ...manifest, isByDeployer: true, deployerInput: advice };
   };
   const pinned = manifests.map(withPin).map(withAuthorOfImage);
-  const changes = pinned.every((one, at) => one === manifests[at]) ? first : await plan(pinned);
+  const changes = pinned.every((manifest, at) => manifest === manifests[at]) ? first : await plan(pinned);
   for (const { manifest, notes } of changes) {
     const { note } = pullOf(manifest) ?? {};
     if (note !== undefined) notes.push(note);

@@ -212,4 +212,4 @@ export async function readContent(
 }
 
 const isTextsByName = (value: unknown): boolean =>
-  isObject(value) && Object.values(value).every((one) => typeof one === 'string');
+  isObject(value) && Object.values(value).every((value) => typeof value === 'string');

@@ -32,9 +32,9 @@ export async function servicesByStack(context: OpContext): Promise<Map<string, F
   const stacks = new Map<string, Found<'service'>[]>(
     (await readRecords(context, 'stack')).filter(isExpected).map(({ stack }) => [stack, []]),
   );
-  for (const one of services) {
-    const stack = stackOf(one);
-    if (stack !== undefined) stacks.set(stack, [...(stacks.get(stack) ?? []), one]);
+  for (const service of services) {
+    const stack = stackOf(service);
+    if (stack !== undefined) stacks.set(stack, [...(stacks.get(stack) ?? []), service]);
   }
   return stacks;
 }
@@ -42,9 +42,9 @@ export async function servicesByStack(context: OpContext): Promise<Map<string, F
 /** Reads the records of a stack. Warns of invalid records, whose stack is unknown. */
 export async function* readStack(context: OpContext, name: string): AsyncGenerator<MessageEvent, StackRecords> {
   const [services, policies] = await Promise.all([listKind(context, 'service'), listKind(context, 'policy')]);
-  for (const one of services) {
-    const [id = ''] = keyIdsOf(one);
-    if (!one.ok && id.startsWith(`${name}-`))
+  for (const service of services) {
+    const [id = ''] = keyIdsOf(service);
+    if (!service.ok && id.startsWith(`${name}-`))
       yield {
         type: 'warning',
         message: `service/${id} is left out, because its record is invalid; to fix it: photoncloud-ctl edit service ${id}`,

@@ -81,7 +81,7 @@ function fileIn({ bundle, directories }: Content, stack: string, name: string | 
   const found = Object.hasOwn(bundle.files, path) ? bundle.files[path] : undefined;
   const file = relativePath(directory, path);
   if (
-    found ? found.text === undefined : Object.keys(directories).some((one) => one !== directory && isWithin(path, one))
+    found ? found.text === undefined : Object.keys(directories).some((key) => key !== directory && isWithin(path, key))
   )
     throw new PhotonError(
       'invalid_argument',
@@ -90,8 +90,8 @@ function fileIn({ bundle, directories }: Content, stack: string, name: string | 
         next: `Change it on the machine with the files, and deploy them. To get those that are kept: photoncloud-ctl stack export ${stack}`,
       },
     );
-  const files = Object.entries(bundle.files).flatMap(([one, { text }]) =>
-    text === undefined ? [] : relativePath(directory, one),
+  const files = Object.entries(bundle.files).flatMap(([key, { text }]) =>
+    text === undefined ? [] : relativePath(directory, key),
   );
   return { path, found, file, files };
 }

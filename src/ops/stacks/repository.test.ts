@@ -139,7 +139,7 @@ test('a hostile builder causes an error with an invalid or endless answer, or wi
   const spaces = Buffer.alloc(2 ** 20, ' ');
   chunks = { [Symbol.iterator]: () => ({ next: () => ({ done: false, value: spaces }) }) };
   await assert.rejects(repository.resolve(), { code: 'too_large' });
-  chunks = Array.from(' '.repeat(1000) + JSON.stringify({ ref: 'main', commit: anyCommit }), (one) => Buffer.from(one));
+  chunks = Array.from(' '.repeat(1000) + JSON.stringify({ ref: 'main', commit: anyCommit }), (chunk) => Buffer.from(chunk));
   await assert.rejects(repository.resolve(), { code: 'api_unreachable' });
   assert.equal(agents.opened, 0);
   const silent = async function* (...given: unknown[]): AsyncGenerator<Uint8Array> {

@@ -158,7 +158,7 @@ export class Repository {
       const packed = await parse(this.#context, 'repository', project, known);
       if ('bundle' in packed) {
         const { builds, bundle, images } = packed;
-        const volumes = await this.imageVolumes(images.filter((image) => !builds.some((one) => one.image === image)));
+        const volumes = await this.imageVolumes(images.filter((image) => !builds.some((build) => build.image === image)));
         return {
           commit,
           author: line(author),
@@ -168,11 +168,11 @@ export class Repository {
         };
       }
       const files = await this.#ask({ type: 'files', commit, paths: packed.missing });
-      for (const one of packed.missing) {
-        const file = ownField(files, one);
+      for (const missingPath of packed.missing) {
+        const file = ownField(files, missingPath);
         if (file !== undefined && !isFile(file)) return this.#builders.refuse();
-        known.set(one, file);
-        size += one.length + (file?.base64?.length ?? 0);
+        known.set(missingPath, file);
+        size += missingPath.length + (file?.base64?.length ?? 0);
       }
     }
     throw new PhotonError(
@@ -215,7 +215,7 @@ export class Repository {
     if (images.length === 0) return {};
     const found = await this.#ask({ type: 'volumes', images: images.slice(0, mostImages) });
     const isPaths = (value: unknown): value is string[] =>
-      Array.isArray(value) && value.every((one) => typeof one === 'string');
+      Array.isArray(value) && value.every((value) => typeof value === 'string');
     return Object.fromEntries(images.flatMap((image) => (isPaths(found[image]) ? [[image, found[image]]] : [])));
   }
 

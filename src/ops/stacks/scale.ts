@@ -59,7 +59,7 @@ export async function scaleServices(
 }
 
 function isOnOneNode({ placement }: Service): boolean {
-  return placement?.constraints?.some((one) => /^node\.id ?==/.test(one)) === true;
+  return placement?.constraints?.some((constraint) => /^node\.id ?==/.test(constraint)) === true;
 }
 
 function scaled({ stopped: _stopped, ...service }: Service, replicas: number): Service {

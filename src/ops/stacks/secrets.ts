@@ -103,9 +103,9 @@ export async function readKeptData(
     readRecords(context, 'stack'),
   ]);
   const deleted = recordsIn(services);
-  const existing = all.map((one) => keyIdsOf(one)[0] ?? '').filter((one) => !deleted.some(({ name }) => name === one));
+  const existing = all.map((entry) => keyIdsOf(entry)[0] ?? '').filter((candidate) => !deleted.some(({ name }) => name === candidate));
   const slots = volumes.map(
-    (one) => recordIn(one) ?? { service: keyIdsOf(one)[0] ?? '', slot: keyIdsOf(one)[1] ?? '' },
+    (volume) => recordIn(volume) ?? { service: keyIdsOf(volume)[0] ?? '', slot: keyIdsOf(volume)[1] ?? '' },
   );
   return keptData(stack, { deleted, existing, slots, stacks });
 }
@@ -117,8 +117,8 @@ export async function* deleteWithSecrets(
   found: readonly (Found<'service'> | Found<'policy'>)[],
   secrets: readonly string[],
 ): AsyncGenerator<MessageEvent, Written[]> {
-  const records = await Promise.all(found.map((one) => deleteFound(context, one)));
-  const services = found.filter((one): one is Found<'service'> => entryKindOf(one) === 'service');
+  const records = await Promise.all(found.map((entry) => deleteFound(context, entry)));
+  const services = found.filter((entry): entry is Found<'service'> => entryKindOf(entry) === 'service');
   return [...records, ...(yield* deleteUnused(context, stack, secrets, services))];
 }
 

@@ -69,7 +69,7 @@ export async function readStates(context: OpContext, services: readonly Found<'s
 }
 
 async function byService<K extends Kind>(context: OpContext, kind: K): Promise<Map<string | undefined, Found<K>[]>> {
-  return Map.groupBy(await listKind(context, kind), (one) => keyIdsOf(one)[0]);
+  return Map.groupBy(await listKind(context, kind), (entry) => keyIdsOf(entry)[0]);
 }
 
 async function livingNodes(context: OpContext): Promise<Node[]> {
@@ -145,8 +145,8 @@ function stateOfService(
   if (state === 'done' && status?.completed && common.ready === 0) return { ...common, state: 'completed' };
   if (state === 'done') {
     // In a WireGuard mesh, only nodes reach a published port at the address of the instance.
-    const published = instances.valid.flatMap((one) =>
-      one.state === 'ready' ? describePublished(run, endpoints.get(one.node_id) ?? one.ip, one.listening_ports) : [],
+    const published = instances.valid.flatMap((instance) =>
+      instance.state === 'ready' ? describePublished(run, endpoints.get(instance.node_id) ?? instance.ip, instance.listening_ports) : [],
     );
     return {
       ...common,

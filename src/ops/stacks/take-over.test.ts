@@ -110,15 +110,15 @@ async function cluster() {
     };
   };
   const service = async (name: string): Promise<Service> =>
-    (await readRecords(context, 'service')).find((one) => one.name === name) ?? assert.fail();
+    (await readRecords(context, 'service')).find((record) => record.name === name) ?? assert.fail();
   const takeover = async (): Promise<Takeover> => (await readRecords(context, 'takeover'))[0] ?? assert.fail();
   /** Plays the controller and the agent. */
   const finish = async (): Promise<void> => {
     await putAs(context, keyOf('demo', 'takeover', 'shop'), { ...(await takeover()), phase: 'running' });
-    for (const one of [db, web])
-      Object.assign(one, { name: `${one.name}.taken-over`, is_running: false, restart: 'no' });
-    for (const one of foreign)
-      Object.assign(one, { writers: [], uses: one.uses.map((own) => ({ ...own, container: db.name })) });
+    for (const container of [db, web])
+      Object.assign(container, { name: `${container.name}.taken-over`, is_running: false, restart: 'no' });
+    for (const data of foreign)
+      Object.assign(data, { writers: [], uses: data.uses.map((own) => ({ ...own, container: db.name })) });
   };
   return { context, db, deploy, finish, inputOf, node, registry, service, takeover, web };
 }
@@ -177,7 +177,7 @@ test('an image whose registry refuses runs by its id', async () => {
 test('a node attracts the stack only if it is the machine of the command with the same directory, or is named', async () => {
   const { db, deploy, web } = await cluster();
   await assert.rejects(deploy({ takeOver, machine: 'b' }), { message: /no container of the project my_shop on b/ });
-  for (const one of [db, web]) one.is_here = false;
+  for (const container of [db, web]) container.is_here = false;
   await assert.rejects(deploy({ takeOver }), { next: /--data-on a/ });
   await deploy({ takeOver, machine: 'laptop', dataOn: ['a'] });
 });

@@ -80,8 +80,8 @@ export async function* findOldProject(
       isNamed ? dataOn.includes(id) : machine !== undefined && machine === machineId,
     )
     .filter(
-      (one) =>
-        one.last_heartbeat !== undefined && !ignoreDataOn.includes(one.node_id) && !lacksDriver(one, driverOfRun({})),
+      (node) =>
+        node.last_heartbeat !== undefined && !ignoreDataOn.includes(node.node_id) && !lacksDriver(node, driverOfRun({})),
     );
   const query = { projects: isAsked ? [stack, project.name] : [], directory: project.directory };
   const { answers, errors } = await askAll(context, nodes, (agents, id, signal) =>
@@ -92,7 +92,7 @@ export async function* findOldProject(
       `could not ask ${id} for its containers: ${message}`,
       'Repair that; or stop the project, and deploy without --take-over',
     );
-  const found = nodes.filter(({ node_id: id }) => answers.get(id)?.some((one) => isAsked || one.is_running));
+  const found = nodes.filter(({ node_id: id }) => answers.get(id)?.some((container) => isAsked || container.is_running));
   const [node] = found;
   if (!node && !isAsked) return undefined;
   if (!node)
@@ -103,7 +103,7 @@ export async function* findOldProject(
   if (isNamed && found.length > 1)
     throw refusal('several nodes have containers of the project', 'Name only one with --data-on');
   const containers = projectAmong(answers.get(node.node_id) ?? [], facts);
-  if (!isAsked && !containers.some((one) => one.is_running)) return undefined;
+  if (!isAsked && !containers.some((container) => container.is_running)) return undefined;
   const title = `Docker Compose has ${count(containers.length, 'container')} of the project ${containers[0]?.project} on ${node.node_id}`;
   yield { type: 'note', message: `${title}:` };
   for (const { image, is_running: isRunning, name, written } of containers) {
@@ -135,7 +135,7 @@ export async function withOldImages(
   checkMounts(old, services);
   checkSources(old, services, Object.keys(bundle.files));
   const files = { services, built: builds.map(({ image }) => image) };
-  const pulled = services.filter((one) => oldDigestOf(old, one, files) !== undefined);
+  const pulled = services.filter((service) => oldDigestOf(old, service, files) !== undefined);
   const answers = await askRegistries(
     context,
     stack,
@@ -165,21 +165,21 @@ export function* withTakenImages(
     return pullPolicies.get(service.name) === 'always' ? service : withTakenImage(service, stored, takeover);
   });
   const otherwise = 'To change it, name another image, or add build or pull_policy: always';
-  for (const one of kept.filter((service) => !services.includes(service)))
+  for (const keptService of kept.filter((service) => !services.includes(service)))
     yield {
       type: 'note',
-      message: `service/${one.name} keeps the image ${imageNameOf(one)} that it had with Docker Compose. ${otherwise}`,
+      message: `service/${keptService.name} keeps the image ${imageNameOf(keptService)} that it had with Docker Compose. ${otherwise}`,
     };
   return kept;
 }
 
 /** Returns the services of a later deployment with the host names that they have kept, even after `stack delete`. */
 export function withTakenHostnames({ containers }: Takeover, services: readonly Service[]): Service[] {
-  const kept = containers.filter((one) => one.has_kept_hostname);
+  const kept = containers.filter((container) => container.has_kept_hostname);
   return services.map((service) =>
     withOldHostname(
       service,
-      kept.filter((one) => one.service === service.name),
+      kept.filter((container) => container.service === service.name),
     ),
   );
 }
@@ -196,11 +196,11 @@ export async function requestTakeover(context: OpContext, { record, replaces }: 
 export async function findOldNames(context: AgentsContext, facts: ExistingFacts): Promise<string[]> {
   const { desired, ignoreDataOn = [], mayGrant, project, stack } = facts;
   const naming = desired.filter(
-    ({ name, run }) => run?.container_name !== facts.present.find((one) => one.name === name)?.run?.container_name,
+    ({ name, run }) => run?.container_name !== facts.present.find((service) => service.name === name)?.run?.container_name,
   );
   const nodes = facts.nodes
     .filter(({ last_heartbeat: seen, node_id: id }) => mayGrant && seen !== undefined && !ignoreDataOn.includes(id))
-    .filter((node) => naming.some((one) => mayRun(one, node, facts)));
+    .filter((node) => naming.some((service) => mayRun(service, node, facts)));
   const query = { projects: [stack, project.name], directory: project.directory };
   const { answers } = await askAll(context, nodes, (agents, id, signal) => agents.findContainers(id, query, signal));
   return [...answers.values()].flat().map(({ name }) => name);

@@ -49,7 +49,7 @@ async function cluster(nodes: Record<string, MemoryNode> = { a: {} }) {
 }
 
 const web = (labels: readonly string[], keys = ''): string =>
-  `web: { image: web, labels: ${JSON.stringify(labels.map((one) => `traefik.${one}`))}, ${keys} }`;
+  `web: { image: web, labels: ${JSON.stringify(labels.map((label) => `traefik.${label}`))}, ${keys} }`;
 const rule = (text: string, router = 'web'): string => `http.routers.${router}.rule=${text}`;
 const host = rule('Host(`shop.example.org`)');
 const port = 'http.services.web.loadbalancer.server.port=8080';
@@ -97,7 +97,7 @@ const translations: [labels: string[], keys: string, routes: string, ...more: Re
         'tls.redirectscheme.scheme=https',
         'lan.ipallowlist.sourcerange=10.0.0.0/8, ::1',
         'auth.basicauth.users=a:b',
-      ].map((one) => `http.middlewares.${one}`),
+      ].map((label) => `http.middlewares.${label}`),
     ],
     '',
     '{ host: "shop.example.org", port: 8080, allow: ["10.0.0.0/8","::1"] }',

@@ -19,10 +19,10 @@ export async function* warnOfUnreadLabels(
   if (traefik.size === 0) return;
   const all = [...services, ...cluster.services];
   const inCluster = [...traefikNetworksOf(all), ...((await context.stackView?.traefikNetworks()) ?? [])];
-  const unread = services.filter((one) => traefik.has(one.name) && !mayReach(inCluster, one, all));
+  const unread = services.filter((service) => traefik.has(service.name) && !mayReach(inCluster, service, all));
   if (unread.length === 0) return;
   const { isPartial, networks } = await askNodes(context, stack, cluster.nodes);
-  for (const service of unread.filter((one) => !mayReachFromOutside(networks, isPartial, one, all))) {
+  for (const service of unread.filter((service) => !mayReachFromOutside(networks, isPartial, service, all))) {
     const found = traefik.get(service.name);
     for (const message of found ? describe(project.services.get(service.name) ?? service.name, found) : [])
       yield { type: 'warning', message };

@@ -37,6 +37,6 @@ export async function readUrls(
  * @role viewer for stacks
  */
 export async function stackUrls(context: OpContext, { stack }: { stack: string }): Promise<string[]> {
-  const services = (await readRecords(context, 'service')).filter((one) => one.stack === stack);
+  const services = (await readRecords(context, 'service')).filter((record) => record.stack === stack);
   return (await readUrls(context, services))(services.flatMap(({ routes = [] }) => routes));
 }

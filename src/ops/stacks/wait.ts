@@ -175,7 +175,7 @@ export async function* waitStack(
 
   const open = [...latest].filter(([, { held, state }]) => held === undefined && state !== 'done');
   const [row, progress] = open.find(([, { state }]) => state === 'failed') ?? open[0] ?? [];
-  const held = [...latest.values()].find((one) => one.held !== undefined)?.held;
+  const held = [...latest.values()].find((progress) => progress.held !== undefined)?.held;
   const problem = `${row?.service}: ${progress?.text}`;
   return { ...result, ...(row?.service !== undefined && { unfinished: [row.service] }), problem, held };
 }

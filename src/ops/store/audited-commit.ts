@@ -48,7 +48,7 @@ function grantAct(subject: string, before: unknown, value: string | undefined): 
   const [granted, previous] = [has?.access ?? [], had?.access ?? []];
   const changed = auditedChanges([
     ...granted.map((after) => ({ path: '$.access', after })),
-    ...previous.filter((one) => !granted.includes(one)).map((one) => ({ path: '$.access', before: one })),
+    ...previous.filter((access) => !granted.includes(access)).map((access) => ({ path: '$.access', before: access })),
     ...differences(had?.terms, has?.terms),
   ]);
   return { action: value === undefined ? 'host_access_revoked' : 'host_access_granted', subject, changed };

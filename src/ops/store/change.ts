@@ -87,7 +87,7 @@ export async function changeRecord<K extends Kind>(
   kind: K,
   ids: readonly string[],
   change: (record: RecordByKind[K]) => RecordByKind[K],
-  write: UpdateOptions['write'] = (one, text) => commitChange(context, one, text),
+  write: UpdateOptions['write'] = (write, text) => commitChange(context, write, text),
 ): Promise<Changed> {
   const all = await listKind(context, kind);
   const key = keyOf(context.clusterId, kind, ...ids);

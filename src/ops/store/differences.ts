@@ -50,12 +50,12 @@ export function describeDifference({ path, ...difference }: Difference): string 
 export function differenceLines(all: readonly Difference[]): string[] {
   const isExplained = ({ path }: Difference): boolean =>
     path.endsWith('].version') && all.some((other) => other.path.startsWith(path.replace(/version$/, 'variables')));
-  return all.filter((one) => !isExplained(one)).map(describeDifference);
+  return all.filter((difference) => !isExplained(difference)).map(describeDifference);
 }
 
 /** The names in `variables` of a part of `run.secrets`. */
 function listedIn(part: unknown, isVariables: boolean): string[] {
-  if (Array.isArray(part)) return part.flatMap((one) => listedIn(one, false));
+  if (Array.isArray(part)) return part.flatMap((value) => listedIn(value, false));
   return isObject(part) ? (isVariables ? Object.keys(part) : listedIn(part['variables'], true)) : [];
 }
 
@@ -70,11 +70,11 @@ export const withoutUrlPasswords = (text: string): string => text.replace(/(:\/\
 function withoutPasswords(value: unknown, variable?: string, isEnv = false): unknown {
   if (typeof value === 'string' && variable !== undefined)
     return isPasswordName(variable) ? '(hidden)' : withoutUrlPasswords(value);
-  if (Array.isArray(value)) return value.map((one) => withoutPasswords(one));
+  if (Array.isArray(value)) return value.map((value) => withoutPasswords(value));
   if (!isObject(value)) return value;
-  const entries = Object.entries(value).map(([name, one]) => [
+  const entries = Object.entries(value).map(([name, value]) => [
     name,
-    withoutPasswords(one, isEnv ? name : undefined, name === 'env'),
+    withoutPasswords(value, isEnv ? name : undefined, name === 'env'),
   ]);
   return Object.fromEntries(entries) as unknown;
 }

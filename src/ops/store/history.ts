@@ -30,7 +30,7 @@ export async function previousRecord(
 ): Promise<ParsedEntry | undefined> {
   try {
     const { kvs } = await store.list(key, { revision });
-    const kv = kvs.find((one) => one.key === key);
+    const kv = kvs.find((kv) => kv.key === key);
     return kv && parseEntry(clusterId, kv);
   } catch (thrown) {
     // Compacted, or not a revision of this store. Without the earlier version the caller reports a conflict.

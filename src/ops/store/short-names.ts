@@ -16,7 +16,7 @@ export async function completeName(
 ): Promise<string> {
   if (!/^[\w.-]+$/.test(name)) return name;
   const all = await listKind(context, 'service');
-  if (all.some((one) => keyIdsOf(one)[0] === name)) return name;
+  if (all.some((entry) => keyIdsOf(entry)[0] === name)) return name;
   const services = recordsIn(all);
   const names = servicesNamed(services, name).map((service) => service.name);
   const [first] = names;

@@ -67,12 +67,12 @@ export function tableReader(
     for (const prefix of prefixes) {
       for (const kv of mirror.entries(prefix)) {
         const before = known.get(kv.key);
-        const one =
+        const entry =
           before?.modRevision === kv.modRevision
             ? before
             : { modRevision: kv.modRevision, parsed: parseEntry(clusterId, kv) };
-        now.set(kv.key, one);
-        if (one.parsed) putParsed(tables, one.parsed);
+        now.set(kv.key, entry);
+        if (entry.parsed) putParsed(tables, entry.parsed);
       }
     }
     known = now;

@@ -84,8 +84,8 @@ export class MemoryAgents implements Agents<never> {
   }
 
   async goneInstances(nodeId: string, name: string): Promise<GoneInstance[]> {
-    return (this.#node(nodeId).gone ?? []).filter((one) =>
-      name.split(',').some((asked) => goneNamesOf(one).includes(asked)),
+    return (this.#node(nodeId).gone ?? []).filter((instance) =>
+      name.split(',').some((asked) => goneNamesOf(instance).includes(asked)),
     );
   }
 
@@ -96,10 +96,10 @@ export class MemoryAgents implements Agents<never> {
   /** The current usage, as the only minute of the range. */
   async history(nodeId: string, { service, sinceMs, stepMs }: HistoryQuery): Promise<NodeHistory> {
     const load = await this.usage(nodeId);
-    const stacks = new Map(load.instances.map((one) => [one.service, '']));
-    const runs = load.instances.map((one) => ({ ...one, share: 1 }));
+    const stacks = new Map(load.instances.map((instance) => [instance.service, '']));
+    const runs = load.instances.map((instance) => ({ ...instance, share: 1 }));
     const all = seriesOfMinute({ load: { ...load, runs }, stacks, restarted: [], requests: [], routes: new Map() });
-    const series = all.filter((one) => (service === undefined ? one.service !== '' : one.service === service));
+    const series = all.filter((series) => (service === undefined ? series.service !== '' : series.service === service));
     return { stepMs, points: [{ atMs: sinceMs, sums: { ...series[0]?.sums, minutes: 1 } }], series };
   }
 
@@ -131,7 +131,7 @@ export class MemoryAgents implements Agents<never> {
   }
 
   async findContainers(nodeId: string, { projects }: Omit<DataQuery, 'sources'>): Promise<ComposeContainer[]> {
-    return (this.#node(nodeId).containers ?? []).filter((one) => one.is_here || projects.includes(one.project));
+    return (this.#node(nodeId).containers ?? []).filter((container) => container.is_here || projects.includes(container.project));
   }
 
   async hasProject(nodeId: string, stack: string): Promise<boolean> {

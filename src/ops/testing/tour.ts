@@ -43,7 +43,7 @@ export async function runTours(tours: readonly Tour[]): Promise<void> {
     };
   };
   const ops = Object.fromEntries(
-    Object.entries(operations).map(([name, one]) => [name, checked(name, one as Operation)]),
+    Object.entries(operations).map(([name, member]) => [name, checked(name, member as Operation)]),
   );
   for (const tour of tours) await tour(ops as unknown as typeof operations, opContext());
   assert.deepEqual([...missing], [], 'no tour runs these operations to their end');
@@ -58,6 +58,6 @@ function withoutUndefined(value: unknown): unknown {
   )
     return value;
   return Object.fromEntries(
-    Object.entries(value).flatMap(([name, one]) => (one === undefined ? [] : [[name, withoutUndefined(one)]])),
+    Object.entries(value).flatMap(([name, value]) => (value === undefined ? [] : [[name, withoutUndefined(value)]])),
   );
 }

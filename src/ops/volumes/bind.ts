@@ -86,7 +86,7 @@ async function checkData(
     const found = await withAgents(context, (agents) =>
       withTimeLimit(context, answerMs, (signal) => agents.volumes(node, signal)),
     );
-    const empty = names.filter((name) => !found.some((one) => one.source === name && !one.is_empty));
+    const empty = names.filter((name) => !found.some((volume) => volume.source === name && !volume.is_empty));
     return {
       empty,
       warnings: empty.map(
@@ -159,7 +159,7 @@ function recordsToAdopt(
       'a global or replicated service uses its data',
       `See what to do: photoncloud-ctl why ${slot.service}`,
     );
-  if (group.slots.some((one) => activeMoveOf(tables, one)))
+  if (group.slots.some((slot) => activeMoveOf(tables, slot)))
     throw refusal(
       'a move or a restore of its data is under way',
       `Wait, or cancel that: photoncloud-ctl volume move ${id} --cancel`,
@@ -173,13 +173,13 @@ function recordsToAdopt(
     );
   const usable = group.records
     .map(({ record }) => record)
-    .find((one) => !whyUnusable(facts, one) && one.sources.some((source) => !own.sources.includes(source)));
+    .find((volume) => !whyUnusable(facts, volume) && volume.sources.some((source) => !own.sources.includes(source)));
   if (usable && node !== own.node_id)
     throw refusal(
       `${usable.service}/${usable.slot} runs with it, and may have current data on node ${own.node_id}`,
       `To do without that data: photoncloud-ctl volume release ${usable.service}/${usable.slot}`,
     );
-  const target = facts.liveNodes.find((one) => one.node_id === node);
+  const target = facts.liveNodes.find((candidate) => candidate.node_id === node);
   const isTaken = (record: Volume): boolean =>
     !!target && record.node_id !== node && conflictsOn(facts, record, target);
   const adopted = target ? adoptableOn(facts, own, target) : [];

@@ -54,15 +54,15 @@ async function checkMember(
       where: `volume/${service}/${slot}`,
       next,
     });
-  if ((await readRecords(context, 'volume', [service])).every((one) => released.has(`${service}/${one.slot}`)))
+  if ((await readRecords(context, 'volume', [service])).every((record) => released.has(`${service}/${record.slot}`)))
     throw refusal(
       `${service} would have no copy of its data`,
       'Keep one slot. To release all, first set stopped: true',
     );
   const own = (await readRecords(context, 'instance', [service])).filter(
-    (one) => String(one.slot) === slot && one.state === 'ready',
+    (instance) => String(instance.slot) === slot && instance.state === 'ready',
   );
-  const isPrimary = own.some((one) => subsetOf(one) === record?.subsets?.[0]?.name);
+  const isPrimary = own.some((instance) => subsetOf(instance) === record?.subsets?.[0]?.name);
   // During a mass loss, instances keep their last state.
   if (isPrimary && (await readOne(context, 'liveness', [node])))
     throw refusal(

@@ -45,8 +45,8 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
   const { tables } = (await readSnapshot(context)).snapshot;
   const instances = [...(tables.instances.get(service)?.values() ?? [])].map(({ record }) => record);
   const waiting = instances.filter(
-    (one) =>
-      (slot === undefined || String(one.slot) === slot) && (missingCopies(one).length > 0 || isHeldForDatabase(one)),
+    (instance) =>
+      (slot === undefined || String(instance.slot) === slot) && (missingCopies(instance).length > 0 || isHeldForDatabase(instance)),
   );
   const [first] = waiting;
   const backups = tables.backups.get(service)?.values() ?? [];
@@ -60,7 +60,7 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
         next: `See what it waits for: photoncloud-ctl why ${service}`,
       },
     );
-  if (waiting.some((one) => one.slot !== first.slot))
+  if (waiting.some((instance) => instance.slot !== first.slot))
     throw new PhotonError('invalid_argument', `several slots of ${service} lack their data`, {
       expected: `SERVICE/SLOT, such as ${service}/${first.slot}`,
     });
@@ -129,7 +129,7 @@ async function abandonPath(context: OpContext, given: string): Promise<StartedEm
   let node = '';
   await changeRecord(context, 'cluster', [], (meta) => {
     const { node_id: id = '', paths = [] } = meta.restore?.missing ?? {};
-    const others = paths.filter((one) => normalizePath(one) !== path);
+    const others = paths.filter((candidate) => normalizePath(candidate) !== path);
     if (others.length === paths.length)
       throw new PhotonError('invalid_argument', `no restore of the cluster waits for ${path}; nothing was written`, {
         expected: 'a path that install --restore has listed, SERVICE or SERVICE/SLOT',

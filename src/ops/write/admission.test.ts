@@ -14,7 +14,7 @@ const large = (name: string, replicas: number) => ({
   replicas,
 });
 const sourcesOf = (...services: object[]) => ({
-  sources: [{ file: 'a.json', text: JSON.stringify(services.map((one) => ({ kind: 'Service', ...one }))) }],
+  sources: [{ file: 'a.json', text: JSON.stringify(services.map((service) => ({ kind: 'Service', ...service }))) }],
 });
 
 test('apply, diff and scale refuse an excessive size × replicas of a service or a stack, and accept less than before', async () => {

@@ -34,7 +34,7 @@ export async function refuseScaledServer(
   const isSingle = ({ run }: Assignment): boolean => !replicatedVolumeOf(run);
   const hasBegun =
     !!replicatedVolumeOf(before?.run) &&
-    !(await readRecords(context, 'assignment')).some((one) => one.service === after.name && isSingle(one));
+    !(await readRecords(context, 'assignment')).some((record) => record.service === after.name && isSingle(record));
   const left = !before && isServer(after) ? await readRecords(context, 'volume', [after.name]) : [];
   const refusal = membersRefusal(before, after, hasBegun) ?? returnRefusal(after, left);
   if (refusal) throw errorOf(refusal, 'written');

@@ -52,7 +52,7 @@ export class GrantRecords {
   async valid<K extends Kind>(kind: K, service?: string): Promise<RecordByKind[K][]> {
     const stored = (await this.stored(kind, service)).flatMap((found) => entryIn(found) ?? []);
     const pending = this.#pending.filter(
-      (one) => one.kind === kind && (service === undefined || serviceOf(one) === service),
+      (pending) => pending.kind === kind && (service === undefined || serviceOf(pending) === service),
     );
     return [...new Map([...stored, ...pending].map(({ key, record }) => [key, record])).values()] as RecordByKind[K][];
   }
@@ -106,11 +106,11 @@ export class GrantRecords {
     const since = (used.size > 0 && (await this.#context.operatorSince?.())) || '';
     return [...used].flatMap(([version, id]) => {
       const stored = secrets
-        .find((one) => secretKey(one) === secretKey(id))
-        ?.versions.find((one) => one.version === version);
+        .find((secret) => secretKey(secret) === secretKey(id))
+        ?.versions.find((candidate) => candidate.version === version);
       const isOwn = stored?.created_by === this.#context.operator && stored.created_at >= since;
-      if (isOwn || supplied.some((one) => one.version === version)) return [];
-      const isNew = !secretsOf(before ?? {}).some((one) => one.version === version);
+      if (isOwn || supplied.some((id) => id.version === version)) return [];
+      const isNew = !secretsOf(before ?? {}).some((secret) => secret.version === version);
       return { name: id.name, version, ...(stored && { created_by: stored.created_by }), is_new: isNew };
     });
   }

@@ -105,11 +105,11 @@ export async function planGrants(
     const mayGrant = await records.mayGrant();
     if (!mayGrant && verdict === 'renew' && !gapAfter(change)) continue;
     if (!mayGrant) plan.mayGrant = false;
-    const isStored = own.some((one) => one.isStored);
+    const isStored = own.some((subject) => subject.isStored);
     const isOwn = options.hasDocuments === true && !isStored && own.some(({ kind }) => kind === 'service');
     const asks =
       verdict === 'ask' && !(isOwn && isConsentImplied(change, (await records.valid('cluster'))[0]?.environment));
-    const supplied = own.flatMap((one) => one.supplied ?? []);
+    const supplied = own.flatMap((subject) => subject.supplied ?? []);
     if (!mayGrant || asks)
       plan.requests.push({
         ...accessRequestOf(termsAfter(change), change, supplied),
@@ -136,7 +136,7 @@ async function checkOthers(
   const before = { grants: stored, reserved: reservedBy(stored) };
   const after = { grants: await records.grants(), reserved: await records.reserved() };
   if (sameJson(before, after)) return;
-  const written = new Set(subjects.map((one) => `${one.kind}/${serviceOf(one)}`));
+  const written = new Set(subjects.map((subject) => `${subject.kind}/${serviceOf(subject)}`));
   const services = (await records.valid('service')).filter(
     ({ name }) => !written.has(`service/${name}`) && !deleted.includes(name),
   );
@@ -144,7 +144,7 @@ async function checkOthers(
     const { name } = service;
     const workloadIn = ({ reserved }: typeof before): Workload =>
       requestedWorkload(service, { reserved, registered: [], revisions: [] });
-    const grantIn = ({ grants }: typeof before): Grant | undefined => grants.find((one) => one.service === name);
+    const grantIn = ({ grants }: typeof before): Grant | undefined => grants.find((grant) => grant.service === name);
     const [had, has] = [before, after].map((state) => requestGap(grantIn(state), service, workloadIn(state)));
     if (had || !has) return [];
     if (written.has(`grant/${name}`)) throw uncoveredError(name, has, workloadIn(after));
@@ -188,7 +188,7 @@ async function changeOfService(
   if (!after || (carrier.kind === 'instance' && after.run)) return undefined;
   const before = given ? (given.before as Service | undefined) : after;
   const reserved = await records.reserved();
-  if (after.run && [after, before].every((one) => !one || workloadOfService(one, reserved).access.length === 0))
+  if (after.run && [after, before].every((service) => !service || workloadOfService(service, reserved).access.length === 0))
     return undefined;
   const { registered } = await records.requested(after);
   if (!after.run && !before?.run && registered.length === 0 && nameAccessOf(after, reserved).length === 0)
@@ -316,8 +316,8 @@ export function commitGranted(
   const guards = own.length === 0 ? [{ key: write.key, modRevision: write.expect }] : [];
   return commitActs(
     context,
-    { writes: writes.map((one) => one.write), guards },
-    writes.map((one) => changeOf(context, one.write, one.before)),
+    { writes: writes.map((write) => write.write), guards },
+    writes.map((write) => changeOf(context, write.write, write.before)),
   );
 }
 

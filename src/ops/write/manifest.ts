@@ -92,7 +92,7 @@ export function parseDocuments(
 ): { manifests: Manifest[]; contents: SecretContent[] } {
   if (
     !Array.isArray(sources) ||
-    !sources.every((one) => isObject(one) && typeof one['file'] === 'string' && typeof one['text'] === 'string')
+    !sources.every((source) => isObject(source) && typeof source['file'] === 'string' && typeof source['text'] === 'string')
   )
     throw new PhotonError('invalid_argument', 'the documents are invalid', {
       expected: 'texts with names: {file, text}',
@@ -116,8 +116,8 @@ export function parseDocuments(
     });
   }
   return {
-    manifests: manifests.filter((one) => 'record' in one),
-    contents: manifests.flatMap((one) => ('content' in one ? one.content : [])),
+    manifests: manifests.filter((manifest) => 'record' in manifest),
+    contents: manifests.flatMap((manifest) => ('content' in manifest ? manifest.content : [])),
   };
 }
 

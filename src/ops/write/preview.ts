@@ -129,13 +129,13 @@ async function comparePlans(
     ),
     blocked: withChanges.blocked
       .filter(
-        (one) =>
-          underWay.has(one.reason) ||
-          (!waiting.has(nameOfBlocked(one)) && !timers.has(one.reason) && !awaitsDatabase(one)),
+        (obstacle) =>
+          underWay.has(obstacle.reason) ||
+          (!waiting.has(nameOfBlocked(obstacle)) && !timers.has(obstacle.reason) && !awaitsDatabase(obstacle)),
       )
       .map(({ key, reason, message }) => ({ key, reason, message })),
     due_anyway: withChanges.actions.filter((action) => dueActions.has(nameOfAction(action))).length,
-    rollout: withChanges.blocked.some((one) => one.reason === rolloutReason),
+    rollout: withChanges.blocked.some((obstacle) => obstacle.reason === rolloutReason),
     canaries: changes.flatMap(({ manifest: { ids, kind }, verdict }) =>
       kind === 'service' && verdict !== 'unchanged'
         ? ids.filter((name) => draft.tables.statuses.get(name)?.record.rollout?.canary)

@@ -169,7 +169,7 @@ async function checkPorts(context: OpContext, changes: readonly Change[], change
       const target = all.get(service);
       if (!names.has(name) && !names.has(service)) continue;
       if (target && port !== undefined && hasEveryPort(target)) continue;
-      if (target && port !== undefined && !extraPortsOf(target).some((one) => one.port === port))
+      if (target && port !== undefined && !extraPortsOf(target).some((candidate) => candidate.port === port))
         throw new PhotonError(
           'invalid_record',
           `$.upstreams[${at}]: ${name} can't call port ${port} of ${service}, which does not have it`,
@@ -328,7 +328,7 @@ async function remarkStreams(
   const claims = streamClaims(all);
   if (claims.length < 2) return;
   const served = (await readRecords(context, 'node')).map(({ streams }) => streams);
-  const holderOf = (name: string) => served.find((one) => one?.[name])?.[name];
+  const holderOf = (name: string) => served.find((streams) => streams?.[name])?.[name];
   const { conflicts } = await compute(context, () => settleStreams(claims, holderOf));
   for (const { at, conflict, key, stream } of conflicts) {
     const advice = adviceOn('route_conflict', { edit: editCommand('service', stream.service) });
@@ -452,7 +452,7 @@ async function remarkShared(
       const mounts = [serviceOf(change), ...sharing.map(([, service]) => service)].flatMap((service) =>
         dataVolumes(service?.run),
       );
-      if (sharing.length > 0 && mounts.some((one) => one.source === source))
+      if (sharing.length > 0 && mounts.some((mount) => mount.source === source))
         change.notes.push(
           `$.run.volumes: ${source} is also used by ${sharing.map(([name]) => name).join(', ')}: they share its data, on the same node; for data of its own, choose another name`,
         );
@@ -507,7 +507,7 @@ async function checkDependencies(
     await context.giveWay?.();
     const service = serviceOf(change);
     const { name, upstreams = [] } = service;
-    const way = await compute(context, () => cycleOf(name, (one) => after.get(one) ?? []));
+    const way = await compute(context, () => cycleOf(name, (dependent) => after.get(dependent) ?? []));
     if (way)
       throw new PhotonError(
         'invalid_record',
@@ -519,9 +519,9 @@ async function checkDependencies(
         },
       );
     const unknown = dependenciesOf(service).filter(isAbsent);
-    for (const [field, missing] of Map.groupBy(unknown, (one) => dependencyFieldOf(service, one)))
+    for (const [field, missing] of Map.groupBy(unknown, (dependency) => dependencyFieldOf(service, dependency)))
       change.notes.push(`$.${field}: no instance starts until these services exist: ${missing.join(', ')}`);
-    const uncalled = upstreams.map((one) => one.service).filter(isAbsent);
+    const uncalled = upstreams.map((upstream) => upstream.service).filter(isAbsent);
     if (uncalled.length > 0)
       change.notes.push(`$.upstreams: calls fail until these services exist: ${uncalled.join(', ')}`);
   }

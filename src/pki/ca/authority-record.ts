@@ -50,8 +50,8 @@ export function firstRecord(
   nowMs: number,
 ): CertificateAuthorities {
   const signing = generations.find(({ issuing }) => issuing.caId === signingId) ?? generations.at(-1);
-  const authorities = generations.flatMap((one) =>
-    recordsOf(generationFacts(one), one === signing ? 'signing' : 'retired', nowMs),
+  const authorities = generations.flatMap((generation) =>
+    recordsOf(generationFacts(generation), generation === signing ? 'signing' : 'retired', nowMs),
   );
   return { authorities: [...new Map(authorities.map((authority) => [authority.ca_id, authority])).values()] };
 }

@@ -94,7 +94,7 @@ describe('a CA directory', () => {
       createAuthorities({ clusterId: 'demo', now: Date.now() + days * 86_400_000 }),
     );
     assert.ok(earlier && later);
-    for (const one of [later, earlier]) await saveAuthorities(dir, one);
+    for (const authorities of [later, earlier]) await saveAuthorities(dir, authorities);
     await mkdir(join(dir, 'lost+found'));
     const ids = (await loadAuthorities(dir)).map(({ issuing }) => issuing.caId);
     assert.deepEqual(

@@ -131,7 +131,7 @@ export async function listGenerations(caDir: string): Promise<string[]> {
 export async function hasGenerationOf(caDir: string, clusterId: string): Promise<boolean> {
   const ids = await listGenerations(caDir).catch(() => []);
   const read = await Promise.allSettled(ids.map((id) => loadCertificate(join(caDir, id, authorityFiles.rootCert))));
-  return read.some((one) => one.status === 'fulfilled' && clusterOf(one.value.certificate) === clusterId);
+  return read.some((result) => result.status === 'fulfilled' && clusterOf(result.value.certificate) === clusterId);
 }
 
 /** Reads all generations of a CA directory, oldest first: at least one, and of one cluster. Throws `invalid_config`. */

@@ -25,7 +25,7 @@ async function opened(
 ): Promise<{ caDir: string; directory: CaDirectory; changes: () => number }> {
   const caDir = await mkdtemp(join(tmpdir(), 'photoncloud-ca-'));
   dirs.push(caDir);
-  for (const one of generations) await saveAuthorities(caDir, one);
+  for (const generation of generations) await saveAuthorities(caDir, generation);
   const directory = await CaDirectory.open({ caDir, clusterId, clock, log: silentLog });
   let changes = 0;
   directory.onChange(() => changes++);
@@ -57,7 +57,7 @@ test('signs only with the CA that the store names, once the record is known', as
   assert.equal(directory.rootOf(directory.signing()).caId, first.root.caId);
   directory.apply({
     authorities: [
-      ...recordsOf(generationFacts(first), 'retired', 0).map((one) => ({ ...one, state: 'retired' as const })),
+      ...recordsOf(generationFacts(first), 'retired', 0).map((record) => ({ ...record, state: 'retired' as const })),
       ...recordsOf(generationFacts(second), 'signing', 0),
     ],
   });

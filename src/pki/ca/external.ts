@@ -70,7 +70,7 @@ export function mayCertify(authority: Authority, name: string): boolean {
 function chainOf(certificates: readonly X509Certificate[], key: KeyObject): [X509Certificate, ...X509Certificate[]] {
   // A bundle may also have the previous certificate of a renewed CA.
   const latestFirst = certificates.toSorted((a, b) => b.validToDate.getTime() - a.validToDate.getTime());
-  let last = latestFirst.find((one) => one.checkPrivateKey(key));
+  let last = latestFirst.find((certificate) => certificate.checkPrivateKey(key));
   if (!last)
     throw refused(
       'no certificate is for the key of the request',
@@ -79,8 +79,8 @@ function chainOf(certificates: readonly X509Certificate[], key: KeyObject): [X50
   const chain: [X509Certificate, ...X509Certificate[]] = [last];
   do {
     const at: X509Certificate = last;
-    const issuers = latestFirst.filter((one) => !chain.includes(one) && isIssuedBy(at, one));
-    last = issuers.find((one) => isIssuedBy(one, one)) ?? issuers[0];
+    const issuers = latestFirst.filter((certificate) => !chain.includes(certificate) && isIssuedBy(at, certificate));
+    last = issuers.find((issuer) => isIssuedBy(issuer, issuer)) ?? issuers[0];
     if (!last)
       throw refused(
         `the certificate of the issuer ${oneLine(at.issuer)} is missing`,

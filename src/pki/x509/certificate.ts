@@ -90,7 +90,7 @@ export function readCertificate(bytes: Uint8Array): CertificateFacts {
     subjectKeyId: read(ext.oids.subjectKeyId, ext.readSubjectKeyId)?.toString('hex'),
     authorityKeyId: read(ext.oids.authorityKeyId, ext.readAuthorityKeyId)?.toString('hex'),
     nameConstraints: extensions.get(ext.oids.nameConstraints)?.value,
-    critical: new Set([...extensions].filter(([id, one]) => isBinding(id, one)).map(([id]) => id)),
+    critical: new Set([...extensions].filter(([id, extension]) => isBinding(id, extension)).map(([id]) => id)),
   };
 }
 

@@ -75,7 +75,7 @@ describe('access rights in the store', () => {
 
   test('the store has no role for viewers and deployers', () => {
     const steps = stepsToGrant('prod', clientsOf([]), { users: new Map(), roles: new Map() });
-    const added = steps.flatMap((one) => (one.step === 'add_role' ? one.role : []));
+    const added = steps.flatMap((step) => (step.step === 'add_role' ? step.role : []));
     assert.deepEqual(added.sort(), ['photoncloud/prod/mesh', 'photoncloud/prod/operator', 'root']);
   });
 

@@ -60,11 +60,11 @@ export function includesRoles(own: readonly RoleBinding[], asked: readonly RoleB
 
 /** Returns what both `asked` and `own` allow. */
 function commonRoles(asked: readonly RoleBinding[], own: readonly RoleBinding[]): RoleBinding[] {
-  return asked.flatMap((one) => {
-    if (includesRoles(own, [one])) return [one];
-    return own.flatMap(({ role, stack = one.stack }) => {
-      const lower = personRoles.find((each) => each === role || each === one.role) ?? role;
-      return (one.stack ?? stack) === stack ? { role: lower, ...(stack !== undefined && { stack }) } : [];
+  return asked.flatMap((binding) => {
+    if (includesRoles(own, [binding])) return [binding];
+    return own.flatMap(({ role, stack = binding.stack }) => {
+      const lower = personRoles.find((each) => each === role || each === binding.role) ?? role;
+      return (binding.stack ?? stack) === stack ? { role: lower, ...(stack !== undefined && { stack }) } : [];
     });
   });
 }
@@ -209,7 +209,7 @@ export function isOfUser(holder: Pick<Holder, 'sources'>): boolean {
 
 /** Returns the tokens that have not expired, and whose creating tokens are among `tokens`. */
 export function liveTokens(tokens: readonly Credential[], nowMs: number): Credential[] {
-  const unexpired = tokens.filter((one) => !isExpired(one, nowMs));
+  const unexpired = tokens.filter((token) => !isExpired(token, nowMs));
   const known = new Set(unexpired.map(({ id }) => `token/${id}`));
   return unexpired.filter(({ sources }) =>
     sources.every((source) => !source.startsWith('token/') || known.has(source)),
@@ -308,7 +308,7 @@ export function isBackedBy(
 export function makeRoom(existing: readonly Credential[], added: Credential, nowMs: number): Credential[] | string {
   const { type } = added;
   const { most, mostOfPerson } = credentialRules[type];
-  const valid = type === 'token' ? liveTokens(existing, nowMs) : existing.filter((one) => !isExpired(one, nowMs));
+  const valid = type === 'token' ? liveTokens(existing, nowMs) : existing.filter((credential) => !isExpired(credential, nowMs));
   const expired = new Set(existing).difference(new Set(valid));
   const newestFirst = valid.toSorted((a, b) => b.created_at.localeCompare(a.created_at));
 

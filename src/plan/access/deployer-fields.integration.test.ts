@@ -173,7 +173,7 @@ function measure(path: string): Class {
     });
   }).flat();
   if (lacks.includes('access')) return 'access';
-  return lacks.some((one) => one !== undefined) ? 'executes' : 'harmless';
+  return lacks.some((lack) => lack !== undefined) ? 'executes' : 'harmless';
 }
 
 const deployer = { name: 'dora', roles: [{ role: 'deployer' }] } as const;

@@ -135,6 +135,6 @@ function hasFix(version: string, mended: Flaw['mended']): boolean {
   if (major === undefined) return true;
   const first = mended[`${major}.${minor}`];
   if (first !== undefined) return Number(patch) >= first;
-  const order = (one: string): number => Number(one.split('.')[0]) * 1000 + Number(one.split('.')[1]);
+  const order = (version: string): number => Number(version.split('.')[0]) * 1000 + Number(version.split('.')[1]);
   return order(`${major}.${minor}`) > Math.max(...Object.keys(mended).map(order));
 }

@@ -23,7 +23,7 @@ export function keptData(
     const owners = stacksOf(slot, stacks);
     return (
       slot.service.startsWith(`${stack}-`) &&
-      (owners.includes(stack) || !owners.some((one) => one.length > stack.length))
+      (owners.includes(stack) || !owners.some((owner) => owner.length > stack.length))
     );
   };
   // Neither a network volume nor a database on a shared server has a volume record.
@@ -31,7 +31,7 @@ export function keptData(
     ({ databases = [], run }) => databases.length > 0 || run?.volumes?.some((volume) => !volume.read_only),
   );
   return {
-    slots: slots.filter((one) => !existing.includes(one.service) && isOwn(one)),
+    slots: slots.filter((slot) => !existing.includes(slot.service) && isOwn(slot)),
     services: withData.map(({ name }) => name),
   };
 }

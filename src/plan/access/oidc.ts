@@ -27,7 +27,7 @@ export function admitClaims(
 ): Holder | RefusedClaims {
   const settings = provider.record;
   // At some providers people choose their own address.
-  const email = [signed, info].find((one) => one['email_verified'] === true && typeof one['email'] === 'string')?.[
+  const email = [signed, info].find((claims) => claims['email_verified'] === true && typeof claims['email'] === 'string')?.[
     'email'
   ];
   const user = `oidc/${typeof email === 'string' && email.includes('@') ? email : signed.sub.replaceAll(/[%@]/g, encodeURIComponent)}`;
@@ -46,8 +46,8 @@ export function admitClaims(
       next: 'Ask an admin to add it at the provider, or to change scopes or groups_claim in OidcSettings',
     };
   }
-  const all = [stated].flat().filter((one) => typeof one === 'string');
-  const groups = [...new Set(all)].filter((one) => settings.roles.some(({ group }) => group === one));
+  const all = [stated].flat().filter((group) => typeof group === 'string');
+  const groups = [...new Set(all)].filter((name) => settings.roles.some(({ group }) => group === name));
   if (groups.length > 0) {
     const subject = sha256Hex(JSON.stringify([settings.issuer, signed.sub]));
     const roles = rolesOfGroups(settings, groups);

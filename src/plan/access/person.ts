@@ -19,7 +19,7 @@ export interface Person {
 /** Returns the user's highest role in a stack or, without a stack, in the whole cluster. */
 export function roleIn({ roles }: Person, stack?: string): PersonRole | undefined {
   return personRoles.findLast((role) =>
-    roles.some((one) => one.role === role && (one.stack === undefined || one.stack === stack)),
+    roles.some((candidate) => candidate.role === role && (candidate.stack === undefined || candidate.stack === stack)),
   );
 }
 

@@ -84,8 +84,8 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
     ...ofAll,
     redact: (scope, seen) => ({
       ...seen,
-      calls: seen.calls.filter((one) => scope.hasService(one.source) || scope.hasService(one.target)),
-      ...(seen.refused && { refused: seen.refused.filter((one) => scope.hasService(one.source)) }),
+      calls: seen.calls.filter((call) => scope.hasService(call.source) || scope.hasService(call.target)),
+      ...(seen.refused && { refused: seen.refused.filter((call) => scope.hasService(call.source)) }),
     }),
   },
   'tls-report': { ...ofAll, redact: (scope, report) => ({ ...report, hosts: report.hosts.filter(hasHost(scope)) }) },
@@ -129,7 +129,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   'volume-order': {
     isSeen: (scope, shown) => {
       const volumes: unknown = shown.fields()?.['volumes'];
-      return Array.isArray(volumes) && volumes.length > 0 && volumes.every((one) => scope.hasService(one?.service));
+      return Array.isArray(volumes) && volumes.length > 0 && volumes.every((volume) => scope.hasService(volume?.service));
     },
   },
   move: { ...ofService, redact: redactMove },
@@ -245,14 +245,14 @@ function deploymentRefusal(person: Person, { created_by: author, roles }: t.Depl
 /** Returns whether the stacks include those of a server and of the rotated databases. The record may be invalid. */
 function hasStacksOf(scope: StackScope, { rotation, stack }: { stack?: unknown; rotation?: unknown }): boolean {
   const databases = isObject(rotation) && Array.isArray(rotation['databases']) ? rotation['databases'] : [];
-  return scope.hasStack(stack) && databases.every((one) => isObject(one) && scope.hasStack(one['stack']));
+  return scope.hasStack(stack) && databases.every((database) => isObject(database) && scope.hasStack(database['stack']));
 }
 
-function hasHost(scope: StackScope): (one: { host: string }) => boolean {
+function hasHost(scope: StackScope): (route: { host: string }) => boolean {
   return ({ host }) => scope.holds({ type: 'host name', value: host });
 }
 
-function isOwn(scope: StackScope): (one: { service: string }) => boolean {
+function isOwn(scope: StackScope): (record: { service: string }) => boolean {
   return ({ service }) => scope.hasService(service);
 }
 
@@ -314,7 +314,7 @@ function redactIngress(scope: StackScope, table: t.IngressTable): t.IngressTable
     routes: routes.filter(isOwn(scope)),
     ...(announces && { announces: announces.filter((host) => hasHost(scope)({ host })) }),
     ...(https && { https: { ...https, hosts: https.hosts.filter(hasHost(scope)) } }),
-    ...(secrets && { secrets: secrets.filter((one) => scope.hasStack(one.scope)) }),
+    ...(secrets && { secrets: secrets.filter((secret) => scope.hasStack(secret.scope)) }),
   };
 }
 

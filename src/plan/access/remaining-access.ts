@@ -54,18 +54,18 @@ export function remainsOf(
     'token' in withdrawn
       ? tokens?.includes(withdrawn.token) === true
       : (creator === name || creator === inStore) && !includesRoles(withdrawn.kept, [{ role: 'operator' }, ...roles]);
-  const isItsToken = (one: Credential): boolean =>
-    one.type === 'token' && !isOfUser(one) && isFromIt(firstCreatorOf(one), one.created_with, one.roles);
+  const isItsToken = (credential: Credential): boolean =>
+    credential.type === 'token' && !isOfUser(credential) && isFromIt(firstCreatorOf(credential), credential.created_with, credential.roles);
   const invited = users.filter(
-    (one) => one.name !== name && isFromIt(one.invited_by, one.invited_with, [{ role: 'admin' }]),
+    (user) => user.name !== name && isFromIt(user.invited_by, user.invited_with, [{ role: 'admin' }]),
   );
   const hasCertificate = certificates.some(({ role, user }) => user === inStore && isFromIt(user, [], [{ role }]));
   return {
     tokens: valid.filter(isItsToken),
-    endedTokens: ended.filter((one) => 'token' in withdrawn && isItsToken(one)),
-    users: invited.filter((one) => ['active', 'invited'].includes(stateOf(one, valid))).map((one) => one.name),
+    endedTokens: ended.filter((credential) => 'token' in withdrawn && isItsToken(credential)),
+    users: invited.filter((user) => ['active', 'invited'].includes(stateOf(user, valid))).map((user) => user.name),
     // Not from `ended`: a controller deletes such an invitation at once.
-    endedInvitations: invited.filter((one) => stateOf(one, valid) === 'expired').map((one) => one.name),
+    endedInvitations: invited.filter((user) => stateOf(user, valid) === 'expired').map((user) => user.name),
     certificate: hasCertificate ? certificate : undefined,
   };
 }

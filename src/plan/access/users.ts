@@ -42,7 +42,7 @@ export function freeTokenName([first]: readonly RoleBinding[], taken: ReadonlySe
 
 /** Returns how a user logs in. `login`: its `login_id`. `credentials`: of any users. */
 export function methodsOf(login: string | undefined, credentials: readonly Credential[]): LoginMethod[] {
-  const own = credentials.filter((one) => sourceIdOf(one, 'user') === login);
+  const own = credentials.filter((credential) => sourceIdOf(credential, 'user') === login);
   return (['password', 'totp', 'passkey'] as const).filter((method) =>
     own.some(({ password, type }) => (method === 'totp' ? password?.totp !== undefined : type === method)),
   );

@@ -166,7 +166,7 @@ export function archiveFindings(archive: Archive, all: readonly Archive[], nowMs
     found.push({ ...explain('archive_gap', { slot, problem: gap.problem }), since: gap.at });
   const since = stalledSince(archive, nowMs);
   const isCovered = all.some(
-    (one) => one.service === service && verifiedSlotOf(one) && stalledSince(one, nowMs) === undefined,
+    (archive) => archive.service === service && verifiedSlotOf(archive) && stalledSince(archive, nowMs) === undefined,
   );
   const own = bases.some(({ segment }) => segment !== undefined) ? wal?.problem : 'it waits for a base backup';
   if (since === undefined || (isCovered && (obstacle !== undefined || wal?.problem === undefined))) return found;

@@ -114,7 +114,7 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   if (snapshot === undefined) return fail(attempt, 'the agent reported no backup');
   const { repository } = order.record;
   const forget = forgottenBy(entry.record, order.record, status);
-  const isKnown = entry.record.snapshots.some((one) => one.id === snapshot && one.target === repository?.target);
+  const isKnown = entry.record.snapshots.some((candidate) => candidate.id === snapshot && candidate.target === repository?.target);
   if (isKnown && running.snapshot === undefined)
     return fail(attempt, 'the agent reported an earlier backup as the new one');
   const saved = { saved_at: running.started_at, saved_sources: order.record.volumes.map(({ source }) => source) };
@@ -138,7 +138,7 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
     const { failures: _failures, ...verify } = record.verify;
     record.verify = verify;
   }
-  const missing = entry.record.snapshots.filter((one) => isMissing(one, order.record, status));
+  const missing = entry.record.snapshots.filter((snapshot) => isMissing(snapshot, order.record, status));
   const problem = joinWarnings(
     hasMoved(entry.record, order.record) ? undefined : lossWarning(missing, forget),
     status.problem,
@@ -155,7 +155,7 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
 
 /** Returns the ids of the backups that are deleted after the one in `status`. */
 function forgottenBy({ snapshots }: Backup, { forget = [], repository }: VolumeOrder, status: OrderStatus): string[] {
-  const recorded = snapshots.filter((one) => isOwnAt(one, repository?.target) && one.found_at === undefined);
+  const recorded = snapshots.filter((snapshot) => isOwnAt(snapshot, repository?.target) && snapshot.found_at === undefined);
   return status.snapshot ? sparingLastDumps(forget, [status.snapshot, ...recorded]) : forget;
 }
 
@@ -188,10 +188,10 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
     order.step !== 'final' && status.problem === undefined && forget.includes(id);
   // The step after `final` reports the loss, so it must still find these backups in the record.
   const dropsMissing = isTrusted && (order.step !== 'final' || hasMoved(entry.record, order));
-  const known = withLastOf(entry.record, order.volumes).flatMap((one): Snapshot[] => {
-    if (isTrusted && one.target === target && isForgotten(one.id)) return [];
-    if (!isMissing(one, order, status)) return [one];
-    return dropsMissing ? [] : [unchecked(one)];
+  const known = withLastOf(entry.record, order.volumes).flatMap((snapshot): Snapshot[] => {
+    if (isTrusted && snapshot.target === target && isForgotten(snapshot.id)) return [];
+    if (!isMissing(snapshot, order, status)) return [snapshot];
+    return dropsMissing ? [] : [unchecked(snapshot)];
   });
   const startedMs = parseTimestamp(running.started_at) ?? nowMs;
   if (saved && running.snapshot === undefined) {
@@ -205,7 +205,7 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
     });
   }
   for (const other of listed ?? []) {
-    if (!hasRoomForFound(known) || known.some((one) => one.id === other.id && one.target === target)) continue;
+    if (!hasRoomForFound(known) || known.some((snapshot) => snapshot.id === other.id && snapshot.target === target)) continue;
     const at = timestamp(Math.min(parseTimestamp(other.at) ?? 0, startedMs));
     known.push({ ...other, target, at, ...(!isTrusted && { found_at: timestamp(nowMs) }) });
   }

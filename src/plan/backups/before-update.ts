@@ -12,7 +12,7 @@ export const backUpBeforeUpdate: BackUpBeforeUpdate = (context, service, revisio
   const data = dataOf(service, tables).filter((source) => coverageOf(source, service, tables) !== 'excluded');
   if (data.length === 0) return {};
   const backup = `the backup before the update to ${digest}`;
-  const source = data.find((one) => coverageOf(one, service, tables) === 'undecided');
+  const source = data.find((source) => coverageOf(source, service, tables) === 'undecided');
   if (source !== undefined)
     return { problem: `${backup} would lack ${source}`, advice: adviceOn('bind_mount_no_backup', {}, { source }) };
   const { ended_at: at, results = [] } =

@@ -20,8 +20,8 @@ const afterIntactMs = 3_600_000;
 const mostWork = 32;
 const mostNamed = 5;
 
-export const isAt = (one: Place, other: Place): boolean =>
-  one.target === other.target && one.repository === other.repository;
+export const isAt = (place: Place, other: Place): boolean =>
+  place.target === other.target && place.repository === other.repository;
 
 export const distinctPlaces = (places: readonly Place[]): Place[] =>
   places.filter((place, at) => places.findIndex((other) => isAt(place, other)) === at);
@@ -37,14 +37,14 @@ export function placeOf(record: Catalog, { repository, target }: Partial<Place> 
 
 /** Checks whether a repair has found a snapshot damaged. A node's findings in its directory count only for that. */
 export const isDamaged = ({ damaged = [] }: Catalog, { id, target }: { id: string; target: string }): boolean =>
-  damaged.some((one) => one.id === id && one.target === target);
+  damaged.some((snapshot) => snapshot.id === id && snapshot.target === target);
 
 /** Checks whether a repair has found every backup of a record damaged. */
-export const areAllDamaged = (record: Backup): boolean => record.snapshots.every((one) => isDamaged(record, one));
+export const areAllDamaged = (record: Backup): boolean => record.snapshots.every((snapshot) => isDamaged(record, snapshot));
 
 /** Returns the ids of the snapshots in a repository that a repair has found damaged. */
 export const damagedAt = ({ damaged = [] }: Catalog, place: Place): string[] =>
-  damaged.flatMap((one) => (isAt(one, place) ? one.id : []));
+  damaged.flatMap((snapshot) => (isAt(snapshot, place) ? snapshot.id : []));
 
 export const isDeletion = ({ work }: Work): boolean => work === 'delete_damaged' || work === 'delete_inherited';
 
@@ -57,7 +57,7 @@ export function isDue(work: Work, nowMs: number): boolean {
 
 /** Checks whether backups must leave the record's own repository alone. */
 export function awaitsMaintenance({ maintenance = [], repository }: Catalog, nowMs: number): boolean {
-  return maintenance.some((one) => one.repository === repository && isDue(one, nowMs));
+  return maintenance.some((task) => task.repository === repository && isDue(task, nowMs));
 }
 
 /** Returns the record with this work. The same work stays as it is, unless it is a deletion. */
@@ -69,7 +69,7 @@ export function withWork<R extends Catalog>(
 ): R {
   const work: Work = { work: kind, target, repository, ...(node && { node_id: node }), due_at: timestamp(dueMs) };
   const { maintenance = [] } = record;
-  const others = maintenance.filter((one) => one.work !== kind || !isAt(one, work));
+  const others = maintenance.filter((task) => task.work !== kind || !isAt(task, work));
   if (others.length < maintenance.length && !isDeletion(work)) return record;
   return { ...record, maintenance: [...others, work].slice(-mostWork) };
 }
@@ -103,8 +103,8 @@ export const unchecked = ({
   failed_at: _failed,
   readable_at: _read,
   verified_at: _verified,
-  ...one
-}: Snapshot): Snapshot => one;
+  ...snapshot
+}: Snapshot): Snapshot => snapshot;
 
 /** Returns the record in which this is the result of the last check of a backup. */
 export function withCheck(
@@ -114,7 +114,7 @@ export function withCheck(
 ): Backup {
   return {
     ...record,
-    snapshots: record.snapshots.map((one) => (one.id === id ? { ...unchecked(one), ...check } : one)),
+    snapshots: record.snapshots.map((snapshot) => (snapshot.id === id ? { ...unchecked(snapshot), ...check } : snapshot)),
   };
 }
 
@@ -139,7 +139,7 @@ export function failedRestoreWrites({ nowMs, tables }: ClusterSnapshot, order: V
 export function damageFindings(record: Catalog): ExplainedReason[] {
   const slot = `${record.service}/${record.slot}`;
   const isOwn = ({ repository }: Place): boolean => repository === record.repository;
-  const problem = record.maintenance?.filter(isOwn).find((one) => one.work === 'repair' && one.problem)?.problem;
+  const problem = record.maintenance?.filter(isOwn).find((task) => task.work === 'repair' && task.problem)?.problem;
   const damaged = record.damaged?.filter(isOwn) ?? [];
   const ids = damaged.slice(0, mostNamed).map(({ id }) => id);
   return [

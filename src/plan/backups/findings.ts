@@ -32,8 +32,8 @@ export function agesOf(backups: readonly Backup[]): BackupAges {
   const all = backups.flatMap(({ snapshots }) => snapshots).sort((a, b) => (a.at < b.at ? 1 : -1));
   const [last, readable, verified] = [
     all[0],
-    all.find((one) => one.readable_at !== undefined),
-    all.find((one) => one.verified_at !== undefined),
+    all.find((snapshot) => snapshot.readable_at !== undefined),
+    all.find((snapshot) => snapshot.verified_at !== undefined),
   ];
   return {
     ...(last && { backup_at: last.at, backup_content: last.content ?? 'files' }),

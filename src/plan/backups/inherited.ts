@@ -5,8 +5,8 @@ import { type Catalog, distinctPlaces, isAt, listedIn, type Place, placeOf, with
 import { isInherited, previousPathsOf, repositoryPathOf } from './repository.ts';
 
 /** Checks whether a backup is in the repository that its record writes to, at this target. */
-export const isOwnAt = (one: Partial<Place>, target: string | undefined): boolean =>
-  one.target === target && one.repository === undefined;
+export const isOwnAt = (place: Partial<Place>, target: string | undefined): boolean =>
+  place.target === target && place.repository === undefined;
 
 /** Returns the record of a slot in a restored cluster, with a repository of that cluster. */
 export function withOwnRepository(meta: ClusterMeta, { prune: _prune, ...record }: Backup): Backup {
@@ -14,7 +14,7 @@ export function withOwnRepository(meta: ClusterMeta, { prune: _prune, ...record 
     ...record,
     repository: repositoryPathOf(meta, record),
     previous_repository: record.previous_repository ?? record.repository,
-    snapshots: record.snapshots.map((one) => ({ repository: record.repository, ...one })),
+    snapshots: record.snapshots.map((snapshot) => ({ repository: record.repository, ...snapshot })),
   };
 }
 
@@ -38,14 +38,14 @@ export function withInheritedListed(
 /** Returns the repositories with the inherited backups of a record. */
 export function inheritedPlacesOf(meta: ClusterMeta | undefined, record: Catalog): Place[] {
   const places = listedIn(record)
-    .map((one) => placeOf(record, one))
+    .map((backup) => placeOf(record, backup))
     .filter(({ repository }) => isInherited(meta, repository));
   return distinctPlaces(places);
 }
 
 /** Returns the record without anything that it has of a repository. */
 export function withoutPlace<R extends Catalog>(record: R, place: Place): R {
-  const isElsewhere = (one: Partial<Place> & Pick<Place, 'target'>): boolean => !isAt(placeOf(record, one), place);
+  const isElsewhere = (candidate: Partial<Place> & Pick<Place, 'target'>): boolean => !isAt(placeOf(record, candidate), place);
   const { damaged, maintenance } = record;
   return {
     ...record,

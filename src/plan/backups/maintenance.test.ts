@@ -62,17 +62,17 @@ class Cluster extends RestoringCluster {
     const { forget = [], repository } = this.order;
     const isRemote = repository?.storage.type !== 'directory';
     const snapshot = { id, at: timestamp(this.nowMs), content: 'files' } as const;
-    const own = () => this.record.snapshots.filter((one) => one.repository === undefined);
+    const own = () => this.record.snapshots.filter((snapshot) => snapshot.repository === undefined);
     const snapshots = [
       snapshot,
       ...unknown.map((other) => ({ ...snapshot, id: other })),
-      ...own().filter((one) => isRemote || !forget.includes(one.id)),
+      ...own().filter((snapshot) => isRemote || !forget.includes(snapshot.id)),
     ];
     this.report({ snapshot, snapshots: snapshots.map(({ at, id: listed }) => ({ id: listed, at, content: 'files' })) });
 
     const deleted = this.record.prune?.forget ?? forget;
     this.forgotten.push(...deleted.map((old) => `${repository?.path} ${old}`));
-    const staying = own().flatMap((one) => (deleted.includes(one.id) ? [] : one.id));
+    const staying = own().flatMap((snapshot) => (deleted.includes(snapshot.id) ? [] : snapshot.id));
     for (const prune of this.plan().prunes.keys()) this.pruned.set(prune, { staying });
     this.settle();
   }
@@ -104,7 +104,7 @@ test('a failed check shows as failed, the controller repairs, and a new backup r
 
   cluster.endMaintenance({ damaged: ['00000001', first] });
   assert.deepEqual(
-    [cluster.record.snapshots.map((one) => [!!one.failed_at, !!one.readable_at]), cluster.findings, cluster.order.task],
+    [cluster.record.snapshots.map((snapshot) => [!!snapshot.failed_at, !!snapshot.readable_at]), cluster.findings, cluster.order.task],
     [
       [
         [true, false],

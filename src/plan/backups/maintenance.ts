@@ -50,7 +50,7 @@ export function planMaintenance(context: PlanContext): void {
 
     for (const retryAt of maintenance.map(dueMsOf))
       if (retryAt > nowMs) context.blocked.push({ key: entry.key, ...explain('schedule'), retryAt });
-    const work = maintenance.find((one) => isDue(one, nowMs) && !isInUse(context, entry.record, one));
+    const work = maintenance.find((task) => isDue(task, nowMs) && !isInUse(context, entry.record, task));
     if (work) turns.push({ context, entry, work, id: idOf(entry, work) });
   }
 
@@ -112,7 +112,7 @@ function planWork(turn: Turn): void {
   const result = found ?? (isLate ? { problem: 'timed out after 2 days' } : undefined);
   if (!result) return;
 
-  const others = entry.record.maintenance?.filter((one) => one !== work) ?? [];
+  const others = entry.record.maintenance?.filter((task) => task !== work) ?? [];
   if ('problem' in result) {
     const problem = result.problem.slice(0, 1000);
     return write(context, entry, problem, { ...entry.record, maintenance: [...others, failed(work, problem, nowMs)] });
@@ -151,7 +151,7 @@ function resultOfNode(
   fields: Pick<VolumeOrder, 'maintenance' | 'repository'>,
 ): Result | undefined {
   const { tables } = context.snapshot;
-  const node = nodesOf(tables, entry.record, work).find((one) => context.nodes.get(one).health === 'alive');
+  const node = nodesOf(tables, entry.record, work).find((node) => context.nodes.get(node).health === 'alive');
   if (node === undefined) return { problem: 'no node that has its backups is alive' };
 
   const order = tables.orders.get(node)?.get(id)?.record;
@@ -184,17 +184,17 @@ function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number
 
   const { repository, target } = work;
   const known = damagedAt(record, work);
-  const elsewhere = record.damaged?.filter((one) => !isAt(one, work)) ?? [];
+  const elsewhere = record.damaged?.filter((snapshot) => !isAt(snapshot, work)) ?? [];
   const damaged = [...result.damaged.map((id) => ({ id, target, repository })), ...elsewhere].slice(0, maxDamaged);
   const next = { ...record, damaged, ...(result.isIntact && { intact_at: timestamp(nowMs) }) };
   const deleted = result.deleted?.filter((id) => known.includes(id)) ?? [];
   if ('bases' in next) return archiveWithout(next, deleted);
 
-  const snapshots = next.snapshots.flatMap((one) => {
-    if (!isAt(placeOf(next, one), work)) return one;
-    if (deleted.includes(one.id)) return [];
-    if (result.damaged.includes(one.id)) return { ...unchecked(one), failed_at: one.failed_at ?? timestamp(nowMs) };
-    return known.includes(one.id) ? unchecked(one) : one;
+  const snapshots = next.snapshots.flatMap((snapshot) => {
+    if (!isAt(placeOf(next, snapshot), work)) return snapshot;
+    if (deleted.includes(snapshot.id)) return [];
+    if (result.damaged.includes(snapshot.id)) return { ...unchecked(snapshot), failed_at: snapshot.failed_at ?? timestamp(nowMs) };
+    return known.includes(snapshot.id) ? unchecked(snapshot) : snapshot;
   });
   return { ...next, snapshots };
 }
@@ -213,11 +213,11 @@ function withFound(
   // A node can forge times, and none of these may pass for the newest backup.
   const latestMs = (parseTimestamp(record.saved_at ?? '') ?? nowMs) - 1;
   const found = listed
-    .filter(({ id }) => !record.snapshots.some((one) => one.id === id))
+    .filter(({ id }) => !record.snapshots.some((snapshot) => snapshot.id === id))
     .slice(0, Math.max(0, mostListed - record.snapshots.length))
-    .map((one) => {
-      const at = timestamp(Math.min(parseTimestamp(one.at) ?? 0, latestMs));
-      return { ...one, target, repository, at, found_at: timestamp(nowMs) };
+    .map((snapshot) => {
+      const at = timestamp(Math.min(parseTimestamp(snapshot.at) ?? 0, latestMs));
+      return { ...snapshot, target, repository, at, found_at: timestamp(nowMs) };
     });
   const snapshots = [...record.snapshots, ...found].sort(
     (a, b) => (parseTimestamp(b.at) ?? 0) - (parseTimestamp(a.at) ?? 0),

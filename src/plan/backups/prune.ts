@@ -45,7 +45,7 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
       end('old backups stay until the next one', record);
     else if (!busy.has(record.node_id)) {
       busy.add(record.node_id);
-      const recorded = record.snapshots.flatMap((one) => (one.found_at === undefined ? one.id : []));
+      const recorded = record.snapshots.flatMap((snapshot) => (snapshot.found_at === undefined ? snapshot.id : []));
       context.prunes.set(id, { ...prune, ...sightingIn(record), recorded, repository: repositoryOf(record, target) });
     }
   }
@@ -62,8 +62,8 @@ function recordAfter(
     return warning ? { ...record, backup: { ended_at: since, ...record.backup, warning } } : record;
   };
   if ('problem' in result) return warned(`old backups were not deleted: ${result.problem}`);
-  const missing = record.snapshots.filter((one) => isOwnAt(one, target) && !result.staying.includes(one.id));
-  const snapshots = record.snapshots.filter((one) => !missing.includes(one));
+  const missing = record.snapshots.filter((snapshot) => isOwnAt(snapshot, target) && !result.staying.includes(snapshot.id));
+  const snapshots = record.snapshots.filter((snapshot) => !missing.includes(snapshot));
   // The node may have concealed the loss.
   if (result.staying.includes(saved)) return { ...warned(lossWarning(missing, forget)), snapshots };
   // The backup is due again.

@@ -45,13 +45,13 @@ const isOlder = (a: BackupRequest, b: BackupRequest): number =>
 
 function lacksResult({ ended_at: endedAt, results = [], slot: only, task }: BackupRequest, slot: string): boolean {
   if (slot.endsWith(archiveSuffix) && task !== 'verify') return false;
-  return endedAt === undefined && (only ?? slot) === slot && !results.some((one) => one.slot === slot);
+  return endedAt === undefined && (only ?? slot) === slot && !results.some((result) => result.slot === slot);
 }
 
 /** Returns the requests that still lack this slot's result, oldest first. */
 export function openRequests({ backupRequests }: ClusterTables, { service, slot }: Slot): BackupRequest[] {
   const all = [...(backupRequests.get(service)?.values() ?? [])].map(({ record }) => record);
-  return all.filter((one) => lacksResult(one, slot)).sort(isOlder);
+  return all.filter((request) => lacksResult(request, slot)).sort(isOlder);
 }
 
 /**

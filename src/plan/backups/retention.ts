@@ -33,13 +33,13 @@ export function surplusSnapshots(
   nowMs: number,
   needed?: string,
 ): Snapshot[] {
-  const recorded = snapshots.filter((one) => one.found_at === undefined);
+  const recorded = snapshots.filter((snapshot) => snapshot.found_at === undefined);
   const surplus = surplusByTime(recorded, retention, nowMs, needed);
   // The time of a found backup may be forged. So it displaces no recorded one, and stays until it is certainly older
   // than all of them.
-  const oldest = recorded.findLast((one) => !surplus.includes(one))?.at ?? '';
+  const oldest = recorded.findLast((snapshot) => !surplus.includes(snapshot))?.at ?? '';
   const found = surplusByTime(snapshots, retention, nowMs, needed).filter(
-    (one) => one.found_at !== undefined && one.found_at < oldest,
+    (snapshot) => snapshot.found_at !== undefined && snapshot.found_at < oldest,
   );
   return [...surplus, ...found];
 }
@@ -53,7 +53,7 @@ function surplusByTime(
   const times = [nowMs, ...snapshots.map(({ at }) => parseTimestamp(at) ?? 0)];
   const kept = new Set(
     (['readable_at', 'verified_at'] as const).map(
-      (check) => 1 + snapshots.findIndex((one) => one[check] !== undefined),
+      (check) => 1 + snapshots.findIndex((snapshot) => snapshot[check] !== undefined),
     ),
   );
   // The first one of each day, because an intruder can add later ones.
@@ -94,11 +94,11 @@ export function withLastOf(
   { saved_sources: saved = [], snapshots }: Backup,
   volumes: readonly { source: string }[],
 ): Snapshot[] {
-  const newest = snapshots.findIndex((one) => one.found_at === undefined);
-  return snapshots.map(({ last_of: own = [], ...one }, index) => {
+  const newest = snapshots.findIndex((snapshot) => snapshot.found_at === undefined);
+  return snapshots.map(({ last_of: own = [], ...snapshot }, index) => {
     const sources = (index === newest ? saved : own).filter(
       (source) => !volumes.some((volume) => volume.source === source),
     );
-    return { ...one, ...(sources.length > 0 && { last_of: sources }) };
+    return { ...snapshot, ...(sources.length > 0 && { last_of: sources }) };
   });
 }

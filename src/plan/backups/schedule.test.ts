@@ -315,13 +315,13 @@ test('missed times of a schedule give one backup, and verification follows its o
   cluster.run(5 * hourS);
   cluster.finish();
   assert.deepEqual(
-    cluster.record().snapshots.map((one) => !!one.verified_at),
+    cluster.record().snapshots.map((snapshot) => !!snapshot.verified_at),
     [false, true],
   );
   cluster.run(20 * hourS);
   cluster.finish();
   assert.deepEqual(
-    cluster.record().snapshots.map((one) => !!one.verified_at),
+    cluster.record().snapshots.map((snapshot) => !!snapshot.verified_at),
     [true, false, true],
   );
 });
@@ -715,7 +715,7 @@ class RemoteCluster extends Cluster {
     assert.deepEqual(this.tasks(), [], 'no order runs during a prune');
     const [id, { forget }] = [...this.plan().prunes][0] ?? assert.fail('no prune');
     this.deleted.push(...forget);
-    this.pruned.set(id, result ?? { staying: this.ids().filter((one) => !forget.includes(one)) });
+    this.pruned.set(id, result ?? { staying: this.ids().filter((id) => !forget.includes(id)) });
     this.run();
     this.finish();
   }
@@ -728,7 +728,7 @@ test('a dump that lacks a database is a failure, and the last backup with each d
     const problem = 'the database shop is left out';
     cluster.report(lacks ? { snapshot: { ...snapshot, lacks: lacks.repeat(16) }, problem } : { snapshot });
     const [key, { forget }] = [...cluster.plan().prunes][0] ?? assert.fail('no prune');
-    cluster.pruned.set(key, { staying: cluster.ids().filter((one) => !forget.includes(one)) });
+    cluster.pruned.set(key, { staying: cluster.ids().filter((id) => !forget.includes(id)) });
     cluster.run();
     while (cluster.tasks()[0] === 'verify') cluster.report({ state: 'failed', problem });
   };
@@ -851,7 +851,7 @@ test('backups that a bucket has lost are a problem; the node can only revoke the
     assert.deepEqual([cluster.ids(), forget], [['00000002', '00000001'], []]);
     if (report === onlySecond) {
       assert.match(results()?.[0]?.warning ?? '', loss);
-      assert.ok(cluster.record().snapshots.every((one) => !one.verified_at && !one.readable_at));
+      assert.ok(cluster.record().snapshots.every((snapshot) => !snapshot.verified_at && !snapshot.readable_at));
     }
     cluster.pruned.set(id, { staying });
     cluster.run();
@@ -916,7 +916,7 @@ test('keep retains the newest backup of each period, and the last verified one',
     nowMs,
   );
   assert.deepEqual(
-    snapshots.filter((one) => !surplus.includes(one)).map(({ id }) => id),
+    snapshots.filter((snapshot) => !surplus.includes(snapshot)).map(({ id }) => id),
     ['12-16T00', '12-15T12', '12-14T12', '12-13T12', '12-06T12', '12-06T00', '11-30T12', '10-31T12'],
   );
   const beforeUpdate = surplusSnapshots(
@@ -926,7 +926,7 @@ test('keep retains the newest backup of each period, and the last verified one',
     timestamp(nowMs - 30 * hourS * 1000),
   );
   assert.deepEqual(
-    snapshots.filter((one) => !beforeUpdate.includes(one)).map(({ id }) => id),
+    snapshots.filter((snapshot) => !beforeUpdate.includes(snapshot)).map(({ id }) => id),
     ['12-15T00', '12-06T00'],
   );
 });

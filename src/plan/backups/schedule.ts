@@ -138,9 +138,9 @@ function planSlot(context: PlanContext, key: string, subject: Subject, busy: Set
   const due = times.filter(({ atMs }) => atMs <= nowMs).sort((a, b) => a.atMs - b.atMs);
   const [request] = requests;
   let obstacle: string | undefined;
-  for (const { snapshot, task } of request ? [request] : due.map((one) => ({ ...one, snapshot: undefined }))) {
+  for (const { snapshot, task } of request ? [request] : due.map((dueTask) => ({ ...dueTask, snapshot: undefined }))) {
     const start = startOf(context, subject, record, { task, snapshot });
-    const served = requests.filter((one) => one.task === task && one.snapshot === snapshot).slice(0, 32);
+    const served = requests.filter((request) => request.task === task && request.snapshot === snapshot).slice(0, 32);
     const ids = served.map(({ request_id: id }) => id);
     if (!('problem' in start)) {
       if (!request && busy.has(laneOf(record))) break;
@@ -186,7 +186,7 @@ function plannedRecord(
   if (whyReadOnly(tables.meta?.record)) return record;
   const [newest] = record.snapshots;
   const checked = record.snapshots
-    .flatMap((one) => one.readable_at ?? [])
+    .flatMap((snapshot) => snapshot.readable_at ?? [])
     .sort()
     .at(-1);
   // A slot that has started again without its data must not at once make an empty backup its newest one.
@@ -322,11 +322,11 @@ function planStart(
   const { node_id: node, service, slot } = record;
   const task = snapshot ? 'verify' : 'backup';
   const id = `${task}-${sha256Hex(`${nonce} ${key} ${expect}`).slice(0, 12)}`;
-  const own = record.snapshots.filter((one) => isOwnAt(one, target.name));
+  const own = record.snapshots.filter((snapshot) => isOwnAt(snapshot, target.name));
   const volumes = sourcesOf(tables, subject, app).map((source) => ({ source, service }));
   const marked = withLastOf(record, volumes);
   const isOnlyCopy = (old: Snapshot): boolean =>
-    marked.some((one) => one.id === old.id && one.last_of?.some((source) => subject.volume.sources.includes(source)));
+    marked.some((snapshot) => snapshot.id === old.id && snapshot.last_of?.some((source) => subject.volume.sources.includes(source)));
   const stays = (old: Snapshot): boolean =>
     isOnlyCopy(old) || precedesLoss(record, old) || isSpared(record, parseTimestamp(old.at) ?? 0, nowMs);
   const order: VolumeOrder = {
@@ -346,7 +346,7 @@ function planStart(
             { keep: subject.settings.keep, minDays: minRetentionDaysOf(target) },
             nowMs,
             backupBeforeUpdate(tables, service),
-          ).flatMap((one) => (stays(one) ? [] : one.id)),
+          ).flatMap((snapshot) => (stays(snapshot) ? [] : snapshot.id)),
           ...(stops && { step: 'prepare' }),
         }),
   };

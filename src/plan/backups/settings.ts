@@ -65,7 +65,7 @@ export function backupSettingsOf(
   };
   const targets = [...tables.backupTargets.values()].map(({ record }) => record);
   // A directory is lost with its machine.
-  const rankOf = (one: BackupTarget): string => `${isRemote(one) ? 0 : 1} ${one.created_at} ${one.name}`;
+  const rankOf = (target: BackupTarget): string => `${isRemote(target) ? 0 : 1} ${target.created_at} ${target.name}`;
   targets.sort((a, b) => (rankOf(a) < rankOf(b) ? -1 : 1));
   return {
     isEnabled: enabled,
@@ -101,7 +101,7 @@ export function coverageOf(
 ): 'included' | 'excluded' | 'undecided' {
   const [{ run, stack }, { meta }, backup] = [service, tables, ownSettingsOf(service, tables)];
   const name = source.replace(slotSuffix, '');
-  const { origin } = dataVolumes(run).find((one) => one.source === name) ?? {};
+  const { origin } = dataVolumes(run).find((volume) => volume.source === name) ?? {};
   const isFullName = (entry: string): boolean => entry === source || entry === name;
   const isOwnName = (entry: string): boolean =>
     isFullName(entry) || `${stack}_${entry}` === name || `${stack}:${entry}` === origin;
@@ -121,7 +121,7 @@ export function networkDataOf(run: Service['run']): string[] {
 
 /** Returns whether a source is the bind mount of a single file. */
 export function isSingleFile(source: string, run: Service['run']): boolean {
-  return source.startsWith('/') && dataVolumes(run).some((one) => one.source === source && one.file);
+  return source.startsWith('/') && dataVolumes(run).some((volume) => volume.source === source && volume.file);
 }
 
 /**

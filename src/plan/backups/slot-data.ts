@@ -79,7 +79,7 @@ export function assignmentOf(
   { node_id: node, service, slot }: Omit<Volume, 'created_at'>,
 ): Assignment | undefined {
   const all = [...(snapshot.tables.assignments.get(service)?.values() ?? [])].map(({ record }) => record);
-  const own = all.filter((one) => one.managed && !one.job && one.node_id === node && one.slot === Number(slot));
+  const own = all.filter((assignment) => assignment.managed && !assignment.job && assignment.node_id === node && assignment.slot === Number(slot));
   return own.sort((a, b) => (a.instance_id < b.instance_id ? -1 : 1))[0];
 }
 
@@ -91,7 +91,7 @@ export function isMoving({ snapshot }: PlanContext, { service, slot }: Pick<Volu
   return [...snapshot.tables.moves.values()].some(
     ({ record: { phase = 'pending', ...move } }) =>
       !['pending', 'done', 'failed', 'cancelled'].includes(phase) &&
-      [move, ...(move.slots ?? [])].some((one) => one.service === service && one.slot === Number(slot)),
+      [move, ...(move.slots ?? [])].some((member) => member.service === service && member.slot === Number(slot)),
   );
 }
 

@@ -28,7 +28,7 @@ const forms: Record<BackupStorage['type'], RegExp> = {
 /** Parses the location of a backup target. Throws `invalid_argument`; the schema checks the characters. */
 export function locationOf(given: string): Pick<BackupStorage, 'type' | 'location'> {
   const location = given.replace(/^s3:(?=http)/, '').replace(/(?<!\/)\/+$/, '');
-  const type = (['s3', 'sftp', 'directory'] as const).find((one) => forms[one].test(location));
+  const type = (['s3', 'sftp', 'directory'] as const).find((type) => forms[type].test(location));
   if (!type)
     throw invalid(
       'the location is invalid',

@@ -27,7 +27,7 @@ export function unsavedData(
       usedSourcesOf(volume, service).map((source) => ({ source, place: `${volume.node_id} ${source}` })),
     );
     const data = [...unplaced, ...recorded]
-      .map((one) => ({ ...one, coverage: coverageOf(one.source, service, tables) }))
+      .map((volume) => ({ ...volume, coverage: coverageOf(volume.source, service, tables) }))
       .filter(({ coverage, source }) => coverage !== 'excluded' && !isMachineFile(source));
     return data.length === 0 ? [] : [{ service, data, ...backupSettingsOf(service, tables) }];
   });
@@ -79,7 +79,7 @@ export function whyNoBackups(
         ...backupSettingsOf(service, tables),
       })),
   );
-  if (writers.some((one) => one.schedule && sourcesOf(tables, one).includes(source))) return undefined;
+  if (writers.some((writer) => writer.schedule && sourcesOf(tables, writer).includes(source))) return undefined;
   const writer = writers.find(({ coverage, isEnabled }) => isEnabled && coverage !== 'excluded');
   if (writers.length === 0) {
     const instances = services.flatMap(({ name }) => [...(tables.instances.get(name)?.values() ?? [])]);
@@ -115,12 +115,12 @@ export function whyNotEmpty(
   source: string,
   loss: 'node' | 'total',
 ): string | undefined {
-  if (source.startsWith('/') || service.run?.volumes?.some((one) => one.external && one.source === source))
+  if (source.startsWith('/') || service.run?.volumes?.some((volume) => volume.external && volume.source === source))
     return 'belongs to the machine';
   if (records.some((record) => copiesOf(record).get(source)?.endsWith(databaseSuffix)))
     return 'has held a database, or a file such as *.db';
   const lists = loss === 'total' ? [tables] : [tables, { ...tables, meta: undefined }];
-  return lists.every((one) => coverageOf(source, service, one) === 'excluded')
+  return lists.every((list) => coverageOf(source, service, list) === 'excluded')
     ? undefined
     : `is not in backup.exclude of ${service.name}`;
 }
@@ -139,8 +139,8 @@ function recoverBlocks(
     const writersOf = (source: string) =>
       services
         .map((service) => ({ service, records: records.get(service.name) ?? [] }))
-        .filter((one) =>
-          one.records.some((it) => it.node_id === volume.node_id && usedSourcesOf(it, one.service).includes(source)),
+        .filter((consumer) =>
+          consumer.records.some((it) => it.node_id === volume.node_id && usedSourcesOf(it, consumer.service).includes(source)),
         );
     const sources = usedSourcesOf(volume, own).filter((source) => !isMachineFile(source));
     const unsaved = sources.filter(

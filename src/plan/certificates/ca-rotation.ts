@@ -63,7 +63,7 @@ export function planAuthorities(context: CoreContext): void {
         : 'all certificates of the previous CA have expired or are revoked';
     const writes = [replace(authorities, next)];
     const acts = caAuditEntries(authorities.record, next).map(
-      (one): Act => ({ ...one, actor: 'controller', result: 'done' }),
+      (entry): Act => ({ ...entry, actor: 'controller', result: 'done' }),
     );
     context.actions.push({ kind: 'ca_step', key: authorities.key, reason, writes, guards: [], acts });
     return;

@@ -41,12 +41,12 @@ export function certificateInventory(records: CertificateRecords, nowMs: number)
   const revocations = new Map(revoked.map((record) => [record.fingerprint_sha256, record]));
   const signing = authorities && signingCa(authorities)?.ca_id;
   const found: InventoryEntry[] = [];
-  const add = (one: Omit<InventoryEntry, 'state' | 'revocation'>): void => {
-    const revocation = revocations.get(one.fingerprint_sha256);
-    revocations.delete(one.fingerprint_sha256);
+  const add = (entry: Omit<InventoryEntry, 'state' | 'revocation'>): void => {
+    const revocation = revocations.get(entry.fingerprint_sha256);
+    revocations.delete(entry.fingerprint_sha256);
     found.push({
-      ...one,
-      state: stateOf(one, revocation, signing, nowMs),
+      ...entry,
+      state: stateOf(entry, revocation, signing, nowMs),
       ...(revocation && { revocation: shortOf(revocation) }),
     });
   };
@@ -54,7 +54,7 @@ export function certificateInventory(records: CertificateRecords, nowMs: number)
     const { ca_id, expires_at, fingerprint_sha256, previous = [] } = record;
     const holder = holderOf(record.subject);
     add({ holder, node_id, expires_at, issued_at: timestamp(issuedMs), ca_id, fingerprint_sha256, previous: false });
-    for (const one of previous) add({ holder, node_id, ...one, previous: true });
+    for (const certificate of previous) add({ holder, node_id, ...certificate, previous: true });
   };
   for (const record of nodes) addAll(record, nodeOfBinding(record), parseTimestamp(record.last_rotated_at) ?? 0);
   for (const record of issued) addAll(record, record.node_id, (parseTimestamp(record.not_before) ?? 0) + backdateMs);

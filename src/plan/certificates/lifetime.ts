@@ -108,8 +108,8 @@ export function previousCertificates(
   if (!before) return { previous: [], tooMany: [] };
   const { fingerprint_sha256, expires_at, ca_id, previous = [] } = before;
   const valid = [{ fingerprint_sha256, expires_at, ca_id }, ...previous].filter(
-    (one) => (parseTimestamp(one.expires_at) ?? 0) > nowMs,
+    (certificate) => (parseTimestamp(certificate.expires_at) ?? 0) > nowMs,
   );
-  const kept = (one: NamedCertificate, at: number): boolean => at < maxValid - 1 || one.fingerprint_sha256 === inUse;
-  return { previous: valid.filter(kept), tooMany: valid.filter((one, at) => !kept(one, at)) };
+  const kept = (certificate: NamedCertificate, at: number): boolean => at < maxValid - 1 || certificate.fingerprint_sha256 === inUse;
+  return { previous: valid.filter(kept), tooMany: valid.filter((certificate, at) => !kept(certificate, at)) };
 }

@@ -35,7 +35,7 @@ test('all valid certificates of a holder are revoked, replaced ones too, but no 
     { reason: 'the machine was stolen', by: 'anna@ops-1', atMs, reissue: false },
   );
   assert.deepEqual(
-    revoked.map((one) => [one.fingerprint_sha256[0], one.subject, one.node_id, one.until]),
+    revoked.map((certificate) => [certificate.fingerprint_sha256[0], certificate.subject, certificate.node_id, certificate.until]),
     [
       ['1', binding.subject, 'node-1.rack-2', ahead],
       ['2', binding.subject, 'node-1.rack-2', ahead],
@@ -44,7 +44,7 @@ test('all valid certificates of a holder are revoked, replaced ones too, but no 
   );
   assert.ok(
     revoked.every(
-      (one) => validateRecord('revoked-certificate', one, { unknownFields: 'refuse' }).ok && one.reissue === false,
+      (certificate) => validateRecord('revoked-certificate', certificate, { unknownFields: 'refuse' }).ok && certificate.reissue === false,
     ),
   );
 });

@@ -91,7 +91,7 @@ export function assignedNodesOf({ assignments, invalid }: ClusterTables, service
 /** Returns when the last certificate in the record expires. There are thousands of records, and few are due. */
 const endOf = oncePer(
   ({ record: { expires_at, previous = [] } }: Entry<CertificateBinding> | Entry<IssuedCertificate>) =>
-    Math.max(...[expires_at, ...previous.map((one) => one.expires_at)].map((at) => parseTimestamp(at) ?? 0)),
+    Math.max(...[expires_at, ...previous.map((certificate) => certificate.expires_at)].map((at) => parseTimestamp(at) ?? 0)),
 );
 
 interface Ownerless {

@@ -45,8 +45,8 @@ export function trustedHere({ mesh, trust }: NodeSnapshot): string[] | undefined
     .sort();
 }
 
-function isSame(one: readonly string[], other: readonly string[]): boolean {
-  return new Set(one).symmetricDifference(new Set(other)).size === 0;
+function isSame(a: readonly string[], b: readonly string[]): boolean {
+  return new Set(a).symmetricDifference(new Set(b)).size === 0;
 }
 
 // ---------------------------------------------------------------- certificates of a previous CA

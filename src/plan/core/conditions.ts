@@ -54,8 +54,8 @@ export function steadyConditions<C extends ConditionIdentity>(
   const known = new Set(recorded.map(identityOf));
   const gone = [...before].map(([identity, { firstMs, goneMs = nowMs }]) => [identity, { firstMs, goneMs }] as const);
   const seen = new Map<string, Seen>(gone.filter(([, { goneMs }]) => nowMs - goneMs < afterMs));
-  const steady = now.filter((one) => {
-    const identity = identityOf(one);
+  const steady = now.filter((condition) => {
+    const identity = identityOf(condition);
     const firstMs = seen.get(identity)?.firstMs ?? nowMs;
     seen.set(identity, { firstMs });
     return known.has(identity) || nowMs - firstMs >= afterMs;

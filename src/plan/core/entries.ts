@@ -39,9 +39,9 @@ export function recordsIn<K extends Kind>(all: readonly ParsedEntry<K>[]): Recor
 
 /** Returns the records of a kind by id. An invalid record has an id but no value. */
 export function byId<K extends Kind>(all: readonly ParsedEntry[], kind: K): Map<string, RecordByKind[K] | undefined> {
-  const some = all.filter((one) => entryKindOf(one) === kind);
+  const some = all.filter((entry) => entryKindOf(entry) === kind);
   return new Map(
-    some.map((one) => [keyIdsOf(one).join('/'), one.ok ? (one.entry.record as RecordByKind[K]) : undefined]),
+    some.map((entry) => [keyIdsOf(entry).join('/'), entry.ok ? (entry.entry.record as RecordByKind[K]) : undefined]),
   );
 }
 

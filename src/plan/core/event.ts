@@ -66,6 +66,6 @@ export function conditionEvents(
 /** Returns the first condition of each type. */
 function firstOfEachType(said: readonly ReportedProblem[]): Map<string, ReportedProblem> {
   const first = new Map<string, ReportedProblem>();
-  for (const one of said) if (!first.has(one.type)) first.set(one.type, one);
+  for (const problem of said) if (!first.has(problem.type)) first.set(problem.type, problem);
   return first;
 }

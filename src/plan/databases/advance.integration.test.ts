@@ -419,7 +419,7 @@ test('a rotation adds a password, restarts each app once, and removes the previo
 /** Rotates the password of `web` to a URL that a deployer has stored. */
 function rotateAsDeployer(cluster: ModelCluster): void {
   const { record } = cluster.tables.secrets.get(`_/${url}`) ?? assert.fail();
-  const versions = record.versions.map((one) => ({ ...one, by_deployer: one.version === versionOf(3) }));
+  const versions = record.versions.map((version) => ({ ...version, by_deployer: version.version === versionOf(3) }));
   cluster.put('secret', { ...record, versions }, '_', url);
   requestRotation(cluster);
   cluster.settle();
@@ -446,7 +446,7 @@ test('the end of a change has an event, and why shows a success for a day', () =
   const settle = () =>
     cluster.settle(200, (action) => {
       if (action.kind === 'database_advance')
-        events.push(...eventsOfAction(action, cluster.tables).map((one) => `${one.id} ${one.reason}`));
+        events.push(...eventsOfAction(action, cluster.tables).map((note) => `${note.id} ${note.reason}`));
     });
   requestRotation(cluster, { stack: 'shop' });
   settle();

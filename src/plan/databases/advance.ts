@@ -60,7 +60,7 @@ function nextStep(context: PlanContext, change: DatabaseChange): Step {
   if (!entry || !server || entry.record.stack !== stack)
     return ending(change, `${name} is no longer a database server of the same stack`);
   const broken = [...invalid.services.keys(), ...invalid.partsOf.keys()].find(
-    (one) => one === name || isJobOf(one, change),
+    (candidate) => candidate === name || isJobOf(candidate, change),
   );
   if (broken !== undefined)
     return { change: { ...change, message: `a record of ${broken} is invalid: fix it to continue` } };

@@ -48,17 +48,17 @@ function withWal(base: Base, { id, until }: Base['wal'][number], nowMs: number):
  * have WAL, so an outage deletes nothing. If there are too many, the first of each day stays.
  */
 export function retained(record: Archive, target: string, days: number): Archive {
-  const own = record.bases.filter((one) => isOwnAt(one, target));
+  const own = record.bases.filter((base) => isOwnAt(base, target));
   const saved = new Set(own.flatMap(({ wal }) => wal.map(({ until }) => Math.floor(msOf(until) / dayMs))));
   const firstMs = ([...saved].sort((a, b) => b - a)[days] ?? 0) * dayMs;
-  const verified = own.find((one) => one.verified_until !== undefined);
+  const verified = own.find((snapshot) => snapshot.verified_until !== undefined);
   const needed = record.bases.filter(
-    (one) => !own.includes(one) || isOpen(one) || one === verified || msOf(one.wal[0]?.until) >= firstMs,
+    (base) => !own.includes(base) || isOpen(base) || base === verified || msOf(base.wal[0]?.until) >= firstMs,
   );
   const dayOf = (at: number): number => Math.floor(msOf(needed[at]?.at) / dayMs);
-  const later = needed.filter((one, at) => !isOpen(one) && one !== verified && dayOf(at) === dayOf(at + 1));
+  const later = needed.filter((snapshot, at) => !isOpen(snapshot) && snapshot !== verified && dayOf(at) === dayOf(at + 1));
   const surplus = later.toReversed().slice(0, Math.max(0, needed.length - mostListed));
-  return { ...record, bases: needed.filter((one) => !surplus.includes(one)).slice(0, mostListed) };
+  return { ...record, bases: needed.filter((snapshot) => !surplus.includes(snapshot)).slice(0, mostListed) };
 }
 
 interface PruneFindings {
@@ -106,7 +106,7 @@ function afterFind({ base: _failure, ...record }: Archive, { all, epoch, nowMs, 
   const recorded = record.epoch === undefined ? all.flatMap(({ bases }) => bases) : record.bases;
   const knownMs = Math.max(0, ...recorded.map(({ at, wal }) => msOf(wal[0]?.until ?? at)));
   const added = found
-    .filter(({ id }) => !record.bases.some((one) => one.id === id))
+    .filter(({ id }) => !record.bases.some((base) => base.id === id))
     .map(({ at, id, wal }) => withWal(newBase(order, id, Math.max(msOf(at), knownMs)), wal, nowMs))
     .filter(({ wal }) => wal.length > 0)
     .sort((a, b) => msOf(b.at) - msOf(a.at));
@@ -121,7 +121,7 @@ function afterFind({ base: _failure, ...record }: Archive, { all, epoch, nowMs, 
 // another.
 function afterBase({ prune: _due, ...record }: Archive, { nowMs, order, status, work }: Done): Archive {
   const [id, segment] = [status.snapshot?.id, status.archive?.segment];
-  if (id === undefined || segment === undefined || record.bases.some((one) => one.id === id))
+  if (id === undefined || segment === undefined || record.bases.some((base) => base.id === id))
     return failed(record, 'base', 'the agent reported no new backup', nowMs);
   const bases = [{ ...newBase(order, id, nowMs), segment }, ...record.bases];
   if (work.after !== undefined) return { ...record, bases };
@@ -135,18 +135,18 @@ function afterWal({ is_large: _wasLarge, ...before }: Archive, { nowMs, order, s
   if (id === undefined || until === undefined) {
     const [{ problem }, { last_order: _last, ...ended }] = [status, closed(record)];
     if (problem === undefined) return ended;
-    const hasWal = record.bases.some((one) => isOpen(one) && one.wal.length > 0);
+    const hasWal = record.bases.some((base) => isOpen(base) && base.wal.length > 0);
     return hasWal ? { ...ended, gap: { at: timestamp(nowMs), problem } } : failed(ended, 'base', problem, nowMs);
   }
-  const bases = record.bases.map((one) =>
-    isOpen(one) && work.bases?.includes(one.id) ? withWal(one, { id, until }, nowMs) : one,
+  const bases = record.bases.map((base) =>
+    isOpen(base) && work.bases?.includes(base.id) ? withWal(base, { id, until }, nowMs) : base,
   );
-  const current = bases.find((one) => isOpen(one) && one.wal.length > 0);
-  const isFirst = current !== undefined && record.bases.some((one) => one.id === current.id && one.wal.length === 0);
+  const current = bases.find((base) => isOpen(base) && base.wal.length > 0);
+  const isFirst = current !== undefined && record.bases.some((base) => base.id === current.id && base.wal.length === 0);
   const next = { ...record, bases, last_order: order.order_id };
   // The spool shrinks only in the next round.
   if (isFirst)
-    return closed({ ...next, base: { at: current.at } }, (one) => one !== current && msOf(one.at) <= msOf(current.at));
+    return closed({ ...next, base: { at: current.at } }, (snapshot) => snapshot !== current && msOf(snapshot.at) <= msOf(current.at));
   return { ...next, ...(isLarge && { is_large: true }) };
 }
 
@@ -164,6 +164,6 @@ export function recordAfter(record: Archive, done: Done): Archive {
     ...base,
     ...(order.at && { verified_until: order.at }),
   });
-  const bases = record.bases.map((one) => (one.id === order.snapshot ? passed(one) : one));
+  const bases = record.bases.map((base) => (base.id === order.snapshot ? passed(base) : base));
   return { ...record, bases, verify: { at: work.since } };
 }

@@ -266,7 +266,7 @@ test('the window covers the days to keep, and a prune keeps the first WAL of eac
   const [[id, { keep = [] }] = assert.fail()] = cluster.plan().prunes;
   assert.deepEqual([keep.includes(first.id), cluster.workIn(30, 2)], [true, []]);
   const lost = cluster.record.bases[3]?.id;
-  cluster.pruned.set(id, { staying: keep.filter((one) => one !== lost) });
+  cluster.pruned.set(id, { staying: keep.filter((id) => id !== lost) });
   cluster.wait(30);
   assert.deepEqual([cluster.windows.length, cluster.problems], [2, ['archive_gap']]);
 });
@@ -407,7 +407,7 @@ test('the node of a new slot cannot add times that another slot has archived', (
   const { run } = newServer({ name: 'main' }, 'postgres:17', {})?.service ?? assert.fail();
   const more = {
     placement: { max_per_node: 1 },
-    run: { ...run, volumes: run?.volumes?.map((one) => ({ ...one, per_slot: true })) ?? [] },
+    run: { ...run, volumes: run?.volumes?.map((volume) => ({ ...volume, per_slot: true })) ?? [] },
   };
   const cluster = new Cluster(more);
   const [{ from, until } = assert.fail()] = cluster.windows;
@@ -443,7 +443,7 @@ test('a drill only searches the archive', () => {
 
 test('each slot has an archive, so the loss of a machine leaves no gap and no alert', () => {
   const { run } = newServer({ name: 'main' }, 'postgres:17', {})?.service ?? assert.fail();
-  const volumes = run?.volumes?.map((one) => ({ ...one, per_slot: true })) ?? [];
+  const volumes = run?.volumes?.map((volume) => ({ ...volume, per_slot: true })) ?? [];
   const cluster = new Cluster({ replicas: 2, placement: { max_per_node: 1 }, run: { ...run, volumes } });
   assert.deepEqual(
     new Set(cluster.seen.map(({ archive }) => archive?.source)),
@@ -531,7 +531,7 @@ test('one database is restored while a single server waits for the image of its 
   const cluster = new Cluster();
   cluster.answers[''] = 'never';
   const single = cluster.tables.services.get('main')?.record ?? assert.fail();
-  const volumes = (single.run?.volumes ?? []).map((one) => ({ ...one, per_slot: true, replicated: true }));
+  const volumes = (single.run?.volumes ?? []).map((volume) => ({ ...volume, per_slot: true, replicated: true }));
   const members = { replicas: 3, placement: { max_per_node: 1 }, subsets: [{ name: 'primary', path: '/primary' }] };
   cluster.put('service', { ...single, ...members, run: { ...single.run, volumes, build: { script: 'false' } } });
   cluster.settle();
@@ -595,12 +595,12 @@ class Members extends Cluster {
     super.runAgents();
     this.seed = this.assignments('main').find(({ is_seed: isSeed }) => isSeed)?.slot ?? this.seed;
     const ready = this.instances('main').filter(
-      (one) => one.extra_ports && one.state === 'ready' && this.tables.liveness.has(one.node_id),
+      (instance) => instance.extra_ports && instance.state === 'ready' && this.tables.liveness.has(instance.node_id),
     );
     if (ready[0] && !ready.some(({ subset }) => subset)) this.put('instance', { ...ready[0], subset: 'primary' });
   }
 
-  nodeOf = (slot: number): string => this.instances('main').find((one) => one.slot === slot)?.node_id ?? '';
+  nodeOf = (slot: number): string => this.instances('main').find((instance) => instance.slot === slot)?.node_id ?? '';
 }
 
 test('while the machine of slot 0 is lost, another member gets the restored data, and the restore ends without a third node', () => {
@@ -769,7 +769,7 @@ test('a restored cluster searches the inherited archive, restores its times, and
   cluster.wait(dayS, 10);
 
   const [found, ...others] = cluster.seen.map(({ archive, repository }) => `${archive?.work} ${repository?.path}`);
-  assert.deepEqual([found, others.filter((one) => one.endsWith(inherited))], [`find ${inherited}`, []]);
+  assert.deepEqual([found, others.filter((line) => line.endsWith(inherited))], [`find ${inherited}`, []]);
   assert.deepEqual([cluster.record.repository, cluster.pruned.size > pruned], [`${restore.folder}/_/main/0-wal`, true]);
   assert.equal(pointOf([cluster.record], cluster.tables, window.until)?.base.repository, inherited);
 });

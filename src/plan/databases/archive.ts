@@ -172,7 +172,7 @@ function archivedVolumesOf({ nodes, snapshot: { tables } }: PlanContext, server:
   if (!epoch || !host || !replicatedVolumeOf(service.run) || whyNoArchive(server, tables) !== undefined) return own;
   const unsearched = Array.from({ length: replicasOf(service) }, (_, slot) => String(slot)).filter(
     (slot) =>
-      !own.some((one) => one.slot === slot) && tables.archives.get(service.name)?.get(slot)?.record.epoch !== epoch,
+      !own.some((volume) => volume.slot === slot) && tables.archives.get(service.name)?.get(slot)?.record.epoch !== epoch,
   );
   return [...own, ...unsearched.map((slot) => ({ ...host, slot }))];
 }
@@ -232,7 +232,7 @@ function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<
     else if (order.record.repository?.path === record.repository) turn.orders.push(order.record);
   turn.record = closed(
     turn.record,
-    (one) => isDamaged(record, one) || (target ? one.target !== target.name : !tables.backupTargets.has(one.target)),
+    (snapshot) => isDamaged(record, snapshot) || (target ? snapshot.target !== target.name : !tables.backupTargets.has(snapshot.target)),
   );
   if (target)
     turn.record = retained(
@@ -247,9 +247,9 @@ function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<
   if (isSame && turn.writes.length === 0) return;
   // An order gives the node the password of the repository.
   const home = tables.volumes.get(service.name)?.get(volume.slot);
-  const guards = [...(home ? [home] : []), ...(isSame && entry ? [entry] : [])].map((one) => ({
-    key: one.key,
-    modRevision: one.modRevision,
+  const guards = [...(home ? [home] : []), ...(isSame && entry ? [entry] : [])].map((entry) => ({
+    key: entry.key,
+    modRevision: entry.modRevision,
   }));
   planAction(
     context,
@@ -289,7 +289,7 @@ function advance(turn: Turn, entry: Entry<VolumeOrder>): void {
     if (problem === undefined) return void turn.orders.push(order);
     const isRefuted = (base: Base): boolean =>
       base.id === order.snapshot && status?.state === 'failed' && !status.inconclusive;
-    const bases = record.bases.map((one) => (isRefuted(one) ? { ...one, has_failed: true } : one));
+    const bases = record.bases.map((base) => (isRefuted(base) ? { ...base, has_failed: true } : base));
     [next, result] = [failed({ ...record, bases }, work.work, problem, nowMs), { problem }];
   }
   const answers = result
@@ -443,7 +443,7 @@ function verify(turn: Turn, approach: Approach | Obstacle): void {
     return isReplayable ? [{ archive: record, base, wal: wal.id, target, at: wal.until }] : [];
   });
   const follows = (base: Base): boolean =>
-    own.some((one) => one !== base && !one.has_failed && msOf(one.wal[0]?.until) >= msOf(base.at));
+    own.some((snapshot) => snapshot !== base && !snapshot.has_failed && msOf(snapshot.wal[0]?.until) >= msOf(base.at));
   const isUnchecked = ({ at, base }: Point): boolean =>
     !base.has_failed &&
     (isOpen(base) ? base.verified_until === undefined && !follows(base) : base.verified_until !== at);
@@ -470,7 +470,7 @@ function prune(turn: Turn, target: BackupTarget, approach: Approach | Obstacle):
   const { context, key, orders } = turn;
   const { memory, nowMs } = context.snapshot;
   const { pruning_since: since, ...record } = turn.record;
-  const own = record.bases.filter((one) => isOwnAt(one, target.name));
+  const own = record.bases.filter((base) => isOwnAt(base, target.name));
   const [saved] = own.flatMap(({ wal }) => wal);
   if (runs(turn, 'prune')) return true;
   turn.record = record;
@@ -479,14 +479,14 @@ function prune(turn: Turn, target: BackupTarget, approach: Approach | Obstacle):
   if (since === undefined && uploadedMs - msOf(record.prune?.at) < hourMs) return false;
   const [began, keep] = [
     since ?? timestamp(nowMs),
-    [...new Set(own.flatMap(({ id, wal }) => [id, ...wal.map((one) => one.id)]))],
+    [...new Set(own.flatMap(({ id, wal }) => [id, ...wal.map((snapshot) => snapshot.id)]))],
   ];
   const id = `${key} ${began}`;
   const result: PruneResult | undefined =
     memory.pruned?.get(id) ??
     (nowMs - msOf(began) > longestPruneMs ? { problem: 'timed out after 6 hours' } : undefined);
   if (result) {
-    const missing = 'staying' in result ? keep.filter((one) => !result.staying.includes(one)) : [];
+    const missing = 'staying' in result ? keep.filter((id) => !result.staying.includes(id)) : [];
     const next =
       'problem' in result
         ? failed(record, 'prune', result.problem, nowMs)

@@ -60,7 +60,7 @@ export function membersRefusal(before: Service | undefined, after: Service, hasB
 export function returnRefusal(server: Service, left: readonly Volume[]): Objection | undefined {
   const own = dataVolumes(server.run).map(({ source }) => source);
   const slots = left.flatMap(({ slot, sources }) =>
-    own.some((one) => sources.includes(volumeOfSlot(one, Number(slot)))) ? Number(slot) : [],
+    own.some((source) => sources.includes(volumeOfSlot(source, Number(slot)))) ? Number(slot) : [],
   );
   const last = Math.max(0, ...slots);
   if (last === 0 || last < mostInstances(server)) return undefined;
@@ -72,7 +72,7 @@ export function returnRefusal(server: Service, left: readonly Volume[]): Objecti
 }
 
 function consumersOf(server: Service, services: readonly Service[]): string[] {
-  const asking = services.filter((one) => one.databases?.some((request) => request.server === server.name));
+  const asking = services.filter((service) => service.databases?.some((request) => request.server === server.name));
   const withUrl = databasesOn(server, services).flatMap((database) => consumersOfDatabase(database, services));
   return [...new Set([...asking, ...withUrl].map(({ name }) => name))].toSorted();
 }
@@ -97,7 +97,7 @@ export function deletionRefusal(
   services: readonly Service[],
   readable?: readonly string[],
 ): Objection | undefined {
-  for (const server of services.filter((one) => isServer(one) && deleted.includes(one.name))) {
+  for (const server of services.filter((service) => isServer(service) && deleted.includes(service.name))) {
     const staying = consumersOf(server, services).filter((name) => !deleted.includes(name));
     const hasHidden =
       readable !== undefined && databasesOn(server, services).some(({ stack = '' }) => !readable.includes(stack));
@@ -128,7 +128,7 @@ export function scaleWarning({ name, run, subsets }: Service, backups: readonly 
 }
 
 const asksFor = (app: Service, { name, server, stack }: Database): boolean =>
-  requestedDatabasesOf(app).some((one) => one.server === server && one.stack === stack && one.name === name);
+  requestedDatabasesOf(app).some((database) => database.server === server && database.stack === stack && database.name === name);
 
 /** Returns the databases whose name follows that of the service. */
 const unnamedOf = (app: Service): Database[] =>
@@ -149,9 +149,9 @@ export function checkRenames(
       const server = stored.find(({ name }) => name === request.server);
       const existing = (server ? databasesOn(server, stored) : []).filter(({ stack }) => stack === app.stack);
       if (existing.some(({ name }) => name === request.name)) continue;
-      const left = existing.filter((one) => isLeft(one, stored, desired));
+      const left = existing.filter((database) => isLeft(database, stored, desired));
       const unused = existing.filter(
-        (one) => consumersOfDatabase(one, stored).length === 0 && !desired.some((other) => asksFor(other, one)),
+        (database) => consumersOfDatabase(database, stored).length === 0 && !desired.some((other) => asksFor(other, database)),
       );
       const previous = left.length > 0 ? left : unused;
       if (previous.length === 0) continue;
@@ -169,7 +169,7 @@ export function checkRenames(
 /** Checks whether a database loses its last consumer, or the service that it is named after, and gains none. */
 function isLeft(database: Database, stored: readonly Service[], desired: readonly Service[]): boolean {
   const consumers = (services: readonly Service[]): string[] =>
-    services.filter((one) => asksFor(one, database)).map(({ name }) => name);
+    services.filter((service) => asksFor(service, database)).map(({ name }) => name);
   const [before, after] = [consumers(stored), consumers(desired)];
   if (after.length === 0) return before.length > 0;
   const namesake = `${database.stack}-${database.name}`;

@@ -50,7 +50,7 @@ export function allowedStacksOf(service: Service | undefined): string[] {
 
 /** Returns the server with the stack added to `allowedStacksOf`, or removed from it. */
 export function withAllowedStack(server: Service, stack: string, isAllowed: boolean): Service {
-  const stacks = [...allowedStacksOf(server).filter((one) => one !== stack), ...(isAllowed ? [stack] : [])].toSorted();
+  const stacks = [...allowedStacksOf(server).filter((candidate) => candidate !== stack), ...(isAllowed ? [stack] : [])].toSorted();
   const { [stacksField]: _previous, ...others } = server.metadata ?? {};
   return { ...server, metadata: { ...others, ...(stacks.length > 0 && { [stacksField]: stacks.join(',') }) } };
 }
@@ -101,7 +101,7 @@ export function loginsSecretOf({ engine, service }: Pick<Server, 'engine' | 'ser
 
 /** Returns the services and jobs that get the URL of a database. */
 export function consumersOfDatabase(database: Database, services: readonly Service[]): Service[] {
-  return services.filter((one) => secretsOf(one).some((used) => secretKey(used) === secretKey(urlSecretOf(database))));
+  return services.filter((service) => secretsOf(service).some((used) => secretKey(used) === secretKey(urlSecretOf(database))));
 }
 
 /** Returns a new line for `loginsFile`. `current`: the line that it replaces. */
@@ -194,7 +194,7 @@ export function withDatabases(app: Service): Service {
   const requests = requestedDatabasesOf(app);
   if (requests.length === 0 || !app.run) return app;
   // A rollback must keep the current password, so its version is not part of the revision.
-  const uses = requests.map((one): SecretUse => ({ name: urlSecretOf(one).name, env: one.env, on_change: 'none' }));
+  const uses = requests.map((request): SecretUse => ({ name: urlSecretOf(request).name, env: request.env, on_change: 'none' }));
   const others = (app.run.secrets ?? []).filter(
     (use) => !uses.some(({ env, name }) => use.name === name && use.env === env),
   );

@@ -59,7 +59,7 @@ export function whyNoReplicas({ engine, image, service, version: [major = 0] }: 
  */
 export function withReplicas({ engine, service, version: [major = 0] }: Server, replicas: number): Service {
   const { env, files: own = [], stop_timeout_s: stopS = 0, volumes = [] } = service.run ?? {};
-  const files = [...own.filter(({ path }) => !scripts.some((one) => one.path === path)), ...scripts];
+  const files = [...own.filter(({ path }) => !scripts.some((script) => script.path === path)), ...scripts];
   if (replicatedVolumeOf(service.run)) return { ...service, replicas, run: { ...service.run, files } };
   const target = engine.dataPath(major);
   const hosts = Array.from({ length: Math.max(...memberCounts) }, (_, slot) => partHost(service.name, slot));
@@ -100,7 +100,7 @@ wait $!`;
         PATRONICTL_CONFIG_FILE: memberFiles.patroni,
       },
       files,
-      volumes: volumes.map((one) => (one.target === target ? { ...one, per_slot: true, replicated: true } : one)),
+      volumes: volumes.map((volume) => (volume.target === target ? { ...volume, per_slot: true, replicated: true } : volume)),
       // A switchover comes first.
       stop_timeout_s: Math.max(90, stopS),
     },

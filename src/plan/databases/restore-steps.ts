@@ -156,7 +156,7 @@ function primarySlotOf({ snapshot }: PlanContext, { service }: Server): string |
   if (!replicatedVolumeOf(service.run)) return '0';
   const members = [...(snapshot.tables.instances.get(service.name)?.values() ?? [])].map(({ record }) => record);
   // A single server has no extra ports, and runs until its successor has an image.
-  const primary = members.find((one) => subsetOf(one) === 'primary' || !one.extra_ports);
+  const primary = members.find((instance) => subsetOf(instance) === 'primary' || !instance.extra_ports);
   return primary && String(primary.slot ?? 0);
 }
 

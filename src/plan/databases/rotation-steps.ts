@@ -62,9 +62,9 @@ export function nextOfRotation(context: PlanContext, change: DatabaseChange, rot
   const fail = (why: string): Step =>
     ending(change, `could not replace the password of ${title}: ${why.slice(0, 800)}. Its apps can still log in`);
   if (change.cancelled) return fail('it was cancelled');
-  if (!databasesOn(server.service, recordsIn(services)).some((one) => jobNameOf(one) === job))
+  if (!databasesOn(server.service, recordsIn(services)).some((database) => jobNameOf(database) === job))
     return fail(`its job ${job} was deleted`);
-  const phase = rotationPhases.find((one) => one === change.phase) ?? 'adding';
+  const phase = rotationPhases.find((phase) => phase === change.phase) ?? 'adding';
   const secret = secretOfPhase(server, database, phase);
   const consumers = [...services.values()]
     .filter(({ record }) => secretsOf(record).some((used) => secretKey(used) === secretKey(secret)))
@@ -111,16 +111,16 @@ function writeVersion(turn: Turn): Step | string {
     return waiting(change, `waiting for an earlier run of ${job}`);
   if (!hasJob && context.nodes.massLoss) return waiting(change, 'many nodes are lost');
   const stored = tables.secrets.get(secretKey(secret));
-  const staged = stored?.record.versions.find((one) => one.version === version);
+  const staged = stored?.record.versions.find((candidate) => candidate.version === version);
   if (!stored || !staged) return `${secretTitle(secret)} has no version ${version}`;
   const left = consumers.filter(({ record }) => record.name > (rotation.written_to ?? '') && !isOneOff(record));
   const planned = left.map((entry) => writesOf(turn, entry, staged.by_deployer === true));
-  const refusal = planned.find((one) => typeof one === 'string');
+  const refusal = planned.find((result) => typeof result === 'string');
   if (refusal !== undefined) return refusal;
-  const versions = [staged, ...stored.record.versions.filter((one) => one !== staged)];
+  const versions = [staged, ...stored.record.versions.filter((version) => version !== staged)];
   const writes = [
     ...(stored.record.versions[0] === staged ? [] : [replace(stored, { ...stored.record, versions })]),
-    ...planned.slice(0, servicesAtOnce).flatMap((one) => (typeof one === 'string' ? [] : one)),
+    ...planned.slice(0, servicesAtOnce).flatMap((result) => (typeof result === 'string' ? [] : result)),
   ];
   const last = left.slice(0, servicesAtOnce).at(-1)?.record.name;
   if (last !== undefined || writes.length > 0)
@@ -189,7 +189,7 @@ function renewalOf({ context, version }: Turn, before: Service, after: Service):
     });
   if (!entry || !renewed)
     return `the grant of ${name} does not cover the new password, so an operator must run the command`;
-  const others = allowed.filter((one) => one !== version);
+  const others = allowed.filter((other) => other !== version);
   const author = { ...(by !== undefined && { granted_by: by }), ...(at !== undefined && { granted_at: at }) };
   return [replace(entry, { ...renewed, ...author, ...(others.length > 0 && { next_versions: others }) })];
 }

@@ -15,23 +15,23 @@ export function databaseTitleOf({ metadata, run }: Service): string {
 
 function hasVariable(service: Service | undefined, name: string): boolean {
   const { env, secrets = [] } = service?.run ?? {};
-  return [env, ...secrets.map(({ variables }) => variables)].some((one) => one && Object.hasOwn(one, name));
+  return [env, ...secrets.map(({ variables }) => variables)].some((variables) => variables && Object.hasOwn(variables, name));
 }
 
 /** Returns a sentence for each database that a service gets or loses. Without `before`, the service is new. */
 export function describeDatabases(before: Service | undefined, after: Service): string[] {
   const [had, has] = [before ? requestedDatabasesOf(before) : [], requestedDatabasesOf(after)];
   const missingIn = (others: typeof has, from: typeof has) =>
-    from.filter((one) => !others.some((other) => sameJson(one, other)));
+    from.filter((database) => !others.some((other) => sameJson(database, other)));
   const restarts = before !== undefined && restartsForPassword(after) && !updateSettingsOf(after).paused;
-  const named = (one: (typeof has)[number]): string => `the database ${sqlNameOf(one)} on the server ${one.server}`;
+  const named = (database: (typeof has)[number]): string => `the database ${sqlNameOf(database)} on the server ${database.server}`;
   return [
     ...missingIn(has, had).map(
-      (one) => `it ${restarts ? 'restarts without' : 'loses'} ${one.env}; ${named(one)} stays, with its data`,
+      (database) => `it ${restarts ? 'restarts without' : 'loses'} ${database.env}; ${named(database)} stays, with its data`,
     ),
     ...missingIn(had, has).map(
-      (one) =>
-        `it ${restarts ? 'restarts with' : 'gets'} ${one.env}, the connection string of ${named(one)}${hasVariable(before, one.env) ? ', in place of its present value' : ''}`,
+      (database) =>
+        `it ${restarts ? 'restarts with' : 'gets'} ${database.env}, the connection string of ${named(database)}${hasVariable(before, database.env) ? ', in place of its present value' : ''}`,
     ),
   ];
 }
@@ -50,7 +50,7 @@ export function followsFromDatabases(before: Service | undefined, after: Service
   const sides = [before, after].map((service) => {
     const requests = service ? requestedDatabasesOf(service) : [];
     const uses = service?.run?.secrets ?? [];
-    const isUrl = uses.map((use) => requests.some((one) => one.env === use.env && urlSecretOf(one).name === use.name));
+    const isUrl = uses.map((use) => requests.some((request) => request.env === use.env && urlSecretOf(request).name === use.name));
     const jobs = requests.map(jobNameOf);
     return {
       isUrl,

@@ -74,7 +74,7 @@ function mayHaveTakenWrites({ nodes, snapshot }: PlanContext, change: DatabaseCh
   const [assigned, instances] = [newAssignments(tables, begun), tables.instances.get(begun.server.name)];
   if (
     assigned.some(
-      (one) => isReachable(one, instances?.get(one.instance_id)?.record) || nodes.get(one.node_id).health !== 'alive',
+      (assignment) => isReachable(assignment, instances?.get(assignment.instance_id)?.record) || nodes.get(assignment.node_id).health !== 'alive',
     )
   )
     return true;
@@ -185,7 +185,7 @@ function followJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
 /** Returns the last lines of a run, whose output is deleted with its job. */
 function lastOutputOf({ reports }: ClusterTables, { run_id: id, service, tasks }: JobRun): string[] {
   const outputs = [...(reports.get(tasks?.[0]?.node_id ?? '')?.outputs.values() ?? [])];
-  const text = outputs.find((one) => one.service === service && one.runId === id)?.text.trimEnd();
+  const text = outputs.find((output) => output.service === service && output.runId === id)?.text.trimEnd();
   return text
     ? text
         .split('\n')

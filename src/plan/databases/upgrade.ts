@@ -107,7 +107,7 @@ export function planDatabaseUpgrade(
     run: {
       ...service.run,
       image: to.image,
-      volumes: (service.run?.volumes ?? []).map((one) => (one === previous ? next : one)),
+      volumes: (service.run?.volumes ?? []).map((volume) => (volume === previous ? next : volume)),
     },
   };
   return { server, dump, load: { ...load, after: [dump.name] } };
@@ -150,7 +150,7 @@ export function afterUpgrade({ dump, load, server }: Upgrade, hasFailed: boolean
   const own = constraints.filter((_one, at) => at !== added);
   const placement = { ...placed, ...(own.length > 0 && { constraints: own }) };
   const [previous, next] = dump.run?.volumes ?? [];
-  const volumes = (server.run?.volumes ?? []).map((one) => (previous && one.source === next?.source ? previous : one));
+  const volumes = (server.run?.volumes ?? []).map((volume) => (previous && volume.source === next?.source ? previous : volume));
   return {
     ...rest,
     ...(others.length > 0 && { after: others }),

@@ -107,14 +107,14 @@ export function subjectKeyOf({ stack = '', subject }: ClusterProblem): string {
 }
 
 /** Returns a key that changes with the cause of a problem, but not with the ids, times and sizes in its text. */
-function causeKeyOf(one: ClusterProblem): string {
-  const { details = {}, reason, stack = '' } = one;
-  if (reason === 'invalid_record') return `${stack} ${incidentKeyOf(one)}`;
+function causeKeyOf(cause: ClusterProblem): string {
+  const { details = {}, reason, stack = '' } = cause;
+  if (reason === 'invalid_record') return `${stack} ${incidentKeyOf(cause)}`;
   const { exit_code: code, host, problem = '' } = details;
   const words = String(problem)
     .split(' ')
     .filter((word) => !/\d/.test(word));
-  return `${subjectKeyOf(one)}${reason} ${JSON.stringify([code, host, words.join(' ')]).slice(0, longest.cause)}`;
+  return `${subjectKeyOf(cause)}${reason} ${JSON.stringify([code, host, words.join(' ')]).slice(0, longest.cause)}`;
 }
 
 /**
@@ -125,7 +125,7 @@ export function diffProblems<O extends Pick<ProblemEntry, 'key'> & Pick<ClusterP
   problems: readonly ClusterProblem[],
   open: readonly O[],
 ): { changed: { key: string; problem: ClusterProblem }[]; ended: O[] } {
-  const [causes, known] = [Map.groupBy(problems, causeKeyOf), new Map(open.map((one) => [one.key, one]))];
+  const [causes, known] = [Map.groupBy(problems, causeKeyOf), new Map(open.map((problem) => [problem.key, problem]))];
   const changed = [...causes].flatMap(([key, [problem]]) => {
     const before = known.get(key);
     return problem && (!before || bySeverity(problem, before) < 0) ? { key, problem } : [];
@@ -141,7 +141,7 @@ export function displacedOf<E extends Pick<ProblemEntry, 'first_ms' | 'last_ms'>
   ended: readonly E[],
   nowMs: number,
 ): E | undefined {
-  if (ended.filter((one) => nowMs - one.last_ms < 3_600_000).length < causesPerHour) return undefined;
+  if (ended.filter((problem) => nowMs - problem.last_ms < 3_600_000).length < causesPerHour) return undefined;
   return ended.toSorted((a, b) => a.last_ms - a.first_ms - (b.last_ms - b.first_ms))[0];
 }
 

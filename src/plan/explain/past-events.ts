@@ -175,7 +175,7 @@ export interface Share {
   bytes: number;
 }
 
-const sum = (sizes: readonly number[]): number => sizes.reduce((all, one) => all + one, 0);
+const sum = (sizes: readonly number[]): number => sizes.reduce((all, size) => all + size, 0);
 
 /** Returns the size to which the largest ones must shrink, so that all together lose `surplus`. */
 function levelOf(sizes: readonly number[], surplus: number): number {

@@ -118,7 +118,7 @@ test('in a stack that a granted service could join, a fixed address leads nowher
     const records = planAddresses(cluster.snapshot()).flatMap(({ writes }) =>
       writes.map(({ record }) => record as ServiceAddress),
     );
-    return records.find((one) => one.service === service.name)?.fixed_addresses;
+    return records.find((record) => record.service === service.name)?.fixed_addresses;
   };
   grant(cluster, granted);
   put(cluster, service);

@@ -66,10 +66,10 @@ function overlaps(path: string, other: string): boolean {
 function describePath(path: string, isWritable: boolean): [string, string] {
   const readOnly = isWritable ? '' : ', even read-only';
   const subject = path.endsWith('/docker.sock') ? `the Docker socket ${path}` : path;
-  if (path.endsWith('.sock') || ownData.test(path) || controlling.some((one) => overlaps(path, one)))
+  if (path.endsWith('.sock') || ownData.test(path) || controlling.some((directory) => overlaps(path, directory)))
     return [`${subject}${readOnly}`, fullControl];
   if (!isWritable) return [`${path}, read-only`, 'reads every file there, and uses every socket there'];
-  if (executed.some((one) => overlaps(path, one))) return [`${path}, writable`, fullControl];
+  if (executed.some((directory) => overlaps(path, directory))) return [`${path}, writable`, fullControl];
   return [`${path}, writable`, 'reads, changes and deletes every file there, and uses every socket there'];
 }
 
@@ -199,7 +199,7 @@ export function describeSecret({
 export function escapeInvisible(text: string): string {
   return text.replaceAll(
     /[\p{C}\p{Zl}\p{Zp}]/gu,
-    (one) => `\\u${(one.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`,
+    (character) => `\\u${(character.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`,
   );
 }
 

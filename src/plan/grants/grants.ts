@@ -68,14 +68,14 @@ function accessOf(service: string, run: Run, reserved: Reserved, more: readonly 
   const asked = [...new Set([...hostAccessOf(run), ...more])];
   const shared = [...sharedAccessOf(run), ...(reserved.joined.includes(service) ? [`namespaces:${service}`] : [])];
   const own = asked.length > 0 ? asked : (reserved.names.find(([name]) => name === service)?.[1] ?? []);
-  const free = shared.filter((one) => !isReserved(one, reserved));
+  const free = shared.filter((access) => !isReserved(access, reserved));
   if (own.length === 0 && free.length === shared.length) return { access: [] };
   return { access: [...own, ...shared].sort(), ...(free.length > 0 && { unreserved: free }) };
 }
 
 /** Returns the access that a grant for later revisions must list: such a grant reserves nothing itself. */
 export function accessForLater({ access, unreserved = [] }: Workload): string[] {
-  return access.filter((one) => !unreserved.includes(one));
+  return access.filter((access) => !unreserved.includes(access));
 }
 
 /**
@@ -141,7 +141,7 @@ export function registeredAccessOf(service: Service, { instance, node }: Registe
   const hasSidecar = meshModeOf(service) !== 'none';
   const isLocal = node !== undefined && (isLoopback(node.ip) || (hasSidecar && appAddrOf(node) !== node.ip));
   const isBeyond = granted === 'none' ? isLocal : granted !== grantedByRegistering(service);
-  const extra = extraPortsOf(service).map((one) => one.host_port ?? one.port);
+  const extra = extraPortsOf(service).map((port) => port.host_port ?? port.port);
   // All users of the machine reach these ports, so a deployer could answer in place of a local program.
   const binds = hasSidecar ? (service.upstreams ?? []).flatMap(({ bind }) => bind ?? []) : [];
   return loopbackAccessOf(ip, port, [...(isBeyond ? [port] : []), ...extra, ...binds]);
@@ -202,7 +202,7 @@ function gapIn(terms: Terms, workload: Workload): GrantGap | undefined {
   if (beyond.length > 0) return { lacks: 'access', access: beyond };
   // An app may pull from a loopback port, or listen there, which is no reason to publish the program at that port.
   const isOfApp = !terms.later_revisions && (terms.spec_sha256 ?? withoutSpec) !== withoutSpec;
-  if (spec === undefined && isOfApp && access.some((one) => one.startsWith('loopback:')))
+  if (spec === undefined && isOfApp && access.some((access) => access.startsWith('loopback:')))
     return { lacks: 'spec', access };
   if (terms.later_revisions || spec === undefined) return undefined;
   if (terms.spec_sha256 !== spec) return { lacks: 'spec', access };
@@ -240,7 +240,7 @@ export function grantMissing(
   return reasonOf('grant_missing', {
     service,
     lacks,
-    access: access.slice(0, 64).map((one) => one.slice(0, 1024)),
+    access: access.slice(0, 64).map((access) => access.slice(0, 1024)),
     spec_sha256: spec,
   });
 }
@@ -248,6 +248,6 @@ export function grantMissing(
 /** Checks whether the service's placement allows no node that the grant's does not. */
 export function isWithinPlacement({ placement: granted = {} }: Grant, { placement = {} }: Service): boolean {
   return (['roles', 'constraints'] as const).every((field) =>
-    (granted[field] ?? []).every((one) => placement[field]?.includes(one)),
+    (granted[field] ?? []).every((value) => placement[field]?.includes(value)),
   );
 }

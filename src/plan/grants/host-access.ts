@@ -78,7 +78,7 @@ export function routeAccessOf({ routes = [] }: Pick<Service, 'routes'>): string[
  * a deployer can add them, and a sidecar on that machine passes its firewall.
  */
 export function loopbackAccessOf(address: string, port: number, extra: readonly number[]): string[] {
-  return [...new Set([...(isLoopback(address) ? [port] : []), ...extra].map((one) => `loopback:${one}`))].sort();
+  return [...new Set([...(isLoopback(address) ? [port] : []), ...extra].map((number) => `loopback:${number}`))].sort();
 }
 
 /**
@@ -96,7 +96,7 @@ export function unitAccessOf({ extra_ports: extra = [], run }: PortsSpec): strin
  * not the paths below it.
  */
 export function accessBeyond(granted: readonly string[], needed: readonly string[]): string[] {
-  return needed.filter((one) => !granted.includes(one) && !granted.includes(one.replace(/^(read|relabel):/, 'write:')));
+  return needed.filter((access) => !granted.includes(access) && !granted.includes(access.replace(/^(read|relabel):/, 'write:')));
 }
 
 /**

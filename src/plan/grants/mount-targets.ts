@@ -66,7 +66,7 @@ export async function targetProblem<Mount extends TargetMount>(
       const found = await follow(mount, placed, files);
       if (typeof found === 'string') return `the mount at ${mount.target} ${found}`;
       if (found.place === '/') return `the mount at ${mount.target} leads into /`;
-      const other = next.find((one) => passes(one, found) || passes(found, one));
+      const other = next.find((mount) => passes(mount, found) || passes(found, mount));
       if (other) return `a symlink leads the mounts at ${other.mount.target} and ${mount.target} into each other`;
       next.push({ ...found, mount });
     }
@@ -155,7 +155,7 @@ async function follow<Mount extends TargetMount>(
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
     const path = normalizePath(`${place}/${name}`);
     if (path !== '/dev' && !isAllowed(path)) return `leads into ${path}`;
-    const outer = before.findLast((one) => isWithin(path, one.place));
+    const outer = before.findLast((mount) => isWithin(path, mount.place));
     const inside = path.slice((outer?.place.length ?? 0) + 1);
     // runc has mounted its own file systems over those of the image.
     const isEntry = inside !== '' && (outer !== undefined || !/^\/(dev|proc|sys)(\/|$)/.test(path));

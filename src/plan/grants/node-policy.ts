@@ -106,7 +106,7 @@ export function authorRefusal(
 export function assignmentRefusal(policy: NodePolicy, assignment: Assignment): PolicyRefusal | undefined {
   if (assignment.managed) return policyRefusal(policy, assignment);
   const { app, extra_ports: extra = [], host_access: granted = [] } = assignment;
-  const ports = extra.map((one) => one.app_port);
+  const ports = extra.map((port) => port.app_port);
   // The ceiling also holds for the port that the registration grants.
   const access = [...(app ? loopbackAccessOf(app.addr, app.port, ports) : []), ...granted];
   const value = policy.host_access && beyondCeiling(policy.host_access, access);
@@ -143,7 +143,7 @@ function covers(entry: string, access: string): boolean {
  * already has.
  */
 function registriesOf(image: string | undefined, digest: string | undefined): string[] {
-  return [image, digest?.includes('@') ? digest : undefined].flatMap((one) =>
-    one === undefined ? [] : [registryHostOf(one)],
+  return [image, digest?.includes('@') ? digest : undefined].flatMap((reference) =>
+    reference === undefined ? [] : [registryHostOf(reference)],
   );
 }

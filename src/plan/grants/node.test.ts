@@ -20,14 +20,14 @@ const grant: Grant = {
   spec_sha256: workloadOfAssignment(app, nothingReserved).spec ?? '',
 };
 
-function stepsOf(one: Assignment, grants: Grant[], units: Unit[] = []): string[] {
+function stepsOf(assignment: Assignment, grants: Grant[], units: Unit[] = []): string[] {
   const empty = nodeState();
   const engines = { ...empty.engines, process: { known: true, value: units } } as const;
   const { actions, blocked } = planNode({
     ...empty,
     mesh: { ...empty.mesh, enabled: false },
     engines,
-    assignments: [one],
+    assignments: [assignment],
     grants,
   });
   return [...actions.map(({ kind }) => kind), ...blocked.map(({ reason }) => reason)].filter((step) =>
@@ -62,12 +62,12 @@ test('an agent checks the grant again at each start, and leaves the stop to the 
   assert.deepEqual(stepsOf(app, [], [unit('web-0')]), []);
 });
 
-function read(before: DesiredState | undefined, one: Assignment, found?: Grant | 'broken'): DesiredState {
+function read(before: DesiredState | undefined, assignment: Assignment, found?: Grant | 'broken'): DesiredState {
   const grants = new Map(found && [['web', found] as const]);
   const records = {
     environment: 'dev',
     appAddr: '127.0.0.1',
-    assignments: [one],
+    assignments: [assignment],
     broken: [],
     grants,
     table: undefined,
@@ -104,8 +104,8 @@ test('an agent serves a registered instance at its own port, and beyond that onl
   });
   const upstreams = [{ service: 'db', bind: 5432 }];
   const more = { ...registered, host_access: ['loopback:5432'], mesh: { ...registered.mesh, upstreams } };
-  const served = (one: typeof registered, ...access: string[]): unknown[] => {
-    const [found] = localInstancesOf(nodeState({ assignments: [one], grants: [{ service: 'web', access }] }));
+  const served = (instance: typeof registered, ...access: string[]): unknown[] => {
+    const [found] = localInstancesOf(nodeState({ assignments: [instance], grants: [{ service: 'web', access }] }));
     return [found?.assignment.app, found?.assignment.mesh.upstreams ?? []];
   };
   assert.deepEqual(served(registered), [registered.app, []]);

@@ -35,13 +35,13 @@ test('without its previous uids, an agent finds the same ones; another node has 
 test('a process gets the user of its record, or of its service; without either it does not start as the agent', () => {
   const processUsers = new Map([['web', '66001:66001']]);
   const userIn = (service: string, user?: string): string | undefined => {
-    const one = assignment('one', {
+    const assigned = assignment('one', {
       service,
       mesh: { mode: 'none' },
       run: { driver: 'process', command: ['/app'], ...(user && { user }) },
     });
     const grants = [{ service, access: ['process', 'user:www-data'], later_revisions: true }];
-    const { actions, blocked } = planNode(nodeState({ assignments: [one], grants, processUsers }));
+    const { actions, blocked } = planNode(nodeState({ assignments: [assigned], grants, processUsers }));
     const made = actions.find((action) => action.kind === 'create_unit');
     return made?.kind === 'create_unit' ? `${made.spec.user} ${made.spec.env['HOME']}` : blocked[0]?.reason;
   };

@@ -55,7 +55,7 @@ export function accessRequestOf(
   return {
     ...terms,
     id: sha256Hex(canonicalJson({ terms: { ...terms, spec_sha256: spec }, executes: executesOf(stable) })),
-    granted: terms.access.filter((one) => !beyond.includes(one)),
+    granted: terms.access.filter((access) => !beyond.includes(access)),
     executes: executesOf(after),
     ...(othersSecrets.length > 0 && { secrets: [...othersSecrets] }),
     ...(after.stack !== undefined && { stack: after.stack }),

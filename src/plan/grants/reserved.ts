@@ -52,14 +52,14 @@ export function reservedBy(grants: readonly Holder[]): Reserved {
     before = open.size;
     for (const claim of open) {
       const isTrusted =
-        claim.volumes.some((one) => volumes.has(one)) || (claim.names.length > 0 && mayBeCalled(claim.service));
-      const isJoined = claim.namespaces.some((one) => joined.has(one) || (one !== claim.service && callers.has(one)));
+        claim.volumes.some((volume) => volumes.has(volume)) || (claim.names.length > 0 && mayBeCalled(claim.service));
+      const isJoined = claim.namespaces.some((namespace) => joined.has(namespace) || (namespace !== claim.service && callers.has(namespace)));
       if (!claim.hasHostAccess && !isTrusted && !isJoined) continue;
       open.delete(claim);
       if (claim.names.length > 0) names.push([claim.service, claim.names]);
       callers.add(claim.service);
-      for (const one of claim.volumes) volumes.add(one);
-      for (const one of claim.namespaces) if (one !== claim.service) joined.add(one);
+      for (const volume of claim.volumes) volumes.add(volume);
+      for (const namespace of claim.namespaces) if (namespace !== claim.service) joined.add(namespace);
     }
   }
   return {
@@ -77,7 +77,7 @@ export function isName(access: string): boolean {
 
 function claimOf({ access, later_revisions: isLater, previous = [], service }: Holder) {
   const own = isLater ? [] : access;
-  const all = [...own, ...previous.flatMap((one) => one.access)];
+  const all = [...own, ...previous.flatMap((terms) => terms.access)];
   // An external volume that does not exist yet could be created by a confined service.
   const volumes = all
     .map(parseAccess)
@@ -89,7 +89,7 @@ function claimOf({ access, later_revisions: isLater, previous = [], service }: H
 /** Returns the volumes and namespaces that a run spec shares with other services, and so trusts, as access. */
 export function sharedAccessOf(run: Run): string[] {
   return [
-    ...clusterVolumesOf(run).map((one) => `data:${one}`),
+    ...clusterVolumesOf(run).map((volume) => `data:${volume}`),
     ...(run.join ? [`namespaces:${run.join.service}`] : []),
   ];
 }

@@ -32,5 +32,5 @@ export function mayFollow(directory: Directory, target: string, isReadOnly: bool
   if (!directory.isClosed) return false;
   // The author of a link that stays below its directory could also rename the target.
   if (isSystemDirectory(directory) || isWithin(target, directory.path)) return true;
-  return isReadOnly && publicDirectories.some((one) => isWithin(target, one));
+  return isReadOnly && publicDirectories.some((directory) => isWithin(target, directory));
 }

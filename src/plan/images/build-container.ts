@@ -35,7 +35,7 @@ export function buildSpecOf(
     cpuMillicores,
     memoryBytes,
     sandbox: {
-      capAdd: capabilitiesOf({ sandbox }).filter((one) => dockerCapabilities.includes(one)),
+      capAdd: capabilitiesOf({ sandbox }).filter((capability) => dockerCapabilities.includes(capability)),
       noNewPrivileges: sandbox.no_new_privileges,
       pidsLimit: processes,
       readOnlyRoot: false,

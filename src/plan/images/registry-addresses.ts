@@ -56,5 +56,5 @@ export function localPortsOf(registry: string): LocalPort[] {
 /** Checks whether a connection for an image may go to this IP address and port. */
 export function mayConnect(open: readonly LocalPort[], ip: string, port: number): boolean {
   const isAt = ({ address }: LocalPort): boolean => (address === undefined ? isOwn(ip) : address === normalizedIp(ip));
-  return !isLocalAddress(ip) || open.some((one) => one.port === port && isAt(one));
+  return !isLocalAddress(ip) || open.some((candidate) => candidate.port === port && isAt(candidate));
 }

@@ -83,7 +83,7 @@ export function checkBuild({
       ? normalizePath(path)
       : refuse(`${what} outside the repository`);
   if (!isImage(image)) refuse('this name of an image');
-  if (args.some((one) => one.includes('\0'))) refuse('a null character');
+  if (args.some((arg) => arg.includes('\0'))) refuse('a null character');
   const context = inside(args.at(-1) ?? '', 'a context');
   const build: CheckedBuild = {
     image,

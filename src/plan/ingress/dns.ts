@@ -41,10 +41,10 @@ export function compareAddresses(
       state: 'unknown',
       message: `could not look up ${host}: the DNS server has failed or timed out. Check it again later`,
     };
-  const normalized = (all: readonly string[]): string[] => [...new Set(all.flatMap((one) => normalizedIp(one) ?? []))];
+  const normalized = (all: readonly string[]): string[] => [...new Set(all.flatMap((address) => normalizedIp(address) ?? []))];
   const ours = normalized(own);
-  const { inside = [], outside = [] } = Object.groupBy(normalized(found), (one) =>
-    ours.includes(one) ? 'inside' : 'outside',
+  const { inside = [], outside = [] } = Object.groupBy(normalized(found), (address) =>
+    ours.includes(address) ? 'inside' : 'outside',
   );
   const others = outside.filter(isPublic).join(', ');
   const target = ours.some(isPublic)
@@ -60,7 +60,7 @@ export function compareAddresses(
       state: 'elsewhere',
       message: `${host} resolves to an ingress node, but also to another address. Remove that DNS record`,
     };
-  const hidden = inside.filter((one) => !isPublic(one)).join(', ');
+  const hidden = inside.filter((address) => !isPublic(address)).join(', ');
   if (hidden !== '')
     return {
       state: 'private',

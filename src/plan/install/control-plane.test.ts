@@ -32,7 +32,7 @@ test('with a lost member, no machine joins', () => {
 
 test('a member leaves only with a quorum before and after', () => {
   const staying = (letters: string, ip: string): string =>
-    planRemove(membersOf(letters), ip).reduce((all, one) => all + one.ip, '');
+    planRemove(membersOf(letters), ip).reduce((all, member) => all + member.ip, '');
   assert.equal(staying('uux', '3'), '12');
   assert.equal(staying('uuuxx', '5'), '1234');
   assert.equal(staying('uj', '2'), '1');
@@ -46,7 +46,7 @@ test('a member leaves only with a quorum before and after', () => {
 test('a flawed etcd gets one warning; an ancient one, or another series than that of the members, is refused', () => {
   const running = (version: string): Member[] => membersOf('uuu').map((member) => ({ ...member, version }));
   const warned = (...input: Parameters<typeof checkVersions>): string[] =>
-    checkVersions(...input).map((one) => `${one.result} ${one.message}`);
+    checkVersions(...input).map((version) => `${version.result} ${version.message}`);
   assert.deepEqual(
     warned(['3.6.14', '3.6.15'], [{ ip: '1', isEmbedded: true, state: 'leader', version: '3.5.0' }]),
     [],

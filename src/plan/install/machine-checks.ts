@@ -167,7 +167,7 @@ function readIdMap(text: string): { root: number; hasOwnIds: boolean } {
   );
   return {
     root: ranges.find(([from]) => from === 0)?.[1] ?? 0,
-    hasOwnIds: overlaps.reduce((sum, one) => sum + one, 0) === ownIds.to - ownIds.from,
+    hasOwnIds: overlaps.reduce((sum, count) => sum + count, 0) === ownIds.to - ownIds.from,
   };
 }
 
@@ -181,7 +181,7 @@ function lxcSettingFor(dockerError: string): string {
 
 function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): Planned<MachineChange> {
   const { caddyUnit, listeners, missingTools } = facts;
-  const ownerOf = (port: number): string | undefined => listeners.find((one) => one.port === port)?.owner;
+  const ownerOf = (port: number): string | undefined => listeners.find((listener) => listener.port === port)?.owner;
   const troubles = programs.flatMap((program) =>
     (portsOf[program] ?? []).flatMap((port) => {
       const owner = ownerOf(port);

@@ -157,7 +157,7 @@ export function packagesScript({ isProxmox, missing }: Pick<RemoteMachine, 'isPr
     ({ name, use }) =>
       `said=$(${install} ${name} 2>&1) || echo "WARN could not install ${name}, which ${use}: $(echo "$said" | tail -n 1)"`,
   );
-  const needed = missing.filter((name) => !optional.some((one) => one.name === name));
+  const needed = missing.filter((name) => !optional.some((program) => program.name === name));
   // One unreachable source fails the update, such as Proxmox's without a subscription.
   return `set -e; ${isProxmox && missing.includes('docker.io') ? keepRules : 'true'}; ${apt} update >/dev/null 2>&1 || true
     ${attempts.join('\n')}

@@ -85,7 +85,7 @@ test("the owner's rules are neither replaced nor deleted", () => {
 
 test('networks are spelled as ufw prints them, and a mesh needs one rule', () => {
   const sources = (meta: UfwFacts['meta']): unknown =>
-    plan({ meta }, ...current).flatMap((one) => /^allow from (\S+)/.exec(one)?.[1] ?? []);
+    plan({ meta }, ...current).flatMap((rule) => /^allow from (\S+)/.exec(rule)?.[1] ?? []);
   assert.deepEqual(
     sources({ operator_networks: ['192.0.2.7/24', '198.51.100.1/32', '2001:DB8:0::/48', '0.0.0.0/0'] }),
     ['192.0.2.0/24', '198.51.100.1', '2001:db8::/48', '0.0.0.0/1', '128.0.0.0/1'],

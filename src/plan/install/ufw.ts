@@ -120,7 +120,7 @@ function desiredRules({ apiPort, controllers, hasStore, meta, node, vrrpPeers = 
   const hosts = controllers
     .flatMap(({ api, endpoints }) => [...api, ...endpoints])
     .map((url) => URL.parse(url)?.hostname ?? '');
-  const addresses = [...hosts, ...controllers.flatMap((one) => one.node_addresses)]
+  const addresses = [...hosts, ...controllers.flatMap((controller) => controller.node_addresses)]
     .flatMap((host) => normalizedIp(host.replace(/^\[|\]$/g, '')) ?? [])
     .filter((ip) => addressKindOf(ip) === 'unicast');
   // The table of the mesh keeps devices from these ports, and other networks from its addresses.

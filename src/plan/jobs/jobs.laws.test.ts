@@ -209,7 +209,7 @@ class Story {
     for (const [task, some] of attempts)
       assert.ok(some.length === 1, `${task} runs ${some.length} times: ${JSON.stringify(some)}`);
     for (const run of this.runs()) {
-      const previous = before.find((one) => one.run_id === run.run_id);
+      const previous = before.find((candidate) => candidate.run_id === run.run_id);
       if (previous && hasEnded(previous)) assert.deepEqual(run, previous, 'an ended run changed');
       if (previous || run.trigger !== 'schedule') continue;
       const times = (this.made.get(run.run_id) ?? 0) + 1;

@@ -47,7 +47,7 @@ test('the job is valid, has the image, variables and volumes of its service, and
   });
   const waiting = jobOf({}, { ...web, name: `shop-${'a'.repeat(58)}` });
   assert.deepEqual([waiting.after, waiting.after_started], [web.after, web.after_started]);
-  for (const one of [job, waiting]) assert.ok(validateRecord('service', one, { unknownFields: 'refuse' }).ok);
+  for (const service of [job, waiting]) assert.ok(validateRecord('service', service, { unknownFields: 'refuse' }).ok);
 });
 
 test('the job is on the external networks of its service, without its names and its address', () => {

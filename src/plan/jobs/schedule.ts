@@ -150,9 +150,9 @@ function begin(
   };
   const writes: RecordWrite[] = [{ key: due.key, record: run, expect: 0 }];
   if (concurrency === 'replace') {
-    for (const one of active.slice(0, 100)) {
-      if (one.record.ending === undefined)
-        writes.push(replace(one, { ...one.record, ending: 'replaced', message: `${due.runId} replaces it` }));
+    for (const run of active.slice(0, 100)) {
+      if (run.record.ending === undefined)
+        writes.push(replace(run, { ...run.record, ending: 'replaced', message: `${due.runId} replaces it` }));
     }
   }
   planAction(context, 'job_schedule', due.key, `it is due at ${timestamp(due.due)}`, writes);

@@ -189,7 +189,7 @@ function place(
   const placer = placers.get(revision) ?? new Placer(context.fleet(), request);
   placers.set(revision, placer);
   const senders = sendersFor(context.snapshot.tables, service.name, spec.run.image);
-  const find = (one: PlacementRequest): Placement => placer.place(placer.withSenders(one, senders));
+  const find = (request: PlacementRequest): Placement => placer.place(placer.withSenders(request, senders));
   if (!home || !('node' in home)) return find(request);
   const placed = find({ ...request, boundTo: home.node, isTied: !home.isOptional });
   if (!home.isOptional) return placed;

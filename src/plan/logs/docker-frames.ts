@@ -114,7 +114,7 @@ function nanosecondAfter(at: string): string {
 
 /** Checks whether both are positions of a container's lines, and the first is the earlier one. */
 export function isBefore(at: string, other: string): boolean {
-  return at < other && [at, other].every((one) => /^\d+\.\d{9}$/.test(one));
+  return at < other && [at, other].every((time) => /^\d+\.\d{9}$/.test(time));
 }
 
 /**

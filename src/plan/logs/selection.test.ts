@@ -22,7 +22,7 @@ test('a subject selects the instances of a service, one instance, or the tasks o
     instance('backup', 'backup-0-d', 'nightly'),
   ];
   const selected = (subject: LogSubject): string[] =>
-    all.filter((one) => subjectKeysOf(one).includes(subjectKey(subject))).map(({ instance_id: id }) => id);
+    all.filter((instance) => subjectKeysOf(instance).includes(subjectKey(subject))).map(({ instance_id: id }) => id);
   assert.deepEqual(selected({ kind: 'any', name: 'web' }), ['web-0-a', 'web-1-b']);
   assert.deepEqual(selected({ kind: 'service', name: 'web-0-a' }), ['web-0-a-0-c']);
   assert.deepEqual(selected({ kind: 'instance', name: 'web-0-a' }), ['web-0-a']);

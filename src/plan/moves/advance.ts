@@ -203,7 +203,7 @@ function whyNotStopped({ context, move, others }: Step, group: Group): string | 
     if (!service || (replicatedVolumeOf(service.run) && !isReplicated(tables, name))) continue;
     const { max_unavailable: most, min_ready_s: readyS } = updateSettingsOf(service);
     const running = servicePartsOf(context, name, 1000 * readyS).instances.filter(({ isEnding }) => !isEnding);
-    const own = group.slots.filter((one) => one.service === name).map(({ slot }) => slot);
+    const own = group.slots.filter((slot) => slot.service === name).map(({ slot }) => slot);
     if (!running.some(({ mayServe, record }) => mayServe && own.includes(record.slot ?? -1))) continue;
     if (tables.statuses.get(name)?.record.rollout?.state === 'progressing')
       return `it waits for the rollout of ${name}`;

@@ -71,17 +71,17 @@ function dataOf({ record }: Member): string[] {
 export function groupsOn(tables: ClusterTables, node: string): Group[] {
   const members = membersOn(tables, node);
   const joined = joinGroupsOf(tables);
-  const uses = (one: Member, owner: Member): boolean =>
-    dataOf(owner).some((data) => one.mounts.some((source) => overlaps(source, data)));
-  const joins = (one: Member, other: Member): boolean =>
-    joined.get(one.service)?.some(({ name }) => name === other.service) ?? false;
+  const uses = (member: Member, owner: Member): boolean =>
+    dataOf(owner).some((data) => member.mounts.some((source) => overlaps(source, data)));
+  const joins = (member: Member, other: Member): boolean =>
+    joined.get(member.service)?.some(({ name }) => name === other.service) ?? false;
   const left = new Set(members);
   return members.flatMap((first) => {
     if (!first.record || !left.delete(first)) return [];
     const group = [first];
-    for (const one of group)
+    for (const member of group)
       for (const other of left)
-        if ((uses(one, other) || uses(other, one) || joins(one, other)) && left.delete(other)) group.push(other);
+        if ((uses(member, other) || uses(other, member) || joins(member, other)) && left.delete(other)) group.push(other);
     return {
       node,
       slots: group.flatMap(({ slot }) => slot ?? []),
@@ -144,7 +144,7 @@ export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean)
     };
   }
   const external = [...services, ...assignments].flatMap(({ run }) =>
-    (run?.volumes ?? []).filter((one) => one.external),
+    (run?.volumes ?? []).filter((volume) => volume.external),
   );
   const foreign = [
     ...records.flatMap(({ record }) => record.sources.filter((source) => source.startsWith('/'))),

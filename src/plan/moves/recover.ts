@@ -68,7 +68,7 @@ export function recoverData(context: PlanContext, node: NodeView, underWay: Move
 type Slot = Group['slots'][number];
 
 function isOf({ slots }: Group, slot: Slot): boolean {
-  return slots.some((one) => slotName(one) === slotName(slot));
+  return slots.some((candidate) => slotName(candidate) === slotName(slot));
 }
 
 /**
@@ -102,7 +102,7 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
   const earlier = movesOf(tables)
     .map(({ record }) => record)
     .filter(
-      (one) => one.restore && one.from === node.id && concerns(one, slot) && hasEnded(one) && endOf(one) >= lostMs,
+      (move) => move.restore && move.from === node.id && concerns(move, slot) && hasEnded(move) && endOf(move) >= lostMs,
     );
   if (earlier.some(({ desired }) => desired === 'cancelled')) return 'an operator has cancelled the restore';
   const failed = earlier.filter(({ phase }) => phase === 'failed');
@@ -115,7 +115,7 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
   if (machine === 'answers') return 'the machine still responds at its address, so the instance may still run';
   if (machine !== 'silent' || !hasStopped(context, group)) return 'the instance may not have stopped yet';
   // The dump has fewer writes, so it follows only on two replays that suggest damaged WAL.
-  const isDamaged = [last, failed.at(-2)].every((one) => one?.restore?.archive?.has_failed);
+  const isDamaged = [last, failed.at(-2)].every((move) => move?.restore?.archive?.has_failed);
   const move = isDamaged && whyTooOld(context, fromBackup, lostMs) === undefined ? fromBackup : newest;
   const key = context.key('move', move.service, move.move_id);
   const reason = `node ${node.id} is failed; ${slotName(slot)} is restored on ${move.to}`;
@@ -181,11 +181,11 @@ function whyMayRun(
   { assignments, jobs, slots, volumes }: Group,
 ): string | undefined {
   const writer = jobs.find(({ run }) =>
-    dataVolumes(run).some(({ source }) => volumes.some((one) => overlaps(one, source))),
+    dataVolumes(run).some(({ source }) => volumes.some((volume) => overlaps(volume, source))),
   );
   if (writer) return `the job ${writer.name} writes to it, and nothing stops its task`;
   for (const slot of slots) {
-    const own = assignments.filter((one) => one.service === slot.service && one.slot === slot.slot);
+    const own = assignments.filter((assignment) => assignment.service === slot.service && assignment.slot === slot.slot);
     if (own.length === 0) return `${slotName(slot)} has no instance there, so it is unknown whether its last one stops`;
     if (own.some(({ stop_after_s: limitS }) => limitS === undefined))
       return `${slotName(slot)} was lost without disconnect.stop_after_s`;
@@ -202,8 +202,8 @@ function hasStopped({ nodes, snapshot }: PlanContext, { assignments, node }: Gro
   const { memory, monotonicMs, tables } = snapshot;
   const lostForMs = monotonicMs - (memory.absentSinceMs.get(node) ?? monotonicMs);
   return assignments.every(
-    (one) =>
-      lostForMs >= 1000 * stoppedAfterS(one) &&
-      heldUntilMs(tables.services.get(one.service)?.record, nodes.get(node), snapshot) === undefined,
+    (assignment) =>
+      lostForMs >= 1000 * stoppedAfterS(assignment) &&
+      heldUntilMs(tables.services.get(assignment.service)?.record, nodes.get(node), snapshot) === undefined,
   );
 }

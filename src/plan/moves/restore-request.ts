@@ -58,7 +58,7 @@ function savedSourcesOf(tables: ClusterTables, id: SlotId): string[] {
   const [service, volume] = [tables.services.get(id.service), tables.volumes.get(id.service)?.get(String(id.slot))];
   const { saved_sources: saved, sources = [] } = backupOf(tables, id) ?? {};
   return service && volume
-    ? usedSourcesOf(volume.record, service.record).filter((one) => (saved?.length ? saved : sources).includes(one))
+    ? usedSourcesOf(volume.record, service.record).filter((source) => (saved?.length ? saved : sources).includes(source))
     : [];
 }
 
@@ -67,7 +67,7 @@ export function isUnsaved(tables: ClusterTables, source: string): boolean {
   const saved = [...tables.backups].flatMap(([service, row]) =>
     [...row.keys()].flatMap((slot) => savedSourcesOf(tables, { service, slot: Number(slot) })),
   );
-  return !saved.some((one) => `${source}/`.startsWith(`${one}/`));
+  return !saved.some((directory) => `${source}/`.startsWith(`${directory}/`));
 }
 
 export const isUnsavedPath = (tables: ClusterTables, source: string): boolean =>
@@ -114,7 +114,7 @@ export function requestRestore(
   const last = backupOf(tables, request)?.node_id;
   const from = home ?? (last !== undefined && !tables.nodes.has(last) ? last : undefined);
   const group = groupOfRestore(tables, request, from);
-  const rival = others.find((other) => group.slots.some((one) => concerns(other, one)));
+  const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
   if (rival)
     return {
       problem: `the move ${rival.move_id} of the same data is under way`,
@@ -131,7 +131,7 @@ export function requestRestore(
     };
   const isLost = as === undefined && group.records.some(({ record }) => record.is_lost);
   const records = group.records.map(({ record }) => record);
-  const wiped = as === undefined ? records.filter((one) => isWipedInside(tables, one, request)) : [];
+  const wiped = as === undefined ? records.filter((record) => isWipedInside(tables, record, request)) : [];
   const parts = restorePartsOf(tables, request, leaves || isLost ? records : wiped);
   if ('problem' in parts) return parts;
   const sources = parts.flatMap((part) => part.sources);
@@ -217,7 +217,7 @@ function isWipedInside(
   outer: SlotId,
 ): boolean {
   const around = volumes.get(outer.service)?.get(String(outer.slot))?.record.sources ?? [];
-  if (slotName(outer) === `${service}/${slot}` || !sources.some((inner) => around.some((one) => isInside(inner, one))))
+  if (slotName(outer) === `${service}/${slot}` || !sources.some((inner) => around.some((outer) => isInside(inner, outer))))
     return false;
   const own = [...(instances.get(service)?.values() ?? [])].filter(({ record }) => record.slot === Number(slot));
   return own.some(({ record }) =>
@@ -242,9 +242,9 @@ function whyNested(
     ];
     if (!service || slotName(id) === slotName(request)) continue;
     for (const inner of usedSourcesOf(record, service).filter(
-      (one) => !sources.includes(one) && !isSingleFile(one, service.run),
+      (source) => !sources.includes(source) && !isSingleFile(source, service.run),
     )) {
-      const outer = sources.find((one) => isInside(inner, one));
+      const outer = sources.find((source) => isInside(inner, source));
       if (outer !== undefined)
         return {
           problem: `${outer} contains ${inner}, the data of ${slotName(id)}, which a restore would replace too`,
@@ -309,8 +309,8 @@ function restorePartsOf(
       return { problem: 'it has no volume with data', advice: 'give the service the volumes that it had' };
     if (!service || sources.length === 0) continue;
     const snapshot = isOwn ? request.snapshot : undefined;
-    const known = backupOf(tables, id)?.snapshots.find((one) =>
-      snapshot ? snapshot.startsWith(one.id) : !isLater(one.at, request.at),
+    const known = backupOf(tables, id)?.snapshots.find((candidate) =>
+      snapshot ? snapshot.startsWith(candidate.id) : !isLater(candidate.at, request.at),
     );
     const settings = backupSettingsOf(service, tables);
     const target =
@@ -384,7 +384,7 @@ function chooseNode(
   // arrives.
   const used = request.needs_all ? entriesOf(tables.volumes).flatMap(({ record }) => record.sources) : [];
   const outer = used.filter(
-    (one) => group.volumes.some((volume) => isInside(volume, one)) && isUnsavedPath(tables, one),
+    (path) => group.volumes.some((volume) => isInside(volume, path)) && isUnsavedPath(tables, path),
   );
   const check = targetCheck(context, group, others, outer);
   const ids =

@@ -32,7 +32,7 @@ class Site {
       if (step === 'mark') this.outdated.add(node);
       if (step !== 'commit') return step === 'prepare' && this.fails ? 'failed' : 'done';
       // An agent follows the orders of a volume in their order.
-      if (this.cluster.orders().some((one) => one.node_id === node && one.step === 'mark' && !one.status))
+      if (this.cluster.orders().some((order) => order.node_id === node && order.step === 'mark' && !order.status))
         return undefined;
       this.copies.set(node, (this.current = ++this.#count));
       this.outdated.delete(node);
@@ -62,10 +62,10 @@ class Site {
     const assigned = services
       .flatMap(({ name }) => this.cluster.assignments(name))
       .filter(({ desired }) => desired === 'running');
-    for (const id of nodeIds.filter((one) => !this.faults.has(one)))
+    for (const id of nodeIds.filter((id) => !this.faults.has(id)))
       this.running.set(
         id,
-        assigned.flatMap((one) => (one.node_id === id ? one.instance_id : [])),
+        assigned.flatMap((assignment) => (assignment.node_id === id ? assignment.instance_id : [])),
       );
   }
 

@@ -293,7 +293,7 @@ test('if a service has a grant, recover gives a confined revision only its own b
     const cluster = new RestoringCluster([withData('db', recovering)]);
     const backup = cluster.tables.backups.get('db')?.get('0')?.record ?? assert.fail();
     const revision = isOwn ? (cluster.status('db')?.revision ?? '') : '0123456789abcdef';
-    cluster.put('backup', { ...backup, snapshots: backup.snapshots.map((one) => ({ ...one, revision })) }, 'db', '0');
+    cluster.put('backup', { ...backup, snapshots: backup.snapshots.map((snapshot) => ({ ...snapshot, revision })) }, 'db', '0');
     cluster.put('grant', { service: 'db', access: ['privileged'], later_revisions: true });
     cluster.die('n0');
     cluster.silentForMs.set('n0', 20_000);

@@ -204,18 +204,18 @@ function orderOf(
     previousPathsOf(tables.meta.record, ids)[0] ??
     repositoryPathOf(tables.meta.record, ids);
   const repair = backupOf(tables, part)?.maintenance?.find(
-    (one) => one.work === 'repair' && isAt(one, { repository, target: target.name }),
+    (task) => task.work === 'repair' && isAt(task, { repository, target: target.name }),
   );
   // Only a repair shows which files are damaged.
   if (restore.skips_damaged && repair && isDue(repair, context.snapshot.nowMs)) return undefined;
   const { disks } = recordAfter({ context, move }, part);
   const isOfMachine = (source: string): boolean =>
-    source.startsWith('/') || (service.run?.volumes ?? []).some((one) => one.external && one.source === source);
+    source.startsWith('/') || (service.run?.volumes ?? []).some((volume) => volume.external && volume.source === source);
   // After a total loss, the operator may have cloned the project. The commit sets those files aside, once no process
   // uses them.
   const mayBeCloned = (source: string): boolean =>
     !!restore.needs_all &&
-    !!service.run?.volumes?.some((one) => one.source === source && one.origin !== undefined && !one.external);
+    !!service.run?.volumes?.some((volume) => volume.source === source && volume.origin !== undefined && !volume.external);
   const volumes = sources.map((source) => ({
     service: service.name,
     ...(as === undefined ? { source } : { source: restoredNameOf(as, source, sources), from: source }),
@@ -227,7 +227,7 @@ function orderOf(
     ...(disks?.[source]?.pool !== undefined && { pool: disks[source].pool }),
   }));
   const run = resolveRun(runOfRevision(service, known.spec));
-  const made = backupOf(tables, part)?.snapshots.find((one) => one.id === snapshot) ?? { id: snapshot ?? '' };
+  const made = backupOf(tables, part)?.snapshots.find((candidate) => candidate.id === snapshot) ?? { id: snapshot ?? '' };
   const refusal =
     move.trigger === 'recover' ? whyNotLoaded(context, { ...ids, revision: known.revision, run }, made) : undefined;
   if (refusal !== undefined)
@@ -311,7 +311,7 @@ function newestRecorded(tables: ClusterTables, part: RestorePart, at: string | u
   const isEarly = (time: string): boolean =>
     at === undefined || (parseTimestamp(time) ?? 0) < (parseTimestamp(at) ?? 0) + 1000;
   return backupOf(tables, part)?.snapshots.find(
-    (one) => one.target === part.target && one.found_at === undefined && isEarly(one.at),
+    (snapshot) => snapshot.target === part.target && snapshot.found_at === undefined && isEarly(snapshot.at),
   );
 }
 
@@ -428,7 +428,7 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
   const restored = restore.parts.flatMap(
     (part) => (problem !== undefined && backupOf(tables, part)?.saved_sources) || part.sources,
   );
-  const excluded = orders.flatMap(({ record }) => record.volumes.flatMap((one) => (one.is_excluded ? one.source : [])));
+  const excluded = orders.flatMap(({ record }) => record.volumes.flatMap((volume) => (volume.is_excluded ? volume.source : [])));
   for (const parts of Map.groupBy(restore.as === undefined ? [...restore.parts, ...sharing] : [], slotName).values()) {
     const [{ service, slot }] = parts as [RestorePart];
     const sources = [...new Set(parts.flatMap((part) => part.sources))].slice(0, mostSources);

@@ -34,7 +34,7 @@ test('why names the command only for a node with a marked copy', () => {
       { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'one' },
       { kind: 'service', ids: ['db'] },
     )
-      ?.blocked.map((one) => one.advice)
+      ?.blocked.map((obstacle) => obstacle.advice)
       .join('\n');
   assert.match(
     advice() ?? '',
@@ -63,7 +63,7 @@ test('a revert starts all users on the old node, and the lost node keeps the ord
     cluster.settle();
   };
   const places = (): string[] =>
-    ['db', 'cron'].flatMap((name) => cluster.instances(name).map((one) => `${one.node_id} ${one.state}`));
+    ['db', 'cron'].flatMap((name) => cluster.instances(name).map((instance) => `${instance.node_id} ${instance.state}`));
   finish('a');
   assert.deepEqual(
     [places(), cluster.moves().at(-1)?.phase, ordersOf(cluster)],

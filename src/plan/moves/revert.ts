@@ -41,7 +41,7 @@ export function advanceRevert(step: Step): Move {
     const next: Move = { ...move, phase: 'preparing', slots: [...group.slots], volumes: [...group.volumes] };
     return write(step, next, orderWrite(context, { ...common, node_id: move.to, task: 'revert', step: 'prepare' }));
   }
-  if (order.volumes.map((one) => one.source).join() !== group.volumes.join())
+  if (order.volumes.map((volume) => volume.source).join() !== group.volumes.join())
     return end(step, 'failed', 'its volumes have changed meanwhile');
   if (state !== 'done') return move;
   const outdate = { ...common, node_id: source.id, task: 'outdate', step: 'mark' } as const;

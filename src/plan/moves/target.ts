@@ -49,7 +49,7 @@ function needsOf(context: PlanContext, group: Group) {
     // The others of the group arrive with it.
     const affinities = context
       .affinitiesOf(service)
-      .filter((other) => !group.slots.some((one) => one.service === other.service));
+      .filter((other) => !group.slots.some((slot) => slot.service === other.service));
     const [architectures, senders] = [next.image_architectures, sendersFor(tables, name, next.spec.run.image)];
     return [placementRequestOf(service, next.spec, { slot, claims, affinities, architectures, senders })];
   };
@@ -57,8 +57,8 @@ function needsOf(context: PlanContext, group: Group) {
     ...group.slots.flatMap(({ service, slot }) => requestFor(service, slot)),
     ...group.jobs.flatMap(({ name }) => requestFor(name, 0)),
   ];
-  const running = all.filter((one) =>
-    group.assignments.some(({ service, slot }) => service === one.service && slot === one.slot),
+  const running = all.filter((request) =>
+    group.assignments.some(({ service, slot }) => service === request.service && slot === request.slot),
   );
   const sum = (name: 'cpu_millicores' | 'memory_bytes') => {
     const total = running.reduce((before, { resources }) => before + (resources[name] ?? 0), 0);
@@ -83,16 +83,16 @@ type Needs = ReturnType<typeof needsOf>;
 function lackOn(context: PlanContext, use: NodeUse, { all, running, together }: Needs): string | undefined {
   // The target sets an outdated copy aside.
   const unmarked = { ...use, node: { ...use.node, marked_volumes: [] } };
-  for (const one of all.length > 0 ? all : [together]) {
-    const filter = refusedBy('service', use, one, 0);
-    if (filter) return lackText(context, filter, use, one);
+  for (const request of all.length > 0 ? all : [together]) {
+    const filter = refusedBy('service', use, request, 0);
+    if (filter) return lackText(context, filter, use, request);
   }
-  for (const [at, one] of [...running, together].entries()) {
+  for (const [at, request] of [...running, together].entries()) {
     const same =
-      (use.byService.get(one.service) ?? 0) +
-      running.slice(0, at).filter(({ service }) => service === one.service).length;
-    const filter = refusedBy('instance', unmarked, one, same);
-    if (filter) return lackText(context, filter, use, one);
+      (use.byService.get(request.service) ?? 0) +
+      running.slice(0, at).filter(({ service }) => service === request.service).length;
+    const filter = refusedBy('instance', unmarked, request, same);
+    if (filter) return lackText(context, filter, use, request);
   }
   return undefined;
 }
@@ -106,7 +106,7 @@ function rivalsOf(
 ): Map<string, string> {
   const rivals = new Map<string, string>();
   const add = (id: string, sources: readonly string[]): void => {
-    const common = volumes.find((one) => sources.some((source) => overlaps(source, one) && !ignored.includes(source)));
+    const common = volumes.find((volume) => sources.some((source) => overlaps(source, volume) && !ignored.includes(source)));
     if (common !== undefined && id !== node && common < (rivals.get(id) ?? '~')) rivals.set(id, common);
   };
   for (const row of tables.volumes.values()) for (const { record } of row.values()) add(record.node_id, record.sources);

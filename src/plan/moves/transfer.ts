@@ -49,7 +49,7 @@ function volumesToSend(tables: ClusterTables, group: Group): OrderVolume[] {
   const desired = group.slots.map(({ service, slot }) => ({ ...tables.services.get(service)?.record, slot }));
   const consumers = [...group.assignments, ...group.jobs, ...desired];
   return expectedOn(tables, group.node, volumesOf(tables, group)).map(({ copy, pool: _pool, ...volume }) =>
-    copy !== undefined && consumers.some((one) => usesCopy(one, volume.source)) ? { ...volume, copy } : volume,
+    copy !== undefined && consumers.some((consumer) => usesCopy(consumer, volume.source)) ? { ...volume, copy } : volume,
   );
 }
 

@@ -15,8 +15,8 @@ export function withoutOverdue(all: readonly ParsedEntry[], nowMs: number, isSto
   const nodes = byId(all, 'node');
   // Agents vary the pause by a tenth.
   const dueMs = 1100 * timingsOf(validRecordsOf(all, 'cluster')[0]).heartbeat_s + toleratedMs;
-  const reports = all.flatMap((one) =>
-    one.ok && one.kind === 'node-report' ? { id: keyIdsOf(one).join(), ...one.entry } : [],
+  const reports = all.flatMap((entry) =>
+    entry.ok && entry.kind === 'node-report' ? { id: keyIdsOf(entry).join(), ...entry.entry } : [],
   );
   const overdue = new Set<string>();
   // A report is no older than those that were written before it, whatever its own clock says.
@@ -26,7 +26,7 @@ export function withoutOverdue(all: readonly ParsedEntry[], nowMs: number, isSto
     writtenMs = Math.max(writtenMs, parseTimestamp(record.last_heartbeat) ?? nowMs);
     if (nowMs - writtenMs > dueMs) overdue.add(id);
   }
-  return all.filter((one) => entryKindOf(one) !== 'liveness' || !overdue.has(keyIdsOf(one).join()));
+  return all.filter((entry) => entryKindOf(entry) !== 'liveness' || !overdue.has(keyIdsOf(entry).join()));
 }
 
 /** Returns the nodes that have had an agent, and have no liveness. */

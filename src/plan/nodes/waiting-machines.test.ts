@@ -51,7 +51,7 @@ test('a machine is shown before the machines of a crowd, which are counted', () 
 });
 
 test('a machine is found by its id, host name, address or key', () => {
-  const found = (text: string) => honest.filter((one) => isMachine(one, text)).length;
+  const found = (text: string) => honest.filter((machine) => isMachine(machine, text)).length;
   assert.deepEqual(
     ['10-0-0-7-3', 'host-3', '10.0.0.1', `sha256:${'a'.repeat(63)}3`, 'nothing'].map(found),
     [1, 1, 9, 1, 0],

@@ -48,5 +48,5 @@ export function shownMachines(machines: readonly WaitingMachine[]): ShownMachine
 /** Checks whether the text is the beginning of the machine's id, host name, address or key. */
 export function isMachine({ machine_id: id, hostname, ip, key_sha256: key }: WaitingMachine, text: string): boolean {
   const prefix = text.toLowerCase().replace(/^sha256:/, '');
-  return [id, hostname.toLowerCase(), ip, key].some((one) => one.startsWith(prefix));
+  return [id, hostname.toLowerCase(), ip, key].some((text) => text.startsWith(prefix));
 }

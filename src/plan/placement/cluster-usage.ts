@@ -259,7 +259,7 @@ function eachPort(
     each(addr, port);
     if (mesh.bind && meshPort !== undefined) each(mesh.bind.addr, meshPort);
   }
-  for (const one of publicPortsOf(mesh, run)) each(one.addr, portKeyOf(one));
+  for (const port of publicPortsOf(mesh, run)) each(port.addr, portKeyOf(port));
   if (mesh.control !== undefined) each(addr, mesh.control);
   for (const { bind } of mesh.upstreams ?? []) each(addr, bind);
 }

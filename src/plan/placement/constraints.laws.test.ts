@@ -79,7 +79,7 @@ test('an instance starts only where an expression is true, and leaves only where
           `${id} on ${node}`,
         );
       for (const { instance_id: id, node_id: node } of cluster.instances('web'))
-        assert.ok(before.some((one) => one.instance_id === id) || verdictOn(node) === true);
+        assert.ok(before.some((instance) => instance.instance_id === id) || verdictOn(node) === true);
       assert.equal(
         conditionsOf(cluster).includes('constraint_failed'),
         placesOf(cluster).some((id) => verdictOn(id) === undefined),
@@ -170,7 +170,7 @@ test('in whatever order services start, each runs beside those that it requires,
         const all = services.map(({ replicas, rules }, at) => ({
           name: names[at] ?? '',
           replicas,
-          rules: rules.filter(([one]) => one !== names[at]),
+          rules: rules.filter(([other]) => other !== names[at]),
         }));
         for (const { name, replicas, rules } of all) {
           const constraints = rules.map(([other, isBeside]) => `${isBeside ? '' : 'not '}beside ${other}`);
@@ -184,7 +184,7 @@ test('in whatever order services start, each runs beside those that it requires,
           for (const [other, isBeside] of rules)
             for (const node of placesOf(cluster, name))
               assert.equal(placesOf(cluster, other).includes(node), isBeside, `${name} ${other}`);
-          const isRefused = all.some((one) => one.rules.some(([other, isBeside]) => other === name && !isBeside));
+          const isRefused = all.some((service) => service.rules.some(([other, isBeside]) => other === name && !isBeside));
           if (rules.length === 0 && !isRefused) assert.equal(placesOf(cluster, name).length, replicas);
         }
       },

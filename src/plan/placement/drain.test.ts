@@ -20,7 +20,7 @@ function drain(of: ModelCluster, id: string): void {
 const conditionOf = (of: ModelCluster, id: string) => of.node(id)?.conditions?.find(({ type }) => type === 'draining');
 const left = (of: ModelCluster, id: string): string[] =>
   (leftOnNodes(of.tables, new Set([id])).get(id) ?? []).map(
-    (one) => `${one.service}: ${whyStillOnNode(of.tables, one).message}`,
+    (leftover) => `${leftover.service}: ${whyStillOnNode(of.tables, leftover).message}`,
   );
 
 test('a node is not drained while the record of an instance on it is broken, even if partly readable', () => {
@@ -126,7 +126,7 @@ test('a drain starts replacements first, and max_unavailable holds after every a
     of.settle();
     drain(of, 'a');
     of.settle(80, () => {
-      const ready = of.instances('web').filter((one) => one.state === 'ready' && one.desired === 'running').length;
+      const ready = of.instances('web').filter((instance) => instance.state === 'ready' && instance.desired === 'running').length;
       assert.ok(ready >= 4 - unavailable, `${ready} ready`);
     });
     assert.deepEqual(left(of, 'a'), []);

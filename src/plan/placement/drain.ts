@@ -22,14 +22,14 @@ export interface LeftOver {
 /** Returns the remaining instances on each node in `concerns`. */
 export function leftOnNodes(tables: ClusterTables, concerns: ReadonlySet<string>): Map<string, LeftOver[]> {
   const left = new Map<string, Map<string, LeftOver>>([...concerns].map((node) => [node, new Map<string, LeftOver>()]));
-  const add = (node: string, one: LeftOver): void => {
+  const add = (node: string, leftover: LeftOver): void => {
     const row = left.get(node);
-    const name = `${one.service}/${one.instance}`;
+    const name = `${leftover.service}/${leftover.instance}`;
     const known = row?.get(name);
-    if (!row || one.service === reservedService) return;
-    const record = known?.record ?? one.record;
-    const broken = known?.broken ?? one.broken;
-    row.set(name, { ...one, record, ...(broken !== undefined && { broken }) });
+    if (!row || leftover.service === reservedService) return;
+    const record = known?.record ?? leftover.record;
+    const broken = known?.broken ?? leftover.broken;
+    row.set(name, { ...leftover, record, ...(broken !== undefined && { broken }) });
   };
   for (const row of tables.instances.values())
     for (const { record } of row.values())

@@ -38,8 +38,8 @@ export function portUser({ nodes, snapshot }: PlanContext, { view }: NodeUse, at
 
 function useText(record: Assignment, node: Node, { addr, port, protocol = 'tcp' }: PortAt): string | undefined {
   const { app, extra_ports: extra = [], instance_id: id, mesh, service } = record;
-  if (machinePortsOf(record.run).some((one) => isSamePort(one, { addr, port, protocol }))) return id;
-  const route = mesh.streams?.find((one) => isSamePort(machinePortOf(one), { addr, port, protocol }));
+  if (machinePortsOf(record.run).some((candidate) => isSamePort(candidate, { addr, port, protocol }))) return id;
+  const route = mesh.streams?.find((stream) => isSamePort(machinePortOf(stream), { addr, port, protocol }));
   if (route) return `a route of ${route.service}`;
   if (protocol === 'udp') return undefined;
   const meets = (other: string | undefined): boolean =>
@@ -47,10 +47,10 @@ function useText(record: Assignment, node: Node, { addr, port, protocol = 'tcp' 
   if (
     meets(app && heldAddressOf(record.run, app.addr)) &&
     app &&
-    [app.port, ...extra.map((one) => one.app_port)].includes(port)
+    [app.port, ...extra.map((port) => port.app_port)].includes(port)
   )
     return id;
-  if (mesh.bind && meets(mesh.bind.addr) && [mesh.bind.port, ...extra.map((one) => one.mesh_port)].includes(port))
+  if (mesh.bind && meets(mesh.bind.addr) && [mesh.bind.port, ...extra.map((port) => port.mesh_port)].includes(port))
     return `the sidecar of ${id}`;
   if (!meets(localAddressOf({ node }, service, record.run))) return undefined;
   if (mesh.control === port) return `the sidecar of ${service}`;

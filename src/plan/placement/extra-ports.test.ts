@@ -28,7 +28,7 @@ test('each instance has ports of its own, which its record shows to callers', ()
   assert.equal(new Set(ports).size, 12);
   assert.ok(!ports.includes(undefined));
   for (const { instance_id: id, extra_ports: known } of cluster.instances('web'))
-    assert.deepEqual(known, cluster.assignments('web').find((one) => one.instance_id === id)?.extra_ports);
+    assert.deepEqual(known, cluster.assignments('web').find((assignment) => assignment.instance_id === id)?.extra_ports);
   assert.deepEqual(
     cluster.instances('web')[0]?.extra_ports?.map(({ port, protocol }) => [port, protocol]),
     [
@@ -149,7 +149,7 @@ test('a route leads to the port that it names', () => {
   const table = [...cluster.tables.ingress.values()].flatMap(({ record }) => record.routes);
   const [assignment] = cluster.assignments('ingress');
   const bindOf = (port?: number): string =>
-    `127.0.0.1:${assignment?.mesh.upstreams?.find((one) => one.port === port)?.bind}`;
+    `127.0.0.1:${assignment?.mesh.upstreams?.find((upstream) => upstream.port === port)?.bind}`;
   assert.deepEqual(
     table.map(({ host, port, upstream_addr: to }) => [host, port, to]),
     [
@@ -167,7 +167,7 @@ test('each extra port has a virtual address, which is released with it', () => {
     for (const action of planAddresses(cluster.snapshot())) assert.ok(cluster.apply(action));
     assert.deepEqual(planAddresses(cluster.snapshot()), []);
     const records = [...cluster.tables.addresses.values()].map(({ record }) => record);
-    const used = records.filter((one) => one.released_at === undefined);
+    const used = records.filter((record) => record.released_at === undefined);
     assert.equal(new Set(used.map(({ address }) => address)).size, used.length);
     return used.map(({ port = 0, service }) => `${service} ${port}`).sort();
   };

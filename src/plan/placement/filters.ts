@@ -367,7 +367,7 @@ export function missingPort(use: NodeUse, request: PlacementRequest): PortAt | u
   const appAddr = heldAddressOf(run, meshMode === 'none' ? use.node.ip : appAddrOf(use.node));
   const taken = hostPortsOf(request).find((port) => !use.ports.isFree(appAddr, port));
   if (taken !== undefined) return { addr: appAddr, port: taken };
-  const published = machinePortsOf(run).find((one) => !use.ports.isFree(one.addr, portKeyOf(one)));
+  const published = machinePortsOf(run).find((port) => !use.ports.isFree(port.addr, portKeyOf(port)));
   if (published) return published;
   const addr = localAddressOf(use, service, run);
   const bind = upstreams.find(

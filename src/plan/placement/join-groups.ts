@@ -10,10 +10,10 @@ export function joinGroupsOf({ services }: ClusterTables): Map<string, Service[]
   for (const { record } of services.values()) {
     const target = record.run?.join && services.get(record.run.join.service)?.record;
     if (!target || target.stack !== record.stack || record.kind === 'job' || target.kind === 'job') continue;
-    const group = new Set([record, target].flatMap((one) => [...(groups.get(one.name) ?? [one])]));
+    const group = new Set([record, target].flatMap((service) => [...(groups.get(service.name) ?? [service])]));
     for (const { name } of group) groups.set(name, group);
   }
   const others = (name: string, group: Set<Service>): Service[] =>
-    [...group].filter((one) => one.name !== name).sort((a, b) => (a.name < b.name ? -1 : 1));
+    [...group].filter((service) => service.name !== name).sort((a, b) => (a.name < b.name ? -1 : 1));
   return new Map([...groups].map(([name, group]) => [name, others(name, group)]));
 }

@@ -29,12 +29,12 @@ function stayingOf(context: PlanContext, service: string): ServiceInstance[] {
 
 /** Checks whether other services join the instance of this slot. */
 function isJoined(context: PlanContext, { service, slot }: Subject): boolean {
-  return context.joinedWith(service).length > 0 && stayingOf(context, service).every((one) => (one.slot ?? 0) >= slot);
+  return context.joinedWith(service).length > 0 && stayingOf(context, service).every((instance) => (instance.slot ?? 0) >= slot);
 }
 
 /** Returns the volume and node that bind another service of the group, if any. */
 function dataOfGroup(context: PlanContext, service: string): { node: string; volume: string } | undefined {
-  for (const { name, run } of context.joinedWith(service).filter((one) => replicasOf(one) > 0)) {
+  for (const { name, run } of context.joinedWith(service).filter((service) => replicasOf(service) > 0)) {
     const home = dataHomeOf(context, { service: name, slot: stayingOf(context, name)[0]?.slot ?? 0, run });
     if (home && 'node' in home && !home.isOptional) return home;
   }
@@ -63,7 +63,7 @@ export function joinedHomeOf(context: PlanContext, subject: Joiner, own: SharedH
 export function whyApart(context: PlanContext, subject: Joiner, node: string): string | undefined {
   const joins = subject.run?.join?.service;
   if (joins !== undefined) {
-    const nodes = stayingOf(context, joins).map((one) => one.node_id);
+    const nodes = stayingOf(context, joins).map((instance) => instance.node_id);
     return nodes.length === 0 || nodes.includes(node) ? undefined : `it joins ${joins}, which runs on node ${nodes[0]}`;
   }
   const data = isJoined(context, subject) ? dataOfGroup(context, subject.service) : undefined;

@@ -13,7 +13,7 @@ export function placementConditions(context: PlanContext, service: Service): Rep
   const instancesOf = (name: string): ServiceInstance[] =>
     [...(snapshot.tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
   const own = instancesOf(service.name).filter(
-    (one) => desiredOf(one) === 'running' && one.state !== 'gone' && !one.pinned,
+    (instance) => desiredOf(instance) === 'running' && instance.state !== 'gone' && !instance.pinned,
   );
   const ids = [...new Set(own.map(({ node_id: id }) => id))].sort();
   const failed = ids.flatMap((id) => {

@@ -34,5 +34,5 @@ export function exceededPorts(use: NodeUse, stack: string | undefined, count: nu
 }
 
 function servicesOf({ allocated }: NodeUse, stack: string | undefined): string[] {
-  return [...allocated].flatMap(([service, one]) => (one.stack === stack ? [service] : []));
+  return [...allocated].flatMap(([service, allocated]) => (allocated.stack === stack ? [service] : []));
 }

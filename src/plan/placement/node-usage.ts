@@ -158,7 +158,7 @@ export function countInRange(
 
 /** Counts the ports of a node's range that only this assignment uses. */
 export function ownPortCountOf(range: PortRange, { app, extra_ports: extra = [], mesh, run }: Assignment): number {
-  const ports = [app?.port, mesh.bind?.port, ...extra.flatMap((one) => [one.app_port, one.mesh_port])];
+  const ports = [app?.port, mesh.bind?.port, ...extra.flatMap((port) => [port.app_port, port.mesh_port])];
   return countInRange(range, ports, run);
 }
 
@@ -179,7 +179,7 @@ export function countAssignment(use: NodeUse, assignment: Assignment, sign: 1 | 
     use.ports[change](addr, app.port);
     for (const { app_port: port } of extra) use.ports[change](addr, port);
   }
-  for (const one of publicPortsOf(mesh, run)) use.ports[change](one.addr, portKeyOf(one));
+  for (const port of publicPortsOf(mesh, run)) use.ports[change](port.addr, portKeyOf(port));
   for (const { mesh_port: port } of extra) if (port !== undefined) use.ports[change](use.node.ip, port);
   if (mesh.bind) use.ports[change](use.node.ip, mesh.bind.port);
 }

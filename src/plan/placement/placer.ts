@@ -158,8 +158,8 @@ export class Placer {
     this.#count(own.staying, -leaving);
     const found = this.#candidates
       .filter(
-        (one) =>
-          one !== own && isEnough(this.#compareSpread(one, own, request)) && failedFilterOf(one, request) === undefined,
+        (candidate) =>
+          candidate !== own && isEnough(this.#compareSpread(candidate, own, request)) && failedFilterOf(candidate, request) === undefined,
       )
       .sort((a, b) => this.#compare(a, b, request));
     this.#count(own.staying, leaving);
@@ -181,7 +181,7 @@ export class Placer {
   /** Checks whether a node with an ending instance of the service would spread replicas better. */
   #hasBetterSoon(best: Candidate, request: PlacementRequest): boolean {
     return this.#candidates.some(
-      (one) => one.instancesOnNode > one.staying.count && this.#compareSpread(one, best, request) < 0,
+      (candidate) => candidate.instancesOnNode > candidate.staying.count && this.#compareSpread(candidate, best, request) < 0,
     );
   }
 

@@ -146,7 +146,7 @@ export function portPairsOf({
   app: number;
   mesh: number | undefined;
 }[] {
-  return [{ app: port, mesh: mesh_port }, ...extra.map((one) => ({ app: one.app_port, mesh: one.mesh_port }))];
+  return [{ app: port, mesh: mesh_port }, ...extra.map((port) => ({ app: port.app_port, mesh: port.mesh_port }))];
 }
 
 /** How long a port that another process used is not allocated. */

@@ -77,7 +77,7 @@ test('a service goes to the node that has its address, and with port 80 to one w
 });
 
 test('loopback in any spelling and port 53 need a grant, and a node can refuse low ports', () => {
-  const accessOf = (one: Publication): string[] => hostAccessOf({ image: 'app:1', publish: [one] });
+  const accessOf = (publication: Publication): string[] => hostAccessOf({ image: 'app:1', publish: [publication] });
   for (const address of ['127.0.0.2', '::1', '::ffff:127.0.0.1'])
     assert.deepEqual(accessOf({ ...web, address }), ['loopback:8080']);
   assert.deepEqual(accessOf({ host_port: 53, port: 5353, protocol: 'udp' }), ['loopback:53']);

@@ -140,7 +140,7 @@ export class InstanceSizes {
     const usage = { instances: 0, bytes: 0 };
     for (const service of scope === 'service'
       ? [name]
-      : [...assignments.keys()].filter((one) => one.startsWith(`${name}-`)))
+      : [...assignments.keys()].filter((key) => key.startsWith(`${name}-`)))
       for (const { record } of assignments.get(service)?.values() ?? [])
         if (scope === 'service' || record.stack === name) count(usage, instanceBytes(record));
     this.#usages.set(`${scope} ${name}`, usage);

@@ -9,7 +9,7 @@ import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-clust
 /** Instances of `web` on each node. */
 function countsOf(cluster: ModelCluster): number[] {
   const found = cluster.instances('web').map(({ node_id }) => node_id);
-  return [...cluster.tables.nodes.keys()].map((id) => found.filter((one) => one === id).length);
+  return [...cluster.tables.nodes.keys()].map((id) => found.filter((other) => other === id).length);
 }
 
 function clusterOf(capacities: readonly number[]): ModelCluster {

@@ -144,8 +144,8 @@ const change: fc.Arbitrary<Change> = fc.oneof(
       (at): Change =>
         (cluster) => {
           const all = Object.keys(desired).flatMap((name) => cluster.assignments(name));
-          const one = all[at % all.length];
-          if (one) cluster.putText(cluster.key('assignment', one.node_id, one.service, one.instance_id), '{');
+          const assignment = all[at % all.length];
+          if (assignment) cluster.putText(cluster.key('assignment', assignment.node_id, assignment.service, assignment.instance_id), '{');
         },
     ),
   },
@@ -172,7 +172,7 @@ test('after any changes, and executed or discarded plans, the cache gives the sa
       const cluster = new ModelCluster();
       for (const id of ['a', 'b', 'c']) addNode(cluster, id);
       for (const { changes, carriedOut } of rounds) {
-        for (const one of changes) one(cluster);
+        for (const change of changes) change(cluster);
         for (let times = 0; times <= carriedOut; times++) {
           const { actions } = cluster.plan();
           if (times < carriedOut) for (const action of actions) cluster.apply(action);

@@ -60,7 +60,7 @@ export function downWithout(tables: ClusterTables, stopped: readonly LeftOver[])
  */
 export function stayingInstancesOf(tables: ClusterTables, left: readonly LeftOver[]): LeftOver[] {
   const having = (...codes: string[]): LeftOver[] =>
-    left.filter((one) => codes.includes(whyStillOnNode(tables, one).reason));
+    left.filter((leftover) => codes.includes(whyStillOnNode(tables, leftover).reason));
   const held = having('bound', 'bound_to_node', 'no_node', 'unmanaged');
   return held.length === 0 ? [] : [...held, ...having('leaves_last')];
 }

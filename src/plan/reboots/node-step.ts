@@ -152,7 +152,7 @@ function whileDraining(
   if (!tables.liveness.has(id)) return waiting('waiting for its agent');
   const left = leftOnNodes(tables, new Set([id])).get(id) ?? [];
   const staying = stayingInstancesOf(tables, left);
-  const leaving = left.filter((one) => !staying.includes(one));
+  const leaving = left.filter((leftover) => !staying.includes(leftover));
   const [first] = leaving;
   if (first)
     return waiting(

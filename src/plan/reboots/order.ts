@@ -77,9 +77,9 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
   const begun = [...request.nodes.filter(hasReturned), ...request.nodes.filter(isRebooting)];
   const notes = begun.map((node) => `${node.node_id} ${howBegun(node, isUpdate)} the previous run`);
   // The member of a machine that reboots now is awaited before the next one.
-  const voters = (request.voters ?? []).map((one) => ({
-    ...one,
-    isHealthy: one.isHealthy || begun.some((node) => runsOn(one, node)),
+  const voters = (request.voters ?? []).map((voter) => ({
+    ...voter,
+    isHealthy: voter.isHealthy || begun.some((node) => runsOn(voter, node)),
   }));
   const isOwn = (node: Node): boolean => request.machine !== undefined && node.machine_id === request.machine;
   const rank = (node: Node): number => (isOwn(node) ? 2 : Number(voters.some((voter) => runsOn(voter, node))));
@@ -95,7 +95,7 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
   if (refusal) throw refusal;
   const loss = fresh.length > 0 && massLossRefusal('reboot a node', all);
   if (loss) throw loss;
-  const nodes = [...begun, ...fresh.toSorted((one, another) => rank(one) - rank(another))];
+  const nodes = [...begun, ...fresh.toSorted((node, another) => rank(node) - rank(another))];
   const context = createContext(snapshot);
   const left = leftOnNodes(tables, new Set(nodes.map(({ node_id: id }) => id)));
   const warnings: string[] = [];
@@ -110,7 +110,7 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
       return { ...own, down: [], stops_store: false };
     const here = left.get(id) ?? [];
     const staying = [
-      ...here.filter((one) => !canMove(context, node, one)),
+      ...here.filter((leftover) => !canMove(context, node, leftover)),
       ...(isRebooting(node) ? stayingInstancesOf(tables, here) : []),
     ];
     const step = { ...own, down: downWithout(tables, staying).sort(), stops_store: stopsStore(voters, node) };
@@ -155,7 +155,7 @@ export function refuseOtherReboot(
   );
   const isSameKind = ({ update }: { update?: string | undefined }): boolean => (update !== undefined) === isUpdate;
   const other = [...open, ...rebooting].find(
-    (one) => !isSameKind(one) || !named.some(({ node_id: id }) => id === one.node_id),
+    (reboot) => !isSameKind(reboot) || !named.some(({ node_id: id }) => id === reboot.node_id),
   );
   if (!other) return;
   const kind = other.update === undefined ? 'reboot' : 'update';

@@ -114,7 +114,7 @@ test('a run that has stopped continues with its machines, but a later run reboot
   const cluster = clusterOf();
   mark(cluster, 'c', 'returned', { boot_id: 'previous' });
   mark(cluster, 'b', 'ordered');
-  const boots = (): string[] => plan(cluster, 'abc').steps.map((one) => `${one.node_id} ${one.boot_id}`);
+  const boots = (): string[] => plan(cluster, 'abc').steps.map((step) => `${step.node_id} ${step.boot_id}`);
   assert.deepEqual(boots(), ['c previous', 'b boot', 'a boot']);
   cluster.pass(86_400);
   assert.deepEqual(boots(), ['b boot', 'a boot', 'c boot']);

@@ -170,7 +170,7 @@ function take(cluster: ModelCluster, step: Step): void {
 /** Everything that concerns the other services and nodes, without ids and revisions of the store. */
 function viewOf(cluster: ModelCluster): object {
   const instances = (service: string): object[] => {
-    const assignments = new Map(cluster.assignments(service).map((one) => [one.instance_id, one]));
+    const assignments = new Map(cluster.assignments(service).map((assignment) => [assignment.instance_id, assignment]));
     const all = cluster.instances(service).map((record: ServiceInstance) => {
       const { instance_id: id, ...rest } = record;
       const { instance_id: _id, ...assignment } = assignments.get(id) ?? assert.fail(`${id} has no assignment`);

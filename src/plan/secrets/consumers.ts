@@ -67,7 +67,7 @@ export function usersIn(
   const parsedSpecs = new Map<string, ParsedEntry | undefined>();
   const users = stored.flatMap((kv): SecretUser[] => {
     const { ids, kind: found } = parseKey(clusterId, kv.key) ?? {};
-    const [kind, service = ''] = [userKinds.find((one) => one === found), ids?.['service'] ?? ids?.['name']];
+    const [kind, service = ''] = [userKinds.find((kind) => kind === found), ids?.['service'] ?? ids?.['name']];
     if (kind === 'stack' || kind === 'deployment') {
       const usersOf = kind === 'stack' ? usersInStack : usersInDeployment;
       return ids?.['stack'] === scope ? usersOf(clusterId, kv, scope).filter(({ name }) => names.includes(name)) : [];
@@ -88,7 +88,7 @@ export function usersIn(
     if (parsed.kind === 'assignment') used.push(...secretsOf(parsed.entry.record));
     // A revision has no stack of its own.
     if (parsed.kind === 'revision')
-      used.push(...secretsOf(parsed.entry.record.spec).map((one) => ({ ...one, scope: scopes.get(service) ?? scope })));
+      used.push(...secretsOf(parsed.entry.record.spec).map((secret) => ({ ...secret, scope: scopes.get(service) ?? scope })));
     return used.filter(isAsked).map(({ name, version }) => ({ name, kind, service, version }));
   });
   // A service may keep routes that its record no longer has. The table of an unreachable node may be old, so the latest

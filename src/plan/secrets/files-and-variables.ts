@@ -29,7 +29,7 @@ function mountsDirectory(run: ResolvedRun): boolean {
   const { files = [], secrets = [], tmpfs = [], volume_paths: paths = [], volumes } = run;
   const others = [...volumes.map(({ target }) => target), ...[...files, ...tmpfs].map(({ path }) => path), ...paths];
   const isThere = (path: string): boolean =>
-    [secretsDirectory, `/var${secretsDirectory}`].some((one) => isWithin(path, one));
+    [secretsDirectory, `/var${secretsDirectory}`].some((directory) => isWithin(path, directory));
   const isTaken =
     others.map(normalizePath).some(isThere) ||
     secrets.some((use) => secretPathOf(use)?.startsWith('/var/run/secrets/'));

@@ -74,7 +74,7 @@ export function planKeys(
   const needed = neededKeys(record);
   const actions = needed.flatMap((id): KeyAction[] => {
     if (own.inMemory.includes(id)) return isSealed(record, id) || own.onDisk.includes(id) ? [] : [{ type: 'save', id }];
-    const apis = controllers.flatMap((one) => (holds(one, id) ? one.api : []));
+    const apis = controllers.flatMap((controller) => (holds(controller, id) ? controller.api : []));
     return apis.length > 0 ? [{ type: 'fetch', id, apis }] : [];
   });
   const reported = reportedKeys(record, own);
@@ -84,7 +84,7 @@ export function planKeys(
   if (previous !== undefined) {
     if (reported.includes(previous))
       actions.push({ type: 'retire', id: previous, record: changed(record, { current, next }, previous) });
-  } else if (next !== undefined && reported.includes(next) && withApi(controllers).every((one) => holds(one, next)))
+  } else if (next !== undefined && reported.includes(next) && withApi(controllers).every((controller) => holds(controller, next)))
     actions.push({ type: 'switch', record: changed(record, { current: next, previous: current }) });
   return actions;
 }
@@ -102,7 +102,7 @@ function changed(
 
 /** Returns the keys in use that neither this controller nor a live one has. */
 export function lostKeys(record: MasterKeys, own: readonly string[], controllers: readonly Controller[]): string[] {
-  return keysInUse(record).filter((id) => !own.includes(id) && !controllers.some((one) => holds(one, id)));
+  return keysInUse(record).filter((id) => !own.includes(id) && !controllers.some((controller) => holds(controller, id)));
 }
 
 /**
@@ -125,9 +125,9 @@ export function keyProblems(record: MasterKeys | undefined, all: readonly Contro
   const controllers = withApi(all);
   if (!record || controllers.length === 0) return [];
   return neededKeys(record).flatMap((key): Reason[] => {
-    const lacking = controllers.filter((one) => !holds(one, key));
+    const lacking = controllers.filter((controller) => !holds(controller, key));
     if (lacking.length < controllers.length)
-      return lacking.map((one) => reasonOf('master_key_missing', { controller: nameOf(one), key }));
+      return lacking.map((controller) => reasonOf('master_key_missing', { controller: nameOf(controller), key }));
     if (key === record.next) return [reasonOf('key_rotation_interrupted', { key })];
     return [
       isSealed(record, key)
@@ -140,10 +140,10 @@ export function keyProblems(record: MasterKeys | undefined, all: readonly Contro
 /** Describes what the rotation to the key `id` waits for; undefined when it is complete. */
 export function rotationStep(record: MasterKeys, id: string, all: readonly Controller[]): string | undefined {
   if (withApi(all).length === 0) return 'waiting for a controller';
-  const names = (isLate: (one: Controller) => boolean): string => withApi(all).filter(isLate).map(nameOf).join(', ');
-  const lacking = names((one) => !holds(one, id));
+  const names = (isLate: (controller: Controller) => boolean): string => withApi(all).filter(isLate).map(nameOf).join(', ');
+  const lacking = names((controller) => !holds(controller, id));
   if (lacking !== '') return `waiting until these controllers have the new key: ${lacking}`;
   if (record.current !== id || record.previous !== undefined) return 'encrypting the secrets again';
-  const keeping = names((one) => (record.retired ?? []).some((old) => holds(one, old)));
+  const keeping = names((controller) => (record.retired ?? []).some((old) => holds(controller, old)));
   return keeping === '' ? undefined : `waiting until these controllers have deleted the previous key: ${keeping}`;
 }

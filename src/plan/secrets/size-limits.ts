@@ -50,7 +50,7 @@ export function spaceRefusal({ large, values }: SecretSpace, next: Secret, quota
       },
     );
   const sizes = new Map(
-    large.flatMap((one) => one.versions.map(({ blocks, version }) => [`${secretKey(one)}/${version}`, blocks])),
+    large.flatMap((secret) => secret.versions.map(({ blocks, version }) => [`${secretKey(secret)}/${version}`, blocks])),
   );
   const usedBy = (counts: (id: SecretVersionId) => boolean): number =>
     values.filter(counts).reduce((sum, id) => sum + (sizes.get(`${secretKey(id)}/${id.version}`) ?? 1), 0);

@@ -37,7 +37,7 @@ export function hasLostImage(service: Service, nodes: readonly Node[]): boolean 
 export function withBuiltImage(service: Service, built: ReadonlyMap<string, string>): Service {
   const { metadata, run } = service;
   const [name, image] =
-    [...built].find(([one]) => run?.image !== undefined && fullReference(one) === fullReference(run.image)) ?? [];
+    [...built].find(([name]) => run?.image !== undefined && fullReference(name) === fullReference(run.image)) ?? [];
   if (name === undefined || image === undefined) return service;
   return { ...service, metadata: { ...metadata, [builtAs]: name }, run: { ...run, image } };
 }

@@ -19,7 +19,7 @@ export function withAllowedName(
   holders: Holders,
 ): { service: Service; warning?: string } {
   const { container_name: name = '', ...run } = service.run ?? {};
-  const stored = facts.present.find((one) => one.name === service.name);
+  const stored = facts.present.find((candidate) => candidate.name === service.name);
   if (!claimsContainerName(stored, service)) return { service };
   const meets = (other: Service): boolean =>
     facts.nodes.some((node) => mayRun(service, node, facts) && mayRun(other, node, facts));

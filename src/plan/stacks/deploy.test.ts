@@ -37,7 +37,7 @@ test('a job needs a run until its current revision has succeeded', () => {
   const current = (...runs: Partial<JobRun>[]): string | undefined =>
     currentRun(
       job,
-      runs.map((one, at) => run(String(at), one)),
+      runs.map((fields, at) => run(String(at), fields)),
     )?.run_id;
   assert.equal(current(), undefined);
   assert.equal(current({}), '0', 'a controller has not seen it yet');

@@ -62,10 +62,10 @@ function exclusiveOf(service: Service): (number | string)[] {
 export function droppedLater(present: readonly Service[], desired: DesiredStack): Service[] {
   const taken = desired.services.flatMap((service) => {
     const had = present.filter(({ name }) => name === service.name).flatMap(exclusiveOf);
-    return exclusiveOf(service).filter((one) => !had.includes(one));
+    return exclusiveOf(service).filter((claim) => !had.includes(claim));
   });
   const { services } = leftoversOf({ services: present, policies: [] }, desired, { prune: true });
-  return services.filter((service) => !exclusiveOf(service).some((one) => taken.includes(one)));
+  return services.filter((service) => !exclusiveOf(service).some((claim) => taken.includes(claim)));
 }
 
 /**

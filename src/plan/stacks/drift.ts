@@ -80,7 +80,7 @@ const keptFields = ['restart', 'promoted', 'returned_to'];
 
 /** Returns the fields that a user has changed, such as `replicas` or `run.image`. */
 export function driftedFields({ converted, running }: Drift): string[] {
-  const [before, after] = [converted, running].map((one) => withoutDefaults('service', one)) as [Service, Service];
+  const [before, after] = [converted, running].map((service) => withoutDefaults('service', service)) as [Service, Service];
   const ofRun = changedFields(fieldsOfRun(before), fieldsOfRun(after)).filter((name) => name !== 'by_deployer');
   const others = changedFields(before, after).filter((name) => name !== 'run' && !keptFields.includes(name));
   return [...others, ...ofRun.map((name) => `run.${name}`)];

@@ -127,13 +127,13 @@ export function searchFor(facts: ExistingFacts): {
     hasNewMount(service) || (hasAnonymous(service) && !hasRun(service, facts));
   // Docker Compose may have been started again after `stack delete`.
   const isBack = (service: Service): boolean => !storedOf(service, facts) && hasRun(service, facts);
-  const services = facts.desired.filter((one) => isNew(one) || isBack(one) || dataOn.length > 0);
-  const sources = services.flatMap((one) => namedMounts(one, facts)).flatMap((mount) => namesOf(mount, facts));
-  const added = services.filter((one) => one.mode !== 'global' && isNew(one));
-  const relevant = added.flatMap((one) => allowedFor(one, facts));
+  const services = facts.desired.filter((service) => isNew(service) || isBack(service) || dataOn.length > 0);
+  const sources = services.flatMap((service) => namedMounts(service, facts)).flatMap((mount) => namesOf(mount, facts));
+  const added = services.filter((service) => service.mode !== 'global' && isNew(service));
+  const relevant = added.flatMap((service) => allowedFor(service, facts));
   const needed = added
-    .filter((one) => hasNewMount(one) || declaresAnonymous(one))
-    .flatMap((one) => allowedFor(one, facts));
+    .filter((service) => hasNewMount(service) || declaresAnonymous(service))
+    .flatMap((service) => allowedFor(service, facts));
   return { services, sources: [...new Set(sources)], relevant, needed };
 }
 
@@ -169,15 +169,15 @@ export function decideExisting(facts: ExistingFacts, answers: Answers): Existing
     if (chosen[0] && machinesOf(facts.nodes) > 1) homes.set(service, chosen[0].node);
   }
   pinCompanions(homes, existing.taken, facts);
-  existing.desired = facts.desired.map((one) =>
-    withExisting(one, { volumes: new Map(), node: homes.get(one)?.node_id ?? existing.taken.get(one.name)?.node }),
+  existing.desired = facts.desired.map((service) =>
+    withExisting(service, { volumes: new Map(), node: homes.get(service)?.node_id ?? existing.taken.get(service.name)?.node }),
   );
   // After `docker compose down`, nothing names the directory of the project.
   const missing = facts.relative.filter(
     ({ isWritten, kind, path }) => isWritten && !kind && !existing.places.has(path),
   );
   const [lost, other] = [
-    missing.find((one) => decidePlace(one, { ...facts, desired: existing.desired }).state === 'new'),
+    missing.find((relative) => decidePlace(relative, { ...facts, desired: existing.desired }).state === 'new'),
     ofCompose[0],
   ];
   if (lost && other)
@@ -190,17 +190,17 @@ export function decideExisting(facts: ExistingFacts, answers: Answers): Existing
 
 /** Throws if `--data-on` names a node with data for a mount to which an earlier deployment has given other data. */
 function refuseUnused(mounts: readonly Mount[], taken: Taken, facts: ExistingFacts, answers: Answers): void {
-  for (const mount of mounts.filter((one) => facts.dataOn?.length && isKnown(one, facts))) {
+  for (const mount of mounts.filter((mount) => facts.dataOn?.length && isKnown(mount, facts))) {
     const { isExternal, service, target } = mount;
     const isUsed = ({ data: { source }, node }: Finding): boolean => {
       if (!isPath(source) && !isExternal && taken.volumes.get(target)?.source !== source) return false;
       const homes = facts.nodes.filter(({ node_id: id }) =>
-        facts.volumes.some((one) => one.node_id === id && one.sources.includes(source)),
+        facts.volumes.some((volume) => volume.node_id === id && volume.sources.includes(source)),
       );
-      if (homes.length > 0) return homes.some((one) => machineOf(one) === machineOf(node));
+      if (homes.length > 0) return homes.some((home) => machineOf(home) === machineOf(node));
       const stored = storedOf(service, facts);
       return (
-        !!stored?.run?.volumes?.some((one) => one.source === source) &&
+        !!stored?.run?.volumes?.some((volume) => volume.source === source) &&
         machinesOf([node, ...allowedFor(stored, facts)]) === 1
       );
     };
@@ -208,7 +208,7 @@ function refuseUnused(mounts: readonly Mount[], taken: Taken, facts: ExistingFac
       ({ data, node }) => !data.is_empty && facts.dataOn?.includes(node.node_id),
     );
     if (named.length === 0 || named.some(isUsed)) continue;
-    const slots = facts.desired.flatMap((one) => recordsOf(one, facts)).map((one) => `${one.service}/${one.slot}`);
+    const slots = facts.desired.flatMap((service) => recordsOf(service, facts)).map((volume) => `${volume.service}/${volume.slot}`);
     const commands = [
       `photoncloud-ctl stack delete ${facts.stack} --wait`,
       ...(slots.length > 0 ? [releaseVolumeCommand(...slots)] : []),
@@ -228,7 +228,7 @@ export function companionsOf(service: Service, { desired }: ExistingFacts): Serv
   const needs = ({ run }: Service, other: Service): boolean =>
     run?.join?.service === other.name ||
     dataVolumes(run).some(
-      ({ source }) => !isSystemPath(source) && other.run?.volumes?.some((one) => one.source === source),
+      ({ source }) => !isSystemPath(source) && other.run?.volumes?.some((volume) => volume.source === source),
     );
   return desired.filter(
     (other) => other !== service && other.mode !== 'global' && (needs(service, other) || needs(other, service)),
@@ -257,7 +257,7 @@ function take(
   const { isExternal, isWritten, relative, service, target } = mount;
   const { source, uses } = data;
   if (relative) {
-    const ids = facts.nodes.filter((one) => machineOf(one) === machineOf(node)).map(({ node_id: id }) => id);
+    const ids = facts.nodes.filter((candidate) => machineOf(candidate) === machineOf(node)).map(({ node_id: id }) => id);
     existing.places.set(relative.path, { source, origin: `${facts.stack}:${relative.name}`, ...constraintFor(ids) });
   } else if (needsPin(mount, allowedFor(service, facts))) taken.node = node.node_id;
   if (!isPath(source) && !isExternal) taken.volumes.set(target, { source, origin: originOf(mount) });
@@ -288,7 +288,7 @@ export function withExisting<S extends Pick<Service, 'placement' | 'run'>>(servi
   const { placement, run: { volume_paths: paths = [], volumes: before = [], ...rest } = {} } = service;
   const isFree = (target: string): boolean => !taken.volumes.has(normalizePath(target));
   const external = [...taken.volumes.keys()].sort().flatMap((target): NonNullable<Run['volumes']> => {
-    const isReadOnly = before.find((one) => normalizePath(one.target) === target)?.read_only;
+    const isReadOnly = before.find((mount) => normalizePath(mount.target) === target)?.read_only;
     const volume = taken.volumes.get(target);
     return volume ? [{ ...volume, target, external: true, ...(isReadOnly && { read_only: true }) }] : [];
   });
@@ -341,7 +341,7 @@ function anonymousMounts(service: Service, facts: ExistingFacts, answers: Answer
 }
 
 function storedOf({ name }: Service, { grants, present }: ExistingFacts): Service | undefined {
-  return present.find((one) => one.name === name && isTrusted(one, grants));
+  return present.find((service) => service.name === name && isTrusted(service, grants));
 }
 
 function recordsOf({ name }: Service, { volumes }: ExistingFacts): ExistingFacts['volumes'] {
@@ -366,7 +366,7 @@ function isKnown(mount: Mount, facts: ExistingFacts): boolean {
   const { relative, service, source } = mount;
   if (source === undefined) return hasRun(service, facts);
   const origin = relative ? `${facts.stack}:${relative.name}` : originOf(mount);
-  if (storedOf(service, facts)?.run?.volumes?.some((one) => one.source === source || one.origin === origin))
+  if (storedOf(service, facts)?.run?.volumes?.some((volume) => volume.source === source || volume.origin === origin))
     return true;
   return facts.volumes.some(
     ({ origins = {}, sources }) => Object.hasOwn(origins, origin) || (!relative && sources.includes(source)),
@@ -379,7 +379,7 @@ function grantedVolume(mount: Mount, { grants, present }: ExistingFacts): string
     external === true && origin === originOf(mount);
   const service = mount.isExternal
     ? undefined
-    : present.find((one) => one.run?.volumes?.some(isFor) && isTrusted(one, grants));
+    : present.find((service) => service.run?.volumes?.some(isFor) && isTrusted(service, grants));
   return service?.run?.volumes?.find(isFor)?.source;
 }
 
@@ -407,7 +407,7 @@ function listed(findings: readonly Finding[]): string {
 }
 
 /** Returns the findings that meet a condition; all, if none does. */
-function preferring(findings: Finding[], isPreferred: (one: Finding) => boolean): Finding[] {
+function preferring(findings: Finding[], isPreferred: (finding: Finding) => boolean): Finding[] {
   return findings.some(isPreferred) ? findings.filter(isPreferred) : findings;
 }
 
@@ -415,11 +415,11 @@ function reported(mount: Mount, facts: ExistingFacts, answers: Answers): Finding
   const { relative, source } = mount;
   return facts.nodes.flatMap((node) => {
     const all = (answers.get(node.node_id) ?? []).flatMap((data) => {
-      const use = data.uses.find((one) => isUseOf(mount, one, facts));
+      const use = data.uses.find((use) => isUseOf(mount, use, facts));
       if (!use && !namesOf(mount, facts).includes(data.source)) return [];
       const isSame = data.source === source;
       // Another stack has taken it.
-      if (!isSame && facts.volumes.some((one) => one.node_id === node.node_id && one.sources.includes(data.source)))
+      if (!isSame && facts.volumes.some((volume) => volume.node_id === node.node_id && volume.sources.includes(data.source)))
         return [];
       // These are the local files, which are sent.
       if (isSame && relative && node.machine_id === facts.machineId && isSent(mount, facts)) return [];
@@ -438,7 +438,7 @@ function recorded(mount: Mount, facts: ExistingFacts): Finding[] {
   return facts.desired
     .flatMap((service) => recordsOf(service, facts))
     .flatMap(({ node_id: id, origins = {} }) => {
-      const [source, node] = [origins[originOf(mount)], facts.nodes.find((one) => one.node_id === id)];
+      const [source, node] = [origins[originOf(mount)], facts.nodes.find((node) => node.node_id === id)];
       if (source === undefined || isPath(source) || !node || facts.ignoreDataOn?.includes(id)) return [];
       return { node, data: { source, is_empty: false, writers: [], uses: [] }, isExact: source === mount.source };
     });
@@ -452,14 +452,14 @@ function candidatesFor(mount: Mount, facts: ExistingFacts, findings: readonly Fi
   // An empty volume counts if the agent would refuse to start beside it, or without it.
   let found = findings.filter(({ data }) => !data.is_empty || (data.source === source && !isPath(source)));
   found = preferring(found, ({ data }) => !data.is_empty);
-  const isEverywhere = allowed.every((node) => found.some((one) => one.node === node && one.isExact));
+  const isEverywhere = allowed.every((node) => found.some((finding) => finding.node === node && finding.isExact));
   const isUnused = found.every(({ data }) => data.uses.length === 0 && (!isWritten || data.is_empty));
   if ((isPath(source) || isExternal) && isEverywhere && isUnused && machinesOf(allowed) > 1) return [];
   found = preferring(found, ({ node }) => facts.dataOn?.includes(node.node_id) === true);
   found = preferring(found, ({ node }) => allowed.includes(node));
   // Agents on one machine report the same.
   return [...Map.groupBy(found, ({ data, node }) => `${machineOf(node)} ${data.source}`).values()].flatMap(
-    ([one]) => one ?? [],
+    ([finding]) => finding ?? [],
   );
 }
 
@@ -478,11 +478,11 @@ function choose(mount: Mount, facts: ExistingFacts, answers: Answers): Finding |
     return undefined;
   }
   const { data, isExact, node } = found;
-  const nodes = all.map((one) => one.node);
+  const nodes = all.map((finding) => finding.node);
   const has = `${service.name} has existing data for ${target}: ${listed(all)}`;
   // The agent refuses a volume of this name that the cluster did not create.
   const isInWay =
-    !isPath(source) && !mount.isExternal && all.some((one) => one.data.source === source && allowed.includes(one.node));
+    !isPath(source) && !mount.isExternal && all.some((finding) => finding.data.source === source && allowed.includes(finding.node));
   const without = `To deploy without it, ${isInWay ? 'rename the volume in the compose file, and ' : ''}add ${ignoring(nodes)}`;
   if (machinesOf(nodes) > 1) throw refusal(has, `Name the node with the current data: --data-on NODE. ${without}`);
   if (all.length > 1 || !fits(mount, data.source))
@@ -518,9 +518,9 @@ function refuseWriters(
   { node_id: id }: Node,
   answers: Answers,
 ): void {
-  const { uses = [], writers = [] } = answers.get(id)?.find((one) => one.source === source) ?? {};
+  const { uses = [], writers = [] } = answers.get(id)?.find((data) => data.source === source) ?? {};
   if (!isWritten || writers.length === 0) return;
-  const isOfProject = writers.every((one) => uses.some(({ container }) => container === one));
+  const isOfProject = writers.every((writer) => uses.some(({ container }) => container === writer));
   const next = isOfProject
     ? `To replace its project, add --take-over. Otherwise: ${howToStop(writers)}`
     : howToStop(writers);

@@ -58,11 +58,11 @@ const namesOf = (networks: readonly { name: string }[]): string => networks.map(
 /** Checks a part of an agent's answer, whose names of containers become part of commands that an operator copies. */
 export function isExternalNetwork(value: unknown): value is ExternalNetwork {
   const { containers, has_ipv6: hasIpv6, is_internal: isInternal, name } = isObject(value) ? value : {};
-  const isContainer = (one: unknown): boolean =>
-    isObject(one) &&
-    isName(one['container']) &&
-    typeof one['project'] === 'string' &&
-    typeof one['service'] === 'string';
+  const isContainer = (value: unknown): boolean =>
+    isObject(value) &&
+    isName(value['container']) &&
+    typeof value['project'] === 'string' &&
+    typeof value['service'] === 'string';
   const hasOptions = typeof hasIpv6 === 'boolean' && typeof isInternal === 'boolean';
   return typeof name === 'string' && hasOptions && Array.isArray(containers) && containers.every(isContainer);
 }
@@ -75,7 +75,7 @@ export function nodesToAsk(facts: NetworkFacts): Node[] {
       node === facts.replacedOn ||
       (node.last_heartbeat !== undefined &&
         !facts.ignoreDataOn?.includes(node.node_id) &&
-        services.some((one) => mayRun(one, node, facts))),
+        services.some((service) => mayRun(service, node, facts))),
   );
 }
 
@@ -113,11 +113,11 @@ function refuseLostNetworks(
   found: readonly ExternalNetwork[],
   attached: Attachments['attached'],
 ): void {
-  for (const network of found.filter((one) => othersOn(one, facts).length > 0)) {
-    const own = network.containers.filter((one) => !othersOn(network, facts).includes(one));
+  for (const network of found.filter((network) => othersOn(network, facts).length > 0)) {
+    const own = network.containers.filter((container) => !othersOn(network, facts).includes(container));
     for (const [record, service] of facts.project.services) {
       if (
-        !own.some((one) => one.service === service) ||
+        !own.some((container) => container.service === service) ||
         attached.get(record)?.networks.some(({ name }) => name === network.name)
       )
         continue;
@@ -135,9 +135,9 @@ function refuseLostNetworks(
 
 /** Checks whether a new service could run on a node, and has an external network that was found on no other one. */
 export function undecidedOn(node: Node, facts: NetworkFacts, attached: Attachments['attached']): boolean {
-  const isNew = ({ name }: Service): boolean => !attached.has(name) && !facts.present.some((one) => one.name === name);
+  const isNew = ({ name }: Service): boolean => !attached.has(name) && !facts.present.some((service) => service.name === name);
   return facts.desired.some(
-    (one) => isNew(one) && facts.named.get(one.name)?.some(({ isExternal }) => isExternal) && mayRun(one, node, facts),
+    (service) => isNew(service) && facts.named.get(service.name)?.some(({ isExternal }) => isExternal) && mayRun(service, node, facts),
   );
 }
 
@@ -180,10 +180,10 @@ function decideFor(
     if (!stored) throw refusal(has, `${next}. To deploy without it, add ${ignoring(homes)}`);
     warnings.push(`${has}. ${next}`);
   }
-  const networks = chosen.map(on).reduce((most, one) => (one.length > most.length ? one : most), []);
+  const networks = chosen.map(on).reduce((most, networks) => (networks.length > most.length ? networks : most), []);
   const nodes = chosen.filter((node) => namesOf(on(node)) === namesOf(networks));
-  const lost = kept.filter(({ name }) => !networks.some((one) => one.name === name));
-  const added = networks.filter(({ name }) => !kept.some((one) => one.name === name));
+  const lost = kept.filter(({ name }) => !networks.some((network) => network.name === name));
+  const added = networks.filter(({ name }) => !kept.some((network) => network.name === name));
   if (lost.length > 0) warnings.push(`${service.name} is no longer attached to Docker's network ${namesOf(lost)}`);
   if (added.length > 0)
     notes.push(
@@ -195,7 +195,7 @@ function decideFor(
 /** Returns the networks of a stored service that the compose files still name. */
 function keptOf({ name: service, run = {} }: Service, { named }: NetworkFacts): Attachment['networks'] {
   const isNamed = ({ name }: { name: string }): boolean =>
-    named.get(service)?.some((one) => one.name === name) === true;
+    named.get(service)?.some((network) => network.name === name) === true;
   const options = { has_ipv6: run.ipv6 === true, is_internal: run.internal === true };
   return (run.external_networks ?? []).filter(isNamed).map(({ name }) => ({ name, ...options }));
 }
@@ -211,8 +211,8 @@ function usedOf(
   facts: NetworkFacts,
 ): ExternalNetwork[] {
   return (facts.named.get(service.name) ?? []).flatMap(({ isExternal, name }) => {
-    const network = found.find((one) => one.name === name);
-    const isUsed = isExternal || kept.some((one) => one.name === name) || othersOn(network, facts).length > 0;
+    const network = found.find((network) => network.name === name);
+    const isUsed = isExternal || kept.some((network) => network.name === name) || othersOn(network, facts).length > 0;
     return network && isUsed ? network : [];
   });
 }
@@ -221,7 +221,7 @@ function othersOn(
   network: ExternalNetwork | undefined,
   { project, stack }: NetworkFacts,
 ): ExternalNetwork['containers'] {
-  return (network?.containers ?? []).filter((one) => one.project !== stack && one.project !== project.name);
+  return (network?.containers ?? []).filter((container) => container.project !== stack && container.project !== project.name);
 }
 
 /**
@@ -236,7 +236,7 @@ function hiddenNames(
 ): string[] {
   return [...pinned].flatMap(([{ name: caller }, nodes]) => {
     const isAttached = ({ name }: ExternalNetwork): boolean =>
-      attached.get(caller)?.networks.some((one) => one.name === name) === true;
+      attached.get(caller)?.networks.some((network) => network.name === name) === true;
     return nodes
       .flatMap(({ node_id: id }) => answers.get(id)?.filter(isAttached) ?? [])
       .flatMap((network) =>

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { findEntry, matchesPattern, parseTree } from './git-tree.ts';
 
 const listing = (...entries: string[]): string =>
-  entries.map((one) => `${one.replace(' ', ' blob 0a       1\t')}\0`).join('');
+  entries.map((entry) => `${entry.replace(' ', ' blob 0a       1\t')}\0`).join('');
 
 test('a symlink resolves as on a disk, but only within the tree', async () => {
   const links: Record<string, string> = {

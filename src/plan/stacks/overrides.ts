@@ -21,7 +21,7 @@ export function overridesWith(
 ): Overrides {
   const own = { ...(routes.length > 0 && { routes }), ...(databases.length > 0 && { databases }) };
   return Object.fromEntries(
-    Object.entries({ ...overrides, [service]: own }).filter(([, one]) => Object.keys(one).length > 0),
+    Object.entries({ ...overrides, [service]: own }).filter(([, overrides]) => Object.keys(overrides).length > 0),
   );
 }
 
@@ -42,10 +42,10 @@ export function addedByOverrides(
   const added = services.flatMap((service) => {
     const { name, routes: all = [] } = service;
     if (jobs.includes(name)) return isNew(name) ? service : [];
-    const routes = all.filter(({ host }) => overridesOf(overrides, name).routes?.some((one) => one.host === host));
+    const routes = all.filter(({ host }) => overridesOf(overrides, name).routes?.some((route) => route.host === host));
     return routes.length > 0 ? ({ name, stack: service.stack, routes } as Service) : [];
   });
-  return new Map(added.map((one) => [one.name, one]));
+  return new Map(added.map((service) => [service.name, service]));
 }
 
 /**
@@ -53,14 +53,14 @@ export function addedByOverrides(
  * the value.
  */
 export function hasAddedDatabase(overrides: Overrides, desired: readonly Service[]): boolean {
-  return desired.some((one) => overridesOf(overrides, one.name).databases && hostAccessOf(one.run ?? {}).length > 0);
+  return desired.some((service) => overridesOf(overrides, service.name).databases && hostAccessOf(service.run ?? {}).length > 0);
 }
 
 /** Returns a warning for each of these hosts that lacks the access rules of another route. */
 export function openHostWarnings({ routes = [] }: Service, hosts: readonly string[]): string[] {
   const guarded = routes.filter((route) => route.basic_auth ?? route.forward_auth ?? route.allow);
   const [first] = guarded;
-  const open = hosts.filter((host) => first && !guarded.some((one) => one.host === host && (one.path ?? '/') === '/'));
+  const open = hosts.filter((host) => first && !guarded.some((route) => route.host === host && (route.path ?? '/') === '/'));
   return open.map(
     (host) => `${host} is open to every client: it lacks the access rules of ${first?.host}${first?.path ?? ''}`,
   );
@@ -68,8 +68,8 @@ export function openHostWarnings({ routes = [] }: Service, hosts: readonly strin
 
 /** Returns `openHostWarnings` for the hosts that the overrides add to these services. */
 export function openOverrideWarnings(overrides: Overrides, services: readonly Service[]): string[] {
-  return services.flatMap((one) =>
-    openHostWarnings(one, overridesOf(overrides, one.name).routes?.map(({ host }) => host) ?? []),
+  return services.flatMap((service) =>
+    openHostWarnings(service, overridesOf(overrides, service.name).routes?.map(({ host }) => host) ?? []),
   );
 }
 
@@ -88,7 +88,7 @@ export function overrideWarnings(
   { isRollback, overrides, variables }: { isRollback: boolean; overrides: Overrides; variables: readonly string[] },
   { desired, inactive, present }: Services,
 ): string[] {
-  const isIn = (services: readonly Service[], name: string): boolean => services.some((one) => one.name === name);
+  const isIn = (services: readonly Service[], name: string): boolean => services.some((service) => service.name === name);
   const isMissing = (name: string): boolean => !isIn(desired, name) && !inactive.includes(name);
   const added = desired.find(({ name }) => !isIn(present, name));
   const ofOverrides = Object.entries(overrides).flatMap(([name, { databases = [], routes = [] }]) => {
@@ -107,7 +107,7 @@ export function overrideWarnings(
     const message = `The files do not have ${name}, so no service gets its ${[...hosts, ...databases.map(({ env }) => env)].join(', ')}`;
     return `${message}. To remove that: ${detach ?? `photoncloud-ctl domain remove ${name} ${hosts[0]}`}`;
   });
-  const unused = variables.filter((one) => isServiceVariable(one) && isMissing(one.replace(/:.*/, '')));
+  const unused = variables.filter((variable) => isServiceVariable(variable) && isMissing(variable.replace(/:.*/, '')));
   return [
     ...ofOverrides,
     ...unused.map((name) => `The files do not have the service of the environment variable ${name}, so none gets it`),

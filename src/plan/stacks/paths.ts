@@ -144,7 +144,7 @@ export function mayRun(
 ): boolean {
   const homes = volumes
     .filter(({ service }) => service === name)
-    .map(({ node_id: id }) => nodes.find((one) => one.node_id === id));
+    .map(({ node_id: id }) => nodes.find((node) => node.node_id === id));
   const isHome = homes.some(
     (home) => home === node || (home?.machine_id !== undefined && home.machine_id === node.machine_id),
   );
@@ -176,7 +176,7 @@ function needsCopy(
 ): boolean {
   const needsIt = (service: Service): boolean => {
     const { files = [], secrets = [] } = facts.present.find(({ name }) => name === service.name)?.run ?? {};
-    const copies = [...files.map((one) => one.path), ...secrets.map(({ target }) => target)];
+    const copies = [...files.map((file) => file.path), ...secrets.map(({ target }) => target)];
     if (service.run?.volumes?.some(({ source, target }) => source === path && copies.includes(target))) return true;
     return (
       (service.replicas ?? 1) > 1 && facts.nodes.some((node) => !here.includes(node) && mayRun(service, node, facts))
@@ -190,7 +190,7 @@ function needsCopy(
  * must cover them.
  */
 export function isTrusted(service: Service, grants: readonly Grant[]): boolean {
-  const grant = grants.find((one) => one.service === service.name);
+  const grant = grants.find((grant) => grant.service === service.name);
   const workload = workloadOfService(service, reservedBy(grants));
   return workload.access.length > 0 ? requestGap(grant, service, workload) === undefined : !grant;
 }
@@ -204,26 +204,26 @@ function recordedOf(path: string, { base, origin }: { origin: string; base: stri
   const users = usersOf(path, facts).map(({ name }) => name);
   const granted = grants
     .filter(({ service }) => users.includes(service))
-    .flatMap(({ access }) => access.map((one) => parseAccess(one).value));
+    .flatMap(({ access }) => access.map((access) => parseAccess(access).value));
   // Any deployer can mount a harmless file, with any origin.
   const isOwn = (source: string): boolean =>
     source.startsWith('/') ? !harmlessFiles.includes(source) : source.startsWith(base);
-  const services = present.filter((one) => isTrusted(one, grants));
+  const services = present.filter((service) => isTrusted(service, grants));
   const named = [
     ...records.flatMap(({ origins = {} }) => (ownField(origins, origin) as string | undefined) ?? []),
     ...services.flatMap(({ run }) =>
-      (run?.volumes ?? []).flatMap((one) => (one.origin === origin ? [one.source] : [])),
+      (run?.volumes ?? []).flatMap((volume) => (volume.origin === origin ? [volume.source] : [])),
     ),
   ].filter(isOwn);
   // No record of another service replaces a place that an operator has granted.
   const isGranted = named.some((source) => granted.includes(source));
   const isPossible = (source: string): boolean => named.includes(source) && (!isGranted || granted.includes(source));
-  const isMount = (one: { origin?: string; source: string }): boolean =>
-    one.origin === origin && isPossible(one.source);
+  const isMount = (mount: { origin?: string; source: string }): boolean =>
+    mount.origin === origin && isPossible(mount.source);
   const data = records.find(({ origins = {}, sources }) =>
-    sources.some((one) => one === ownField(origins, origin) && isPossible(one)),
+    sources.some((source) => source === ownField(origins, origin) && isPossible(source)),
   );
-  const service = services.find((one) => one.run?.volumes?.some(isMount));
+  const service = services.find((service) => service.run?.volumes?.some(isMount));
   const mounted = service?.run?.volumes?.find(isMount);
   const source = data?.origins?.[origin] ?? mounted?.source;
   const home = nodes.find(({ node_id: id }) => id === data?.node_id);
@@ -231,7 +231,7 @@ function recordedOf(path: string, { base, origin }: { origin: string; base: stri
   const alike = nodes.filter(({ machine_id: id }) => id !== undefined && id === machine).map(({ node_id: id }) => id);
   const pin = (service?.placement?.constraints ?? [])
     .map(parseConstraint)
-    .filter((one) => one?.form === 'label')
+    .filter((constraint) => constraint?.form === 'label')
     .findLast(({ label }) => label === nodeIdLabel);
   // `install --restore` has pinned the service to the new machine, and the record follows only with the data.
   const isRepinned = pin !== undefined && home?.state === 'failed' && home.last_heartbeat === undefined;

@@ -21,15 +21,15 @@ function continues({ count, first }: Span, next: ResolvedPublication): boolean {
  */
 export function describePublished(run: Run | undefined, ip?: string, listening?: readonly number[]): string[] {
   const spans: Span[] = [];
-  for (const one of publicationsOf(run)) {
+  for (const publication of publicationsOf(run)) {
     const last = spans.at(-1);
-    if (last && continues(last, one)) last.count++;
-    else spans.push({ first: one, count: 1 });
+    if (last && continues(last, publication)) last.count++;
+    else spans.push({ first: publication, count: 1 });
   }
   return spans.map(({ count, first: { address = '0.0.0.0', host_port: fixed, port, protocol } }) => {
     const end = (from: number): string => (count > 1 ? `-${from + count - 1}` : '');
     const place = isUnspecified(address) ? ip : address;
-    const isClosed = protocol !== 'udp' && listening?.every((one) => one < port || one >= port + count);
+    const isClosed = protocol !== 'udp' && listening?.every((listeningPort) => listeningPort < port || listeningPort >= port + count);
     const note = isClosed ? ` (closed so far: the app listens at ${listening?.slice(0, 5).join(' ')})` : '';
     const target = `${port}${end(port)}${protocol === 'udp' ? '/udp' : ''}${note}`;
     const on = `on ${place ?? 'all addresses'}`;

@@ -26,7 +26,7 @@ const isRoot = ({ path = '/' }: Route): boolean => path === '/';
 
 /** Returns the jobs of the databases that the changes add. */
 export function chosenJobs(service: Service, { databases }: AllChanges): string[] {
-  return requestedDatabasesOf(service).flatMap((one) => (ownField(databases, one.env) ? jobNameOf(one) : []));
+  return requestedDatabasesOf(service).flatMap((database) => (ownField(databases, database.env) ? jobNameOf(database) : []));
 }
 
 /** Returns the error for a change that can't be made. */
@@ -40,7 +40,7 @@ export function checkChanges(service: Service, { databases, domains, variables }
   if (isOfDatabase(service)) throw refusal(service, 'it belongs to a managed database');
   if (!run && Object.keys({ ...variables, ...databases }).length > 0)
     throw refusal(service, 'it has no run, so no environment variables');
-  if (!Object.keys(variables).every((one) => isServiceVariable(serviceVariable(name, one))))
+  if (!Object.keys(variables).every((key) => isServiceVariable(serviceVariable(name, key))))
     throw refusal(
       service,
       'the name of an environment variable has only letters, digits, underscores, dots and hyphens',
@@ -80,16 +80,16 @@ export function changedLists(
   const lists = {
     routes: [
       ...(before.routes ?? []).filter(({ host = '' }) => ownField(domains, host) !== null),
-      ...Object.entries(domains).flatMap(([host, one]) => {
-        const port = one?.port ?? usual?.port;
+      ...Object.entries(domains).flatMap(([host, domain]) => {
+        const port = domain?.port ?? usual?.port;
         // In a record, a route names only an extra port.
-        return one ? { host, ...(port !== undefined && (before !== service || port !== main) && { port }) } : [];
+        return domain ? { host, ...(port !== undefined && (before !== service || port !== main) && { port }) } : [];
       }),
     ],
     databases: [
       ...(before.databases ?? []).filter(({ env }) => !Object.hasOwn(databases, env)),
-      ...Object.entries(databases).flatMap(([env, one]) =>
-        one ? { server: one.server, env, ...(one.name && { name: one.name }) } : [],
+      ...Object.entries(databases).flatMap(([env, database]) =>
+        database ? { server: database.server, env, ...(database.name && { name: database.name }) } : [],
       ),
     ],
   };
@@ -126,12 +126,12 @@ export function changedRecord(service: Service, changes: AllChanges): Service {
   if (missing !== undefined) throw refusal(service, `it does not have ${missing}`);
   const { env, secrets, ...rest } = run ?? {};
   // `planDatabases` adds these again for the databases that stay.
-  const requests = requestedDatabasesOf(service).filter((one) => Object.hasOwn(changes.databases, one.env));
+  const requests = requestedDatabasesOf(service).filter((database) => Object.hasOwn(changes.databases, database.env));
   const uses =
-    secrets?.filter((use) => !requests.some((one) => one.env === use.env && urlSecretOf(one).name === use.name)) ?? [];
-  const jobs = after.filter((job) => !requests.some((one) => jobNameOf(one) === job));
+    secrets?.filter((use) => !requests.some((request) => request.env === use.env && urlSecretOf(request).name === use.name)) ?? [];
+  const jobs = after.filter((job) => !requests.some((request) => jobNameOf(request) === job));
   const values = Object.entries({ ...env, ...changes.variables }).filter(
-    (one): one is [string, string] => one[1] !== null && !ownField(changes.databases, one[0]),
+    (entry): entry is [string, string] => entry[1] !== null && !ownField(changes.databases, entry[0]),
   );
   return {
     ...others,

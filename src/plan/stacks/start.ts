@@ -4,8 +4,8 @@ import type { Service } from '#model/core/generated.ts';
 
 /** Returns the named services, and the stopped ones for which they wait, also through other stopped ones. */
 export function withStoppedDependencies(named: readonly Service[], all: readonly Service[]): Service[] {
-  const found = new Map(named.map((one) => [one.name, one]));
+  const found = new Map(named.map((service) => [service.name, service]));
   for (const service of found.values())
-    for (const one of all) if (one.stopped && dependenciesOf(service).includes(one.name)) found.set(one.name, one);
+    for (const other of all) if (other.stopped && dependenciesOf(service).includes(other.name)) found.set(other.name, other);
   return [...found.values()];
 }

@@ -27,7 +27,7 @@ class TakenCluster extends ModelCluster {
       containers: [
         { id: 'f'.repeat(64), name: 'db', service: 'shop-db', stage: 0, is_running: true, restart: 'always' },
       ],
-      services: Object.fromEntries(services.map((one) => [one.name, revisionOf(one) ?? ''])),
+      services: Object.fromEntries(services.map((service) => [service.name, revisionOf(service) ?? ''])),
       timeout_s: 300,
       phase: 'preparing',
       since: timestamp(this.nowMs),
@@ -54,13 +54,13 @@ class TakenCluster extends ModelCluster {
   }
 
   crash(service: string): void {
-    for (const one of this.instances(service))
-      this.put('instance', { ...one, state: 'unhealthy', reason: 'exited', reason_code: 'exited', restarts: 9 });
+    for (const instance of this.instances(service))
+      this.put('instance', { ...instance, state: 'unhealthy', reason: 'exited', reason_code: 'exited', restarts: 9 });
   }
 
   /** The app is ready again before the next report. */
   restart(service: string): void {
-    for (const one of this.instances(service)) this.put('instance', { ...one, restarts: (one.restarts ?? 0) + 1 });
+    for (const instance of this.instances(service)) this.put('instance', { ...instance, restarts: (instance.restarts ?? 0) + 1 });
   }
 
   override runAgents(): void {
@@ -95,7 +95,7 @@ test('without a record, a grant or a usable node, the takeover ends and has stop
   const phases = [interrupted.after(300, db), ungranted.after(0, privileged), cordoned.after(300, db, web)];
   assert.deepEqual(phases, ['returned', 'returned', 'returned']);
   assert.match(
-    [interrupted, ungranted, cordoned].map((one) => one.takeover.problem).join(),
+    [interrupted, ungranted, cordoned].map((cluster) => cluster.takeover.problem).join(),
     /waiting for its record.*grant_missing.*cordoned/,
   );
   for (const { tables, tasks } of [interrupted, ungranted, cordoned])

@@ -142,7 +142,7 @@ function waitFor(
   limitMs: number,
 ): Step {
   const failed = open.find(({ state }) => state === 'failed');
-  const { name, text } = failed ?? open.find((one) => !one.text.includes('waiting_for_dependency')) ?? open[0];
+  const { name, text } = failed ?? open.find((row) => !row.text.includes('waiting_for_dependency')) ?? open[0];
   const retryAt = (parseTimestamp(since) ?? 0) + limitMs;
   if (!failed && snapshot.nowMs < retryAt) return { message: `${name}: ${text}`, retryAt };
   return {
@@ -222,7 +222,7 @@ function awaitSteadiness(context: PlanContext, takeover: Takeover, instances: re
   const { memory, monotonicMs, nowMs } = context.snapshot;
   const sinceOf = ({ key }: { key: string }): number => memory.readySinceMs.get(key) ?? -Infinity;
   const sinceMs = Math.max(...instances.map(sinceOf));
-  const last = instances.find((one) => sinceOf(one) === sinceMs)?.record;
+  const last = instances.find((instance) => sinceOf(instance) === sinceMs)?.record;
   if (!last || monotonicMs - sinceMs >= steadyMs) return { phase: 'running' };
   const limitMs = 1000 * takeover.timeout_s;
   const isLate = nowMs - (monotonicMs - sinceMs) > (parseTimestamp(takeover.since) ?? 0) + limitMs;
@@ -255,11 +255,11 @@ function deleteStack(context: PlanContext, { services: first, stack }: Takeover)
   const broken = names.find((name) => context.invalid.services.has(name) || context.invalid.partsOf.has(name));
   if (broken !== undefined) return { message: `a record of ${broken} is invalid: fix or delete it to continue` };
   const groups = [
-    ...names.map((name) => [services.get(name), grants.get(name)].filter((one) => one !== undefined)),
+    ...names.map((name) => [services.get(name), grants.get(name)].filter((entry) => entry !== undefined)),
     ...[...policies.values()]
       .filter(({ record }) => record.stack === stack)
       .sort(byKey)
-      .map((one) => [one]),
+      .map((policy) => [policy]),
   ].filter((entries) => entries.length > 0);
   for (const entries of groups)
     planAction(context, 'takeover_advance', entries[0]?.key ?? '', 'its stack is handed back', entries.map(remove));

@@ -40,18 +40,18 @@ const matchFiles = 'Make the containers match the files first: docker compose up
  * name.
  */
 export function projectAmong(found: readonly ComposeContainer[], { project, stack }: ExistingFacts): Replaced[] {
-  const here = found.some((one) => one.is_here) ? found.filter((one) => one.is_here) : found;
-  const names = [...new Set(here.map((one) => one.project))];
-  const name = names.length === 1 ? names[0] : [stack, project.name].find((one) => names.includes(one));
+  const here = found.some((container) => container.is_here) ? found.filter((container) => container.is_here) : found;
+  const names = [...new Set(here.map((container) => container.project))];
+  const name = names.length === 1 ? names[0] : [stack, project.name].find((candidate) => names.includes(candidate));
   if (name === undefined && names.length > 0)
     throw refusal(
       `Docker Compose has several projects in ${project.directory}: ${names.join(', ')}`,
       'Set COMPOSE_PROJECT_NAME to one of them',
     );
   return found
-    .filter((one) => one.project === name)
+    .filter((container) => container.project === name)
     .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .map((one) => ({ ...one, record: [...project.services].find(([, service]) => service === one.service)?.[0] }));
+    .map((container) => ({ ...container, record: [...project.services].find(([, service]) => service === container.service)?.[0] }));
 }
 
 /**
@@ -65,10 +65,10 @@ export function checkProject(
   const [first] = containers;
   const id = node.node_id;
   const rival = takeovers.find(
-    (one) =>
-      one.stack !== facts.stack &&
-      one.phase !== 'returned' &&
-      one.containers.some((old) => containers.some((own) => own.id === old.id)),
+    (takeover) =>
+      takeover.stack !== facts.stack &&
+      takeover.phase !== 'returned' &&
+      takeover.containers.some((old) => containers.some((own) => own.id === old.id)),
   );
   if (rival)
     throw refusal(
@@ -80,7 +80,7 @@ export function checkProject(
       `the project ${first?.project} on ${id} was started in another directory`,
       `If it is the one to replace, add --data-on ${id}`,
     );
-  const orphan = containers.find((one) => one.is_running && one.record === undefined);
+  const orphan = containers.find((container) => container.is_running && container.record === undefined);
   if (orphan)
     throw refusal(
       `the container ${orphan.name} runs the service ${orphan.service}, which the compose files do not have`,
@@ -107,29 +107,29 @@ export function decideOldData(
       source,
       is_empty: isEmpty && own.length === 0 && !source.startsWith('/'),
       uses: own,
-      writers: writers.filter((one) => !names.has(one)),
+      writers: writers.filter((writer) => !names.has(writer)),
     };
   });
   const homeOf = ({ mode }: Service) => (mode === 'global' ? undefined : node);
-  const desired = facts.desired.map((one) => withExisting(one, { volumes: new Map(), node: homeOf(one) }));
+  const desired = facts.desired.map((service) => withExisting(service, { volumes: new Map(), node: homeOf(service) }));
   const existing = decideExisting({ ...facts, desired, dataOn: [node], isTakenOver: true }, new Map([[node, data]]));
-  for (const one of desired)
-    existing.taken.set(one.name, { volumes: new Map(), ...existing.taken.get(one.name), node: homeOf(one) });
+  for (const service of desired)
+    existing.taken.set(service.name, { volumes: new Map(), ...existing.taken.get(service.name), node: homeOf(service) });
   return existing;
 }
 
 /** Throws `invalid_argument` if a service lacks data to which its container writes. */
 export function checkMounts({ containers, data }: OldProject, services: readonly Service[]): void {
   for (const { is_running: isRunning, name, record, written } of containers) {
-    const { run } = services.find((one) => one.name === record) ?? {};
+    const { run } = services.find((service) => service.name === record) ?? {};
     for (const { source, target } of run ? written : []) {
-      const own = run?.volumes?.find((one) => normalizePath(one.target) === target);
+      const own = run?.volumes?.find((volume) => normalizePath(volume.target) === target);
       const isPath = own?.source.startsWith('/') === true;
       // A symlink, or a volume that is bound to a directory, gives the same files another name. A node sees that only
       // in a running container.
       const isAlias =
         isPath &&
-        (isRunning ? data.some((one) => one.source === own.source && one.writers.includes(name)) : own.must_exist);
+        (isRunning ? data.some((data) => data.source === own.source && data.writers.includes(name)) : own.must_exist);
       if (isAlias || (isPath ? normalizePath(own.source) === source : own?.external && own.source === source)) continue;
       throw refusal(
         `the container ${name} has ${source} at ${target}, which ${record} would not get`,
@@ -146,15 +146,15 @@ export function checkMounts({ containers, data }: OldProject, services: readonly
 export function checkSources({ containers }: OldProject, services: readonly Service[], files: readonly string[]): void {
   const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
   const recreate = 'Otherwise run docker compose up --detach --force-recreate first';
-  for (const { files: used, name, ports, record } of containers.filter((one) => one.is_running)) {
-    const file = used.find((path) => !files.some((one) => nameOf(one) === nameOf(path)));
+  for (const { files: used, name, ports, record } of containers.filter((container) => container.is_running)) {
+    const file = used.find((path) => !files.some((file) => nameOf(file) === nameOf(path)));
     if (file !== undefined)
       throw refusal(
         `the container ${name} was created with ${file}, which this deployment does not read`,
         `Name the same files as for Docker Compose, with -f and --env-file. ${recreate}`,
       );
-    const published = machinePortsOf(services.find((one) => one.name === record)?.run);
-    const port = ports.find((number) => !published.some((one) => one.port === number));
+    const published = machinePortsOf(services.find((service) => service.name === record)?.run);
+    const port = ports.find((number) => !published.some((port) => port.port === number));
     if (port !== undefined)
       throw refusal(
         `the container ${name} publishes port ${port}, which ${record} would not`,
@@ -194,7 +194,7 @@ function containerOf({ containers }: OldProject, service: Service, { services }:
   const own = alike
     .map(({ name }) => containers.filter(({ record }) => record === name))
     .find((some) => some.length > 0);
-  return own?.find((one) => one.is_running) ?? own?.[0];
+  return own?.find((replaced) => replaced.is_running) ?? own?.[0];
 }
 
 /**
@@ -204,7 +204,7 @@ function containerOf({ containers }: OldProject, service: Service, { services }:
 export function oldDigestOf(old: OldProject, service: Service, files: FileImages): string | undefined {
   const tag = registryTagOf(service);
   if (tag === undefined || files.built.includes(tag)) return undefined;
-  return containerOf(old, service, files)?.digests.find((one) => repositoryOf(one) === repositoryOf(tag));
+  return containerOf(old, service, files)?.digests.find((digest) => repositoryOf(digest) === repositoryOf(tag));
 }
 
 /**
@@ -238,7 +238,7 @@ export function withOldImage(
  */
 export function withTakenImage(service: Service, stored: Service | undefined, { containers }: Takeover): Service {
   const [name, id] = [service.run?.image ?? '', stored?.run?.image ?? ''];
-  const isTaken = containers.some((one) => one.image === id);
+  const isTaken = containers.some((container) => container.image === id);
   return stored && isTaken && name !== id && imageNameOf(stored) === name
     ? withBuiltImage(service, new Map([[name, id]]))
     : service;
@@ -251,11 +251,11 @@ export function planTakeover(
   services: readonly Service[],
 ): PlannedTakeover {
   const stages = new Map(
-    inDependencyOrder(services, (one) => one).flatMap((stage, at) => stage.map(({ name }) => [name, at] as const)),
+    inDependencyOrder(services, (service) => service).flatMap((stage, at) => stage.map(({ name }) => [name, at] as const)),
   );
   const entryOf = ({ id, image_id: image, is_running, name, record, restart }: Replaced): OldContainer => {
     // After `stack delete`, only the last record has the state from before.
-    const before = name.endsWith(takenOverSuffix) ? last.record?.containers.find((one) => one.id === id) : undefined;
+    const before = name.endsWith(takenOverSuffix) ? last.record?.containers.find((container) => container.id === id) : undefined;
     return {
       id,
       name: name.endsWith(takenOverSuffix) ? name.slice(0, -takenOverSuffix.length) : name,
@@ -263,8 +263,8 @@ export function planTakeover(
       stage: stages.get(record ?? '') ?? 0,
       is_running: is_running || before?.is_running === true,
       restart: before?.restart ?? restart,
-      ...(services.some((one) => one.name === record && one.run?.image === image) && { image }),
-      ...(services.some((one) => one.name === record && one.run?.hostname === hostnameOf({ id })) && {
+      ...(services.some((service) => service.name === record && service.run?.image === image) && { image }),
+      ...(services.some((service) => service.name === record && service.run?.hostname === hostnameOf({ id })) && {
         has_kept_hostname: true,
       }),
     };
@@ -276,7 +276,7 @@ export function planTakeover(
       node_id: node.node_id,
       project: containers[0]?.project ?? '',
       containers: containers.map(entryOf),
-      services: Object.fromEntries(services.map((one) => [one.name, revisionOf(one) ?? ''])),
+      services: Object.fromEntries(services.map((service) => [service.name, revisionOf(service) ?? ''])),
       timeout_s: Math.ceil(timeoutMs / 1000),
       phase: 'preparing',
     },
@@ -292,18 +292,18 @@ export function changesSince(
   containers: readonly ComposeContainer[],
   { services, volumes }: { services: readonly Service[]; volumes: readonly Volume[] },
 ): string[] {
-  const own = services.filter((one) => one.stack === stack);
-  const written = new Set(containers.flatMap((one) => one.written.map(({ source }) => source)));
-  const isOfStack = (name: string): boolean => Object.hasOwn(revisions, name) || own.some((one) => one.name === name);
+  const own = services.filter((service) => service.stack === stack);
+  const written = new Set(containers.flatMap((container) => container.written.map(({ source }) => source)));
+  const isOfStack = (name: string): boolean => Object.hasOwn(revisions, name) || own.some((service) => service.name === name);
   return [
     ...(phase === 'running' && own.length === 0 ? ['the stack was deleted, and may have had other images before'] : []),
     ...own
-      .filter((one) => revisionOf(one) !== revisions[one.name])
+      .filter((service) => revisionOf(service) !== revisions[service.name])
       .map(({ name }) => `${name} has another image or other settings`),
     ...volumes.flatMap(({ node_id: id, service, sources }) => {
       if (isOfStack(service)) return id === node ? [] : `the current data of ${service} is on ${id}`;
       const shared =
-        id === node && services.some(({ name }) => name === service) ? sources.filter((one) => written.has(one)) : [];
+        id === node && services.some(({ name }) => name === service) ? sources.filter((source) => written.has(source)) : [];
       return shared.length === 0 ? [] : `${service} writes to ${shared.join(', ')}`;
     }),
   ];

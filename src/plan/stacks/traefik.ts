@@ -29,7 +29,7 @@ export function isTraefik({ hasSocket, image, names, words }: Program): boolean 
 
 function networksOf(service: Service, all: readonly Service[]): readonly string[] {
   const { join, network } = service.run ?? {};
-  const others = all.filter((one) => one !== service);
+  const others = all.filter((candidate) => candidate !== service);
   const target = join?.network ? others.find(({ name }) => name === join.service) : undefined;
   if (target) return networksOf(target, others);
   return network === 'host' ? [hostNetwork] : joinedNetworksOf(service);

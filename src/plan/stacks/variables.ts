@@ -22,7 +22,7 @@ export function variablesAfter(
 ): PlannedVariables {
   const stored = new Map(Object.entries(before.values));
   const values = new Map(
-    Object.entries({ ...before.values, ...changes }).filter((one): one is [string, string] => one[1] !== null),
+    Object.entries({ ...before.values, ...changes }).filter((entry): entry is [string, string] => entry[1] !== null),
   );
   const changed = Object.keys(changes).filter((name) => values.get(name) !== stored.get(name));
   const kept = isOperator || changed.length === 0 ? before.of_operators.filter((name) => !changed.includes(name)) : [];

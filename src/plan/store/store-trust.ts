@@ -156,11 +156,11 @@ export function parseStoreMemory(value: unknown): StoreMemory | undefined {
 }
 
 /** Merges two memories of one program, whose parts read the store at different moments. */
-export function laterMemory(one: StoreMemory | undefined, other: StoreMemory | undefined): StoreMemory | undefined {
-  if (!one || !other) return one ?? other;
-  if (one.epoch !== other.epoch) return one.epoch > other.epoch ? one : other;
-  const later = one.revision > other.revision ? one : other;
-  return { ...later, ...((one.set_back || other.set_back) && { set_back: true as const }) };
+export function laterMemory(a: StoreMemory | undefined, b: StoreMemory | undefined): StoreMemory | undefined {
+  if (!a || !b) return a ?? b;
+  if (a.epoch !== b.epoch) return a.epoch > b.epoch ? a : b;
+  const later = a.revision > b.revision ? a : b;
+  return { ...later, ...((a.set_back || b.set_back) && { set_back: true as const }) };
 }
 
 /** Returns the log line of a program that does not trust its store. */

@@ -30,7 +30,7 @@ export function mayAdopt({ mode, run }: Pick<Service, 'mode' | 'run'>): boolean 
 /** Returns the volumes of a slot that its instance reports as missing. */
 export function missingOf({ instances }: DataFacts, { node_id: node, service, slot }: Volume): string[] {
   return instances
-    .filter((one) => one.service === service && String(one.slot) === slot && one.node_id === node)
+    .filter((instance) => instance.service === service && String(instance.slot) === slot && instance.node_id === node)
     .flatMap(missingCopies);
 }
 
@@ -46,9 +46,9 @@ export function whyUnusable(facts: DataFacts, record: Volume): 'silent' | 'marke
 export function conflictsOn({ liveNodes, volumes }: DataFacts, { sources }: Volume, node: Node): boolean {
   // The agents of one machine share its volumes.
   const sharing = liveNodes.filter(
-    (one) => one === node || (node.machine_id !== undefined && one.machine_id === node.machine_id),
+    (candidate) => candidate === node || (node.machine_id !== undefined && candidate.machine_id === node.machine_id),
   );
-  const recorded = volumes.flatMap((one) => (sharing.some(({ node_id: id }) => id === one.node_id) ? one.sources : []));
+  const recorded = volumes.flatMap((volume) => (sharing.some(({ node_id: id }) => id === volume.node_id) ? volume.sources : []));
   return sources.some(
     (source) => node.marked_volumes?.includes(source) || (!isMachineFile(source) && recorded.includes(source)),
   );

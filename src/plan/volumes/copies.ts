@@ -130,15 +130,15 @@ export function missingCopies({ reason_code: code, reason_details: details }: Se
  * writes.
  */
 export function isOnlyRead({ volumes }: Tables, { node_id: node, run }: Assignment, source: string): boolean {
-  const mounts = (run?.volumes ?? []).filter((one) => one.source === source);
+  const mounts = (run?.volumes ?? []).filter((volume) => volume.source === source);
   const isOfMachine = mounts.some(
     ({ external }) => external === true || (source.startsWith('/') && !isSystemPath(source)),
   );
   const records = [...volumes.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
   return (
     isOfMachine &&
-    mounts.every((one) => one.read_only) &&
-    !records.some((one) => one.node_id === node && one.sources.includes(source))
+    mounts.every((mount) => mount.read_only) &&
+    !records.some((record) => record.node_id === node && record.sources.includes(source))
   );
 }
 

@@ -154,9 +154,9 @@ function holdOfRestore(
 }
 
 /** Checks whether two volumes have files in common. */
-export function overlaps(one: string, other: string): boolean {
-  if (!one.startsWith('/') || !other.startsWith('/')) return one === other;
-  const [a, b] = [`${normalizePath(one)}/`, `${normalizePath(other)}/`];
+export function overlaps(source: string, other: string): boolean {
+  if (!source.startsWith('/') || !other.startsWith('/')) return source === other;
+  const [a, b] = [`${normalizePath(source)}/`, `${normalizePath(other)}/`];
   return a.startsWith(b) || b.startsWith(a);
 }
 
@@ -166,7 +166,7 @@ export function isInside(inner: string, outer: string): boolean {
 }
 
 function isAmong({ node, slots, volumes }: DataUsers, { job, node_id: nodeId, run, service, slot }: User): boolean {
-  if (!job && slots.some((one) => one.service === service && one.slot === slot)) return true;
+  if (!job && slots.some((candidate) => candidate.service === service && candidate.slot === slot)) return true;
   return (
     nodeId === node &&
     shareableVolumes(runOfSlot(run, slot)).some((source) => volumes.some((other) => overlaps(source, other)))

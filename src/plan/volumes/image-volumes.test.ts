@@ -68,7 +68,7 @@ test('an update stops the instance first only if its image has volumes', () => {
       () => (most = Math.max(most, cluster.instances('db').filter(({ state }) => state !== 'gone').length)),
     );
     assert.deepEqual(
-      [most, cluster.assignments('db').map((one) => one.run?.image)],
+      [most, cluster.assignments('db').map((assignment) => assignment.run?.image)],
       ['has_image_volumes' in fields ? 1 : 2, ['db:2']],
     );
   }

@@ -39,7 +39,7 @@ function imageVolumesOf(run: Run, declared: readonly string[], slot: number): st
 }
 
 function mounts({ run = {} }: Service, source: string, slot: number, declared?: readonly string[]): boolean {
-  if (runOfSlot(run, slot).volumes?.some((one) => one.source === source)) return true;
+  if (runOfSlot(run, slot).volumes?.some((volume) => volume.source === source)) return true;
   if (declared) return imageVolumesOf(run, declared, slot).includes(source);
   return (
     isImageVolume(source, { run, slot }) && !namesAt(run.image_volumes ?? '', targetsOf(run), slot).includes(source)
@@ -59,7 +59,7 @@ function unusedIn(record: Volume, { after, declared }: ServiceChange): LeftData[
 }
 
 const pathsOf = (service: Service | undefined, source: string, slot: number): string[] =>
-  dataVolumes(runOfSlot(service?.run, slot)).flatMap((one) => (one.source === source ? normalizePath(one.target) : []));
+  dataVolumes(runOfSlot(service?.run, slot)).flatMap((volume) => (volume.source === source ? normalizePath(volume.target) : []));
 
 /** Returns the databases that a service still mounts, but at another path. */
 export function leftByPath({ after, before }: ServiceChange, volumes: readonly Volume[]): LeftData[] {
@@ -91,7 +91,7 @@ export function isHandedOver(
   const isReplaced = pathsOf(before, source, slot).some((path) =>
     after.run?.volumes?.some(({ target }) => normalizePath(target) === path),
   );
-  const isWritten = services.some((one) => one.name !== after.name && pathsOf(one, source, slot).length > 0);
+  const isWritten = services.some((service) => service.name !== after.name && pathsOf(service, source, slot).length > 0);
   return volumePrefixOf(source) === undefined && isWritten && !isReplaced;
 }
 
@@ -107,13 +107,13 @@ export function leftByUpdate(
   const wasUsed = ({ record, source }: LeftData): boolean => {
     const slot = Number(record.slot);
     if (before && !mounts(before, source, slot)) return false;
-    const ready = instances.filter((one) => one.slot === slot && one.state === 'ready');
-    if (ready.length > 0) return ready.some((one) => copiesOf(one).has(source));
+    const ready = instances.filter((instance) => instance.slot === slot && instance.state === 'ready');
+    if (ready.length > 0) return ready.some((instance) => copiesOf(instance).has(source));
     const next = [
-      ...dataVolumes(runOfSlot(run, slot)).map((one) => one.source),
+      ...dataVolumes(runOfSlot(run, slot)).map((volume) => volume.source),
       ...imageVolumesOf(run, declared, slot),
     ];
-    return next.length === 0 || next.some((one) => !record.sources.includes(one));
+    return next.length === 0 || next.some((source) => !record.sources.includes(source));
   };
   return volumes.flatMap((record) => (record.service === name ? unusedIn(record, change).filter(wasUsed) : []));
 }

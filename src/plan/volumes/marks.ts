@@ -18,7 +18,7 @@ export function markName(source: string): string {
 /** Returns why an app may not start; undefined if none of its volumes has a mark. */
 export function whyMarked({ marks }: { marks?: MarkViews }, assignment: Assignment): Reason | undefined {
   for (const [name, { source, state }] of marks ?? []) {
-    const volume = source ?? mountsOf(assignment).find((one) => markName(one) === name);
+    const volume = source ?? mountsOf(assignment).find((mount) => markName(mount) === name);
     if (volume !== undefined && usesCopy(assignment, volume)) return reasonOf('copy_marked', { volume, state });
   }
   return undefined;

@@ -13,7 +13,7 @@ export function mountsOf({ run, slot }: Mounting): string[] {
 /** Checks whether an app mounts a copy, or a path below it. */
 export function usesCopy(assignment: Mounting, source: string): boolean {
   if (!source.startsWith('/')) return isImageVolume(source, assignment) || mountsOf(assignment).includes(source);
-  return mountsOf(assignment).some((one) => one.startsWith('/') && isWithin(normalizePath(one), normalizePath(source)));
+  return mountsOf(assignment).some((mount) => mount.startsWith('/') && isWithin(normalizePath(mount), normalizePath(source)));
 }
 
 /** Checks whether two apps on one node can write to the same copy, or one to a path below that of the other. */

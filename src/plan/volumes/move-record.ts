@@ -30,7 +30,7 @@ export function usesOldCopy({ trigger }: Move): boolean {
 }
 
 export function concerns(move: Move, slot: SlotId): boolean {
-  return [move, ...(move.slots ?? [])].some((one) => one.service === slot.service && one.slot === slot.slot);
+  return [move, ...(move.slots ?? [])].some((member) => member.service === slot.service && member.slot === slot.slot);
 }
 
 /** Returns the record of a new move. `seed` makes its id unique. */

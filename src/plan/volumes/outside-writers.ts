@@ -77,7 +77,7 @@ export function howToStop(writers: readonly string[]): string {
 export const isName = (value: unknown): boolean => typeof value === 'string' && /^\w[\w.-]{0,254}$/.test(value);
 const isPath = (value: unknown): boolean => typeof value === 'string' && /^\/\P{Cc}{0,4095}$/u.test(value);
 const isSource = (value: unknown): boolean => isName(value) || isPath(value);
-const isListOf = (isValid: (one: unknown) => boolean, list: unknown): boolean =>
+const isListOf = (isValid: (value: unknown) => boolean, list: unknown): boolean =>
   Array.isArray(list) && list.every(isValid);
 
 export function isDataQuery(value: unknown): value is DataQuery {
@@ -99,8 +99,8 @@ export function isForeignData(value: unknown): value is ForeignData {
 
 /** Checks an answer. Its other fields are checked as part of a record. */
 export function isComposeContainer(value: unknown): value is ComposeContainer {
-  const isImage = (one: unknown): boolean => typeof one === 'string' && imageReference.test(one);
-  const isMount = (one: unknown): boolean => isObject(one) && isSource(one['source']) && isPath(one['target']);
+  const isImage = (value: unknown): boolean => typeof value === 'string' && imageReference.test(value);
+  const isMount = (value: unknown): boolean => isObject(value) && isSource(value['source']) && isPath(value['target']);
   const {
     digests,
     files,

@@ -84,7 +84,7 @@ export function tiesOf(context: VolumeContext, assignment: Assignment | undefine
       [...(context.snapshot.tables.assignments.get(name)?.values() ?? [])].map(({ record }) => record),
     )
     .filter(({ node_id: node }) => node === assignment.node_id);
-  return [...new Set([...ownTiesOf(context, assignment), ...joined.flatMap((one) => ownTiesOf(context, one)).sort()])];
+  return [...new Set([...ownTiesOf(context, assignment), ...joined.flatMap((assignment) => ownTiesOf(context, assignment)).sort()])];
 }
 
 function ownTiesOf(context: VolumeContext, assignment: Assignment): string[] {
@@ -266,7 +266,7 @@ function withImageVolumes(
   const others = [...(tables.instances.get(service)?.values() ?? [])].filter(
     ({ record }) => record.slot === slot && record.node_id !== node,
   );
-  if (others.some((one) => one.createRevision > before.createRevision)) return undefined;
+  if (others.some((instance) => instance.createRevision > before.createRevision)) return undefined;
   return { service, slot: String(slot), node_id: node, sources: written, created_at: timestamp(nowMs) };
 }
 

@@ -51,7 +51,7 @@ export function desiredDisks({ services }: Pick<ClusterTables, 'services'>, reco
   const mounted = runOfSlot(services.get(record.service)?.record.run, Number(record.slot))?.volumes ?? [];
   const before = new Map(Object.entries(record.disks ?? {}));
   return collect(record.sources, (source) => {
-    const { pool, size_bytes: size } = mounted.find((one) => one.source === source) ?? before.get(source) ?? {};
+    const { pool, size_bytes: size } = mounted.find((mount) => mount.source === source) ?? before.get(source) ?? {};
     return { pool, size };
   });
 }

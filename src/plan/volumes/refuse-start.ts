@@ -28,8 +28,8 @@ export function refuseStart(
   { source, uses, writers }: Omit<ForeignData, 'is_empty'>,
   mayShare: boolean,
 ): void {
-  const predecessors = uses.filter((one) => isPredecessor(one.service, service));
-  const blocking = writers.filter((one) => !mayShare || predecessors.some(({ container }) => container === one));
+  const predecessors = uses.filter((use) => isPredecessor(use.service, service));
+  const blocking = writers.filter((writer) => !mayShare || predecessors.some(({ container }) => container === writer));
   const problem = `the container ${blocking.join(', ')}, which is not of the cluster, writes to ${source}`;
   if (blocking.length > 0) throw new PhotonError('process_failed', problem, { next: howToStop(blocking) });
 }
@@ -45,7 +45,7 @@ export function isRevived(
   takenOver: readonly TakenOver[],
 ): boolean {
   const isRecreated = takenOver.some(
-    (one) => one.project === project && one.service === service && one.successor === successor,
+    (takenOver) => takenOver.project === project && takenOver.service === service && takenOver.successor === successor,
   );
   return isRecreated || (container.endsWith(takenOverSuffix) && isPredecessor(service, successor));
 }
@@ -67,12 +67,12 @@ export function secondWriterProblems({
 }): Extract<Reason, { code: 'second_writer' | 'second_writer_killed' }>[] {
   const namesOf = (some: readonly SecondWriter[]) => {
     const list = (field: 'container' | 'service'): string[] =>
-      [...new Set(some.map((one) => one[field]))].sort().slice(0, mostNames);
+      [...new Set(some.map((writer) => writer[field]))].sort().slice(0, mostNames);
     return { containers: list('container'), services: list('service') };
   };
   const running = all.filter(({ problem }) => problem !== undefined);
-  const killed = recentWriters(all, nowMs).filter((one) => !running.includes(one));
-  const [problem] = running.flatMap((one) => one.problem ?? []).sort();
+  const killed = recentWriters(all, nowMs).filter((writer) => !running.includes(writer));
+  const [problem] = running.flatMap((writer) => writer.problem ?? []).sort();
   return [
     ...(problem === undefined ? [] : [reasonOf('second_writer', { ...namesOf(running), problem })]),
     ...(killed.length === 0 ? [] : [reasonOf('second_writer_killed', namesOf(killed))]),

@@ -32,7 +32,7 @@ export function parseNodeVolume({
   source,
 }: Readonly<Record<string, unknown>>): NodeVolume | undefined {
   if (typeof source !== 'string' || source === '' || source.length > longestSource) return undefined;
-  const state = [...markStates, 'diverged' as const].find((one) => one === mark);
+  const state = [...markStates, 'diverged' as const].find((state) => state === mark);
   const isSize = typeof size_bytes === 'number' && Number.isFinite(size_bytes) && size_bytes >= 0;
   return {
     source,

@@ -33,7 +33,7 @@ export function writtenByOthers(
     volumes.flatMap((record) => {
       if (names.includes(record.service) || !record.sources.includes(source)) return [];
       const [writer, slot] = [stored.find(({ name }) => name === record.service), Number(record.slot)];
-      const mounts = dataVolumes(runOfSlot(writer?.run, slot)).filter((one) => one.source === source);
+      const mounts = dataVolumes(runOfSlot(writer?.run, slot)).filter((volume) => volume.source === source);
       // A record keeps the volumes of all previous revisions.
       if (
         writer &&
@@ -41,7 +41,7 @@ export function writtenByOthers(
       )
         return [];
       const isReplaced =
-        writer?.stack === after.stack && mounts.some((one) => normalizePath(one.target) === normalizePath(target));
+        writer?.stack === after.stack && mounts.some((mount) => normalizePath(mount.target) === normalizePath(target));
       return isReplaced || isCopyOfDatabase(record, source) ? { source, record, writer } : [];
     }),
   );

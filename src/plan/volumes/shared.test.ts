@@ -506,7 +506,7 @@ test('after any changes of volumes, no instance starts on a node that lacks the 
         }
       };
       cluster.becomesReady = ({ instance_id: id, service }) =>
-        cluster.assignments(service).find((one) => one.instance_id === id)?.run?.image !== 'broken:1';
+        cluster.assignments(service).find((assignment) => assignment.instance_id === id)?.run?.image !== 'broken:1';
       for (const { fate, image, node, replicas, service, volumes } of changes) {
         const isAlive = cluster.tables.liveness.has(node);
         if (fate === 'die' && isAlive) cluster.die(node);

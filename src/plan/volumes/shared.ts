@@ -126,7 +126,7 @@ export class SharedVolumes {
       const recorded = found.flat().find(({ isUnrecorded, node }) => node === common.node && !isUnrecorded);
       return recorded ? homeAt(recorded) : { node: common.node, volume: nameOf(common), isOptional: true };
     }
-    if (first.length > 0) return apartAt(found.flatMap(([one]) => one ?? []));
+    if (first.length > 0) return apartAt(found.flatMap(([place]) => place ?? []));
     return this.#beside(shared, subject) ?? this.#near(shared, subject) ?? this.#again(subject);
   }
 

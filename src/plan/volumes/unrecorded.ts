@@ -51,7 +51,7 @@ export function withVolumes(
   const added = volumes.filter((name) => !known.includes(name));
   const assignments = added.length === 0 ? [] : recordsOn(tables, tables.assignments, record.node_id);
   const isMounted = (name: string): boolean =>
-    assignments.some((one) => namedVolumesOf(one).includes(name) || isImageVolume(name, one));
+    assignments.some((assignment) => namedVolumesOf(assignment).includes(name) || isImageVolume(name, assignment));
   const open = volumes.filter((name) => before.includes(name) || (added.includes(name) && !isMounted(name)));
   const unrecorded = withoutRecorded(tables, record.node_id, open);
   // A node that could lower its epoch would stop new slots at any time.

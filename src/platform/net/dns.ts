@@ -14,6 +14,6 @@ export async function resolveHost(host: string): Promise<string[] | undefined> {
       ),
     ),
   );
-  const addresses = answers.flatMap((one) => one ?? []);
+  const addresses = answers.flatMap((answer) => answer ?? []);
   return addresses.length > 0 || !answers.includes(undefined) ? addresses : undefined;
 }

@@ -14,12 +14,12 @@ test('a websocket ends within a minute of silence, but not while one side only d
       terminate: () => void ended++,
     }) as unknown as WebSocket;
   const [unread, slow, silent] = [open(true), open(false), open(false)];
-  for (const one of [unread, slow, silent]) endSilent(one);
+  for (const socket of [unread, slow, silent]) endSilent(socket);
   for (let at = 0; at < 10; at++) {
     context.mock.timers.tick(30_000);
     // The slow side reads no pings, but still sends its own.
     slow.emit('ping');
   }
   assert.equal(ended, 1);
-  for (const one of [unread, slow, silent]) one.emit('close');
+  for (const socket of [unread, slow, silent]) socket.emit('close');
 });

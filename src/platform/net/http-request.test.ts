@@ -53,7 +53,7 @@ test('the deadline covers a name lookup, a TLS handshake and a proxy that never 
     exchange(request, { timeoutMs: 200, largestAnswer: 1000 }),
     openResponse(request, 200),
   ]);
-  await Promise.all(asked.map((one) => assert.rejects(one, { code: 'ETIMEDOUT' })));
+  await Promise.all(asked.map((request) => assert.rejects(request, { code: 'ETIMEDOUT' })));
   await waitFor('all connections', () => closed.length === 4);
   await Promise.all(closed);
 });

@@ -16,8 +16,8 @@ import { type HttpsOptions, openHttpsListener } from './https-listener.ts';
 const { privateKey, privateKeyPem: key } = generateKey();
 const { certPem: cert } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
 const ignore = (): void => undefined;
-const closed = (one: ClientHttp2Session | ClientHttp2Stream | TLSSocket) =>
-  new Promise((resolve) => one.once('close', resolve));
+const closed = (emitter: ClientHttp2Session | ClientHttp2Stream | TLSSocket) =>
+  new Promise((resolve) => emitter.once('close', resolve));
 
 /** A listener that answers nothing by itself. */
 async function start(t: TestContext, options: Partial<HttpsOptions> = {}) {

@@ -14,7 +14,7 @@ test('of several processes at once exactly one gets the lock, even after the las
   for (let round = 0; round < 10; round++) {
     spawnSync(process.execPath, ['-e', die, join(dir, 'it.socket')]);
     const held = (await Promise.all([1, 2, 3, 4].map(() => lockDirectory(dir, 'it.socket')))).filter(
-      (one) => one !== undefined,
+      (lock) => lock !== undefined,
     );
     assert.equal(held.length, 1);
     assert.equal(await lockDirectory(dir, 'it.socket'), undefined);

@@ -173,7 +173,7 @@ export async function addLocalRange(range: string): Promise<void> {
 export async function hasOtherTables(table: string): Promise<boolean> {
   const { out, error } = await run('nft', ['-j', 'list', 'tables']);
   if (error !== undefined) throw failure('nft', error);
-  const names = (JSON.parse(out) as Listed).nftables.map((one) => one.table?.name ?? '');
+  const names = (JSON.parse(out) as Listed).nftables.map((entry) => entry.table?.name ?? '');
   return names.some((name) => name !== table && name.startsWith(tablePrefix));
 }
 

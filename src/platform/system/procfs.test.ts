@@ -27,7 +27,7 @@ test('a listener for IPv6 only is not taken for one at an IPv4 port of another p
   context.after(() => child.kill());
   await once(child.stdout, 'data');
   assert.deepEqual(
-    listenersOf(child.pid ?? 0).map((one) => [one.address, one.port]),
+    listenersOf(child.pid ?? 0).map((listener) => [listener.address, listener.port]),
     [['::1', port]],
   );
 });

@@ -124,9 +124,9 @@ export function processesWith(name: string, value: string): KernelProcess[] {
 export function processesNaming(...names: string[]): { process: KernelProcess; value: string }[] {
   const found: { process: KernelProcess; value: string }[] = [];
   for (const [pid, environment] of environments()) {
-    const values = environment.split('\0').flatMap((one) => {
-      const name = names.find((each) => one.startsWith(`${each}=`));
-      return name === undefined ? [] : [one.slice(name.length + 1)];
+    const values = environment.split('\0').flatMap((variable) => {
+      const name = names.find((each) => variable.startsWith(`${each}=`));
+      return name === undefined ? [] : [variable.slice(name.length + 1)];
     });
     const known = values.length > 0 ? kernelProcess(pid) : undefined;
     if (known && known.state !== 'Z' && known.state !== 'X')
@@ -237,7 +237,7 @@ export function boundPorts(protocol: 'tcp' | 'udp'): KernelListener[] {
 /** A process that has this socket among its first open files, if this process may read them. */
 export function processWithSocket(inode: string): KernelProcess | undefined {
   const pids = readdirSync('/proc').map(Number).filter(Number.isInteger);
-  const pid = pids.find((one) => socketsOf(one).includes(`socket:[${inode}]`));
+  const pid = pids.find((pid) => socketsOf(pid).includes(`socket:[${inode}]`));
   return pid === undefined ? undefined : kernelProcess(pid);
 }
 
@@ -341,7 +341,7 @@ function kernelAddress(address = '', port = 0): string {
 
 /** Whether this process itself listens on a port: a successful connection may have reached another one. */
 export function listensAt(pid: number, port: number): boolean {
-  return listenersOfAll([pid]).some((one) => one.port === port);
+  return listenersOfAll([pid]).some((listener) => listener.port === port);
 }
 
 /** Listeners of a process and its descendants, among their first open files, and only if this process may read them. */
@@ -358,8 +358,8 @@ function listenersOfAll(pids: readonly number[]): KernelListener[] {
   );
   // Beside an IPv4 listener of another program, it accepts only IPv6.
   const isOnlyV6 = ({ address, port }: KernelListener): boolean =>
-    address === '::' && others.some((one) => one.port === port && !one.address.includes(':'));
-  return own.map((one) => (isOnlyV6(one) ? { ...one, address: '::1' } : one));
+    address === '::' && others.some((listener) => listener.port === port && !listener.address.includes(':'));
+  return own.map((listener) => (isOnlyV6(listener) ? { ...listener, address: '::1' } : listener));
 }
 
 /** The paths at which a process listens with a Unix socket, as it has given them. */

@@ -42,7 +42,7 @@ export function sshFlags({ port, username }: URL, more: string[]): string {
     `Port=${port || 22}`,
     ...more,
   ];
-  return `-F /dev/null ${settings.map((one) => `'-o${one}'`).join(' ')}`;
+  return `-F /dev/null ${settings.map((setting) => `'-o${setting}'`).join(' ')}`;
 }
 
 /** Replaces the keys in the output of a program. */

@@ -213,8 +213,8 @@ async function configure(state: WireguardState): Promise<void> {
   const own = `${state.address}/${state.range.split('/')[1]}`;
   const present = (await run('ip', '-4', '-oneline', 'address', 'show', 'dev', name)).match(/(?<=inet )\S+/g) ?? [];
   // A machine that has joined again may have another address.
-  for (const other of present.filter((one) => one !== own)) await run('ip', 'address', 'delete', other, 'dev', name);
-  if (!present.some((one) => one === own)) await run('ip', 'address', 'add', own, 'dev', name);
+  for (const other of present.filter((address) => address !== own)) await run('ip', 'address', 'delete', other, 'dev', name);
+  if (!present.some((address) => address === own)) await run('ip', 'address', 'add', own, 'dev', name);
   // The owner may have set a lower one for a narrow path.
   const mtu = Math.min(wireguardMtu, Number(await readFile(`/sys/class/net/${name}/mtu`, 'utf8')));
   await run('ip', 'link', 'set', name, 'mtu', String(mtu), 'up');
@@ -223,9 +223,9 @@ async function configure(state: WireguardState): Promise<void> {
 async function routeRanges(ranges: readonly string[]): Promise<void> {
   const ours = ['dev', name, 'proto', routeProtocol];
   const present: string[] = (await run('ip', '-4', 'route', 'show', ...ours)).match(/^\S+/gm) ?? [];
-  for (const range of present.filter((one) => !ranges.includes(one)))
+  for (const range of present.filter((route) => !ranges.includes(route)))
     await run('ip', 'route', 'delete', range, ...ours);
-  for (const range of ranges.filter((one) => !present.includes(one))) await run('ip', 'route', 'add', range, ...ours);
+  for (const range of ranges.filter((range) => !present.includes(range))) await run('ip', 'route', 'add', range, ...ours);
 }
 
 async function allowRelaying(): Promise<void> {

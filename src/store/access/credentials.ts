@@ -175,7 +175,7 @@ export class Credentials {
       record.sources.map(async (source) => ({ source, ...(await this.#recordsOf(record, source)) })),
     );
     if (!found.every(({ source, ...records }) => isBackedBy(record, source, records, clock.now()))) return undefined;
-    const user = found.find((one) => one.user)?.user;
+    const user = found.find((entry) => entry.user)?.user;
     return user ? { ...record, roles: rolesOfUser(record, user) } : record;
   }
 
@@ -191,7 +191,7 @@ export class Credentials {
     const { kvs } = await store.list(prefixOf(clusterId, 'credential', ...(type ? [type] : [])));
     return kvs
       .map((kv) => parseEntry(clusterId, kv))
-      .flatMap((one) => (one?.ok && one.kind === 'credential' ? [one.entry] : []));
+      .flatMap((entry) => (entry?.ok && entry.kind === 'credential' ? [entry.entry] : []));
   }
 
   async delete({ id, type }: Credential, actor: string): Promise<void> {

@@ -45,7 +45,7 @@ test("controllers record the ends of each other's chains once, without causing e
     [2, 3],
   );
   assert.ok(witnessedDigests(await records(b.writer)).has(a.writer));
-  for (const one of witnesses) one.close();
+  for (const witness of witnesses) witness.close();
   const closed = server.revision;
   await clock.advance(2 * hour);
   assert.equal(server.revision, closed);

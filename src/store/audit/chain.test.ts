@@ -180,7 +180,7 @@ test('the key is created once, for its owner only', async () => {
   try {
     const path = join(dir, 'state', 'audit.key');
     const keys = await Promise.all([auditKey(path), auditKey(path), auditKey(path)]);
-    assert.ok(keys.every((one) => keys[0]?.equals(one)));
+    assert.ok(keys.every((key) => keys[0]?.equals(key)));
     assert.equal((await stat(path)).mode & 0o777, 0o600);
     assert.ok(!(await auditKey(undefined)).equals(await auditKey(undefined)));
   } finally {

@@ -28,7 +28,7 @@ describe('permissions in etcd', () => {
     });
   });
   after(async () => {
-    for (const one of [access, ...open]) await one.close();
+    for (const client of [access, ...open]) await client.close();
     await etcd.stop();
     certificates.close();
   });

@@ -78,7 +78,7 @@ describe('etcd with security', { concurrency: 2 }, () => {
           /\(ssl\/tls alert bad certificate\)\. etcd refuses the client certificate, or requires one: check cert_file/,
         ],
         [
-          { endpoints: etcd.endpoints.map((one) => one.replace('https', 'http')) },
+          { endpoints: etcd.endpoints.map((endpoint) => endpoint.replace('https', 'http')) },
           /scheme \(http or https\) are right$/,
         ],
       ];

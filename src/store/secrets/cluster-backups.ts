@@ -106,7 +106,7 @@ async function forgetOld(
   meta: ClusterMeta,
   retention: { keep: number; saved: string[] },
 ): Promise<void> {
-  const byCluster = Map.groupBy(await restic.snapshots(), (one) => tagOf(one, clusterTag));
+  const byCluster = Map.groupBy(await restic.snapshots(), (snapshot) => tagOf(snapshot, clusterTag));
   const daily = (byCluster.get(folderOf(meta)) ?? [])
     .filter(({ tags }) => tags.includes(dailyTag))
     .map(({ atMs, id }) => ({ atMs, name: id }));
@@ -123,7 +123,7 @@ async function forgetOld(
     .filter((all) => all.every(({ atMs }) => atMs <= restoredMs))
     .flat();
   const surplus = surplusAtTarget(daily, retention, systemClock.now());
-  await restic.forget([...surplus.map((one) => one.name), ...inherited.map(({ id }) => id)]);
+  await restic.forget([...surplus.map((backup) => backup.name), ...inherited.map(({ id }) => id)]);
 }
 
 /** Returns when the cluster of this folder last saved itself at a target, if it ever has. Throws as `Restic`. */
@@ -135,7 +135,7 @@ export async function lastClusterBackupMs(
 ): Promise<number | undefined> {
   const restic = new Restic({ ...target, path }, { ...keys, password }, options);
   if (!(await restic.exists())) return undefined;
-  return (await restic.snapshots()).find((one) => tagOf(one, clusterTag) === folder)?.atMs;
+  return (await restic.snapshots()).find((snapshot) => tagOf(snapshot, clusterTag) === folder)?.atMs;
 }
 
 interface Reading {
@@ -196,7 +196,7 @@ export async function* readClusterBackups(
 /** Describes the newest backups of the other copies of a cluster, if they may still run: each writes one daily. */
 function rivalsOf(chosen: Snapshot, all: readonly Snapshot[]): string[] {
   const own = tagOf(chosen, clusterTag);
-  return [...Map.groupBy(all, (one) => tagOf(one, clusterTag))].flatMap(([cluster, [newest]]) => {
+  return [...Map.groupBy(all, (snapshot) => tagOf(snapshot, clusterTag))].flatMap(([cluster, [newest]]) => {
     const isCopy = cluster !== own && originOf(cluster) === originOf(own);
     return isCopy && newest && chosen.atMs - newest.atMs < 2 * dayMs
       ? `${newest.id} of ${timestamp(newest.atMs)} (${cluster})`

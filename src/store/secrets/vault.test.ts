@@ -112,7 +112,7 @@ test('concurrent values do not exceed the room of a stack, and a deletion frees 
   await putAs(context, key, JSON.parse(stored.replace('"blocks":2', '"blocks":4095')) as object);
   const results = await Promise.allSettled(['a', 'b'].map((name) => vault.put(content('a', { name }), 'anna')));
   assert.match(
-    results.map((one) => (one.status === 'rejected' ? String(one.reason) : 'stored')).join(),
+    results.map((result) => (result.status === 'rejected' ? String(result.reason) : 'stored')).join(),
     /^stored,.*64 MiB of secrets/,
   );
   await vault.delete(id, 'anna');

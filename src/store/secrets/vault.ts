@@ -221,13 +221,13 @@ export class Vault {
         ...(blocks > 1 && { blocks }),
       };
       const { dropped, kept } = nextVersions(versions, next, users);
-      const first = mode === 'stage' ? kept.filter((one) => one === versions[0]) : [];
+      const first = mode === 'stage' ? kept.filter((entry) => entry === versions[0]) : [];
       const record: Secret = { scope, name, versions: [...new Set([...first, ...kept])] };
       const { kvs } = await store.list(prefixOf(clusterId, 'secret-value'), { keysOnly: true });
       const refusal = spaceRefusal(await this.#space(kvs), record, await this.#quotaOf(scope));
       if (refusal) throw refusal;
-      const writeOf = (one: string): Write => {
-        const valueKey = this.#valueKey({ scope, name, version: one });
+      const writeOf = (version: string): Write => {
+        const valueKey = this.#valueKey({ scope, name, version });
         return { key: valueKey, expect: kvs.find((kv) => kv.key === valueKey)?.modRevision ?? 0 };
       };
       const master = await keys.current();

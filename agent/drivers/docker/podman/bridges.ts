@@ -30,7 +30,7 @@ const suffixOf = (name: string): string => sha256Hex(name).slice(0, 12);
 export async function listNetworks(apis: Apis, { options = {} }: Request): Promise<object[]> {
   const { label: required = [] } = (options['filters'] ?? {}) as { label?: string[] };
   const hasLabels = ({ labels = {} }: Network): boolean =>
-    required.every((one) => Object.entries(labels).some((pair) => pair.join('=') === one));
+    required.every((label) => Object.entries(labels).some((pair) => pair.join('=') === label));
   return (await withBridges(apis))
     .filter(hasLabels)
     .map(({ id, labels, name, network_interface: bridge, subnets = [] }) => ({
@@ -60,7 +60,7 @@ export async function createNetwork(apis: Apis, { options }: Request): Promise<{
 }
 
 export async function removeNetwork(apis: Apis, request: Request, id: string): Promise<void> {
-  const network = (await withBridges(apis)).find((one) => one.id === id);
+  const network = (await withBridges(apis)).find((bridge) => bridge.id === id);
   await apis.docker(request);
   await withBridges(apis);
   if (network) await removeRules(network);

@@ -64,7 +64,7 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
         next: 'Build the image without this annotation, or run the service on a node with Docker',
       },
     );
-  const options = ((host.SecurityOpt ?? []) as string[]).map((one) => (one.startsWith('seccomp={') ? ownProfile : one));
+  const options = ((host.SecurityOpt ?? []) as string[]).map((option) => (option.startsWith('seccomp={') ? ownProfile : option));
   const requested: Requested = {
     HostConfig: { ...host, SecurityOpt: options },
     StdinOnce,
@@ -134,8 +134,8 @@ function signalNumber(signal: string): number {
  */
 function healthOf(own: HealthConfig | undefined, ofImage: HealthConfig | null | undefined): HealthConfig {
   // Podman ignores a start interval, but may report it.
-  const given = [ofImage, own].flatMap((one) =>
-    Object.entries(one ?? {}).filter(([name, value]) => value && name !== 'StartInterval'),
+  const given = [ofImage, own].flatMap((health) =>
+    Object.entries(health ?? {}).filter(([name, value]) => value && name !== 'StartInterval'),
   );
   const check: HealthConfig = { ...dockerHealth, ...Object.fromEntries(given) };
   return own && check.Test?.[0] !== 'NONE' ? check : { Test: ['NONE'] };
@@ -298,9 +298,9 @@ function namespacesOf({
     ...(isBridge && mode && { Networks: { [mode]: { static_ips: address && [address] } } }),
     portmappings: bindings.flatMap(([target, places]) => {
       const [port, protocol] = target.split('/');
-      return places.map((one) => ({
-        host_ip: one.HostIp,
-        host_port: Number(one.HostPort),
+      return places.map((place) => ({
+        host_ip: place.HostIp,
+        host_port: Number(place.HostPort),
         container_port: Number(port),
         protocol,
       }));

@@ -151,7 +151,7 @@ export async function startTestApi(controllers = 1, log = silentLog, kills?: Kil
       standIn?.mirror.close();
       await standIn?.work;
       end.abort();
-      for (const one of [...identities, ...apis]) await one.close();
+      for (const client of [...identities, ...apis]) await client.close();
       await eventLog.close();
       caDirectory.close();
       // Their timers would keep the process alive.

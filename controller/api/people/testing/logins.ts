@@ -73,14 +73,14 @@ export function codeOf(seed: string, atMs: number): string {
 /** Returns the newest session that the caller depends on; the status if it is refused. */
 export async function sessionOf(api: TestApi, caller: TestRequest): Promise<CredentialSummary | number | undefined> {
   const { body, status } = await api.call('listSessions', {}, caller);
-  return status === 200 ? (body as CredentialSummary[]).find((one) => one.is_current) : status;
+  return status === 200 ? (body as CredentialSummary[]).find((credential) => credential.is_current) : status;
 }
 
 /** Waits for an audit record with these fields. */
 export async function audited({ clusterId, store }: TestApi, fields: Partial<AuditRecord>): Promise<void> {
   await waitFor(`the audit log to have ${JSON.stringify(fields)}`, async () =>
     (await store.list(prefixOf(clusterId, 'audit-record'))).kvs.some(({ value }) =>
-      Object.entries(fields).every(([name, one]) => (JSON.parse(value) as Record<string, unknown>)[name] === one),
+      Object.entries(fields).every(([name, field]) => (JSON.parse(value) as Record<string, unknown>)[name] === field),
     ),
   );
 }

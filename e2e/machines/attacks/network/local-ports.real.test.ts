@@ -256,13 +256,13 @@ test('while a container and a process flood the DNS server, other services lose 
   const names = 'shop outside.example';
   const program = '/opt/load/dns-load';
   const askers = [`${inContainer('shop')} dns-load ask`, `${await asProcessOf('echo')} ${program} ask-on-host`];
-  const floods = [`${inContainer('evil')} dns-load`, `${await asProcessOf('tool')} ${program}`].map((one) =>
-    node.start(`${one} flood ${names}`),
+  const floods = [`${inContainer('evil')} dns-load`, `${await asProcessOf('tool')} ${program}`].map((command) =>
+    node.start(`${command} flood ${names}`),
   );
   const sidecar = /pid=(\d+)/.exec(await node.must('ss -Hlunp src 10.211.0.1'))?.[1];
   const lookUp = async (whenSent?: () => Promise<unknown>): Promise<void> => {
-    const runs = askers.map((one) => node.start(`${one} ${patienceMs / 1000} ${names}`));
-    await waitFor('the queries', () => runs.every((one) => one.output().includes('sent')));
+    const runs = askers.map((asker) => node.start(`${asker} ${patienceMs / 1000} ${names}`));
+    await waitFor('the queries', () => runs.every((run) => run.output().includes('sent')));
     await whenSent?.();
     for (const { ended } of runs) assert.equal((await ended).stdout, 'sent\nlost 0 of 100\n');
   };

@@ -39,8 +39,8 @@ before(async () => {
         })(),
       gone: async (name) =>
         instances
-          .filter((one) => one.instance_id === name)
-          .map((one) => ({ ...one, stack: one.service.slice(0, 4), started_at: timestamp(0), ended_at: timestamp(0) })),
+          .filter((instance) => instance.instance_id === name)
+          .map((instance) => ({ ...instance, stack: instance.service.slice(0, 4), started_at: timestamp(0), ended_at: timestamp(0) })),
     },
     usage: { load: async () => ({ resources: {}, disks: [], instances }) },
     history: { read: async ({ stepMs }) => ({ stepMs, points: [], series }) },
@@ -133,10 +133,10 @@ function sessionOf(t: TestContext): ClientHttp2Session {
   return session;
 }
 
-function allows({ role, stacks }: Rule, one: RoleBinding): boolean {
+function allows({ role, stacks }: Rule, binding: RoleBinding): boolean {
   return (
-    personRoles.indexOf(one.role) >= personRoles.indexOf(role) &&
-    (one.stack === undefined || stacks.includes(one.stack))
+    personRoles.indexOf(binding.role) >= personRoles.indexOf(role) &&
+    (binding.stack === undefined || stacks.includes(binding.stack))
   );
 }
 
@@ -161,10 +161,10 @@ async function checkRule(
     return status;
   };
   assert.ok([401, 429].includes(await statusOf()), `anonymous: ${method} ${path}`);
-  for (const one of people) {
-    const status = await statusOf(await headersOf(one));
+  for (const user of people) {
+    const status = await statusOf(await headersOf(user));
     const found = status === 403 ? 'refused' : status === 401 || status === 429 || status >= 500 ? status : 'allowed';
-    assert.equal(found, allows(rule, one) ? 'allowed' : 'refused', `${JSON.stringify(one)}: ${method} ${path}`);
+    assert.equal(found, allows(rule, user) ? 'allowed' : 'refused', `${JSON.stringify(user)}: ${method} ${path}`);
   }
 }
 

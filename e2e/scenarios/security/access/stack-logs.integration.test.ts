@@ -21,7 +21,7 @@ test('a search of a stack has its deleted services, and nothing of another stack
   const api = await startTestApi();
   const stop = await serveArchivedLogs(
     api,
-    Object.entries(instances).map(([name, one]) => ({ ...one, lines: [`line:${name}`] })),
+    Object.entries(instances).map(([name, instance]) => ({ ...instance, lines: [`line:${name}`] })),
   );
   t.after(() => stop().then(() => api.close()));
   await api.put(keyOf('demo', 'service', 'shop-eu-web'), serviceOf('shop-eu-web', { stack: 'shop-eu' }));
@@ -45,7 +45,7 @@ test('a search of a stack has its deleted services, and nothing of another stack
         () => search(id, headers),
         () => run('readLastOutput', { instances: [{ service, instance_id: id, node_id: 'n' }] }, headers),
       );
-      for (const query of ['', 'stack=', 'stack=shop', 'stack=shop-eu'].flatMap((one) => [one, `${one}&archived=true`]))
+      for (const query of ['', 'stack=', 'stack=shop', 'stack=shop-eu'].flatMap((query) => [query, `${query}&archived=true`]))
         attempts.push(() => read(`/v1/nodes/n/logs/${service}/${id}?${query}`, { headers }));
     }
     const seen = new Set<string>();

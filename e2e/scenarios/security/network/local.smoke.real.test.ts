@@ -54,10 +54,10 @@ before(async () => {
   await apply(cluster, ...services(2), policyOf('*', 'back', 'strict', true));
   await readyInstances(cluster, 'back', 2);
   await readyInstances(cluster, 'front', 1);
-  const tool = (await readyInstances(cluster, 'tool', 2)).find((one) => one.node_id === agent.nodeId);
+  const tool = (await readyInstances(cluster, 'tool', 2)).find((instance) => instance.node_id === agent.nodeId);
   front = await inspect(first(await containers(engine, cluster, 'front')).id, '{{.State.Pid}}');
   const back = (await containers(engine, cluster, 'back')).find(
-    (one) => one.labels['photoncloud.node'] === agent.nodeId,
+    (container) => container.labels['photoncloud.node'] === agent.nodeId,
   );
   const address = await inspect(back?.id ?? '', '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}');
   apps = { contained: `http://${address}:8080/healthz`, local: `http://${agent.ip}:${tool?.port}/etc/hostname` };

@@ -152,7 +152,7 @@ test('after the command and both controllers are killed in a rotation, the contr
 test('after seal, the key is in no file of the controllers, the node or an export', async () => {
   shares = (await done(['cluster', 'seal'])).trim().split('\n');
   const master = masterKeyOf(
-    Buffer.from(await combine(shares.map((one) => new Uint8Array(Buffer.from(parseShare(one).data, 'hex'))))),
+    Buffer.from(await combine(shares.map((share) => new Uint8Array(Buffer.from(parseShare(share).data, 'hex'))))),
   );
   assert.deepEqual([shares.length, master.id, await onDisk()], [5, (await record()).current, [[], []]]);
   await kill(1);

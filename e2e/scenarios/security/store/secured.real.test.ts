@@ -209,7 +209,7 @@ test('a joined machine gets store permissions, and loses them when its node is d
     logFile: join(cluster.dir, `${nodeId}.log`),
   });
   const node = async () =>
-    (await cluster.ctlJson<Manifest[]>(['get', 'node'])).find((one) => one['node_id'] === nodeId);
+    (await cluster.ctlJson<Manifest[]>(['get', 'node'])).find((manifest) => manifest['node_id'] === nodeId);
   await eventually(cluster, 'the late node to be active', async () => (await node())?.['state'] === 'active');
   const store = storeAs(cluster, late);
   try {

@@ -29,7 +29,7 @@ async function add(archive: Pack, path: string, name: string, skip: UnpackOption
   const header = { name, mode: stats.mode & 0o7777, mtime: stats.mtime };
   if (stats.isDirectory()) {
     if (name !== '') archive.entry({ ...header, type: 'directory' });
-    for (const one of await readdir(path)) await add(archive, join(path, one), join(name, one), skip);
+    for (const entry of await readdir(path)) await add(archive, join(path, entry), join(name, entry), skip);
   } else if (stats.isSymbolicLink()) archive.entry({ ...header, type: 'symlink', linkname: await readlink(path) });
   else if (!stats.isFile()) skip(path, 'it is not a file, directory or symlink');
   else if (stats.size >= tooLarge)

@@ -26,10 +26,10 @@ const link = (name: string, linkname: string, type = 'symlink'): Entry => ({ nam
 async function archiveOf(entries: readonly Entry[]): Promise<Buffer> {
   const archive = tar.pack();
   const bytes = buffer(archive);
-  for (const one of entries)
+  for (const entry of entries)
     await new Promise((resolve) => {
-      const content = archive.entry({ mode: 0o6777, mtime: new Date(0), ...one }, resolve);
-      if (one.type === 'file') content.end('evil');
+      const content = archive.entry({ mode: 0o6777, mtime: new Date(0), ...entry }, resolve);
+      if (entry.type === 'file') content.end('evil');
     });
   archive.finalize();
   return bytes;

@@ -41,7 +41,7 @@ export async function nodeHolder(identity: SpiffeIdentity, directory: string, no
         );
       }),
     );
-    return found.filter((one) => one !== undefined).sort((a, b) => b.notBefore - a.notBefore)[0];
+    return found.filter((certificate) => certificate !== undefined).sort((a, b) => b.notBefore - a.notBefore)[0];
   });
   return { kind: 'node', name: identity.name, certificate };
 }

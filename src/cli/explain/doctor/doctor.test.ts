@@ -154,7 +154,7 @@ test('on a healthy machine without a running agent doctor only warns, and writes
   const { code, findings } = await ask();
   assert.equal(code, 0, context.printed.out);
   // `waiting_connections` depends on a setting of the machine that runs the test.
-  const found = troubles(findings).filter((one) => one !== 'waiting_connections warn');
+  const found = troubles(findings).filter((trouble) => trouble !== 'waiting_connections warn');
   assert.deepEqual(found, [
     'assignment warn',
     'store_access warn',

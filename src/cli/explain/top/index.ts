@@ -48,7 +48,7 @@ async function pastTop(
   printResult(context, { since, until, rows }, () => {
     terminal.out(renderPast(query.subject, rows, terminal.colour));
     terminal.err(`from ${withoutMs(since)} to ${withoutMs(until)}, in the whole steps that the nodes have recorded\n`);
-    if (query.subject === 'routes' || (query.subject === 'services' && rows.some((one) => one.requests === undefined)))
+    if (query.subject === 'routes' || (query.subject === 'services' && rows.some((row) => row.requests === undefined)))
       terminal.err(
         'only HTTP and gRPC requests that pass a sidecar are counted; TCP, UDP and calls in the kernel have no figures\n',
       );

@@ -12,7 +12,7 @@ export interface PortPair {
 /** Parses `LOCAL`, `LOCAL:REMOTE` and `:REMOTE`. */
 export function parsePorts(text: string): PortPair {
   const [whole = '', ...digits] = /^(\d{1,5})?(?::(\d{1,5}))?$/.exec(text) ?? [];
-  const [local, remote] = digits.map((one) => (one ? Number(one) : undefined));
+  const [local, remote] = digits.map((digit) => (digit ? Number(digit) : undefined));
   if (whole !== '' && (local ?? 0) <= highestPort && (remote ?? 1) > 0 && (remote ?? 1) <= highestPort)
     return { local: local ?? 0, ...(remote !== undefined && { remote }) };
   throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is not a pair of ports`, {

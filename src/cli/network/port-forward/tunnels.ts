@@ -24,7 +24,7 @@ export async function withTunnels(
     if (valid && record) instances.set(key, recordOfDocument('instance', record));
     else instances.delete(key);
   };
-  for (const one of await context.ops.listRecords(selection)) note(one);
+  for (const record of await context.ops.listRecords(selection)) note(record);
   const stop = new AbortController();
   const signal = AbortSignal.any([context.signal, stop.signal]);
   const ended = await Promise.allSettled(
@@ -37,5 +37,5 @@ export async function withTunnels(
       ),
     ].map((part) => part.finally(() => stop.abort())),
   );
-  for (const one of ended) if (one.status === 'rejected') throw one.reason;
+  for (const result of ended) if (result.status === 'rejected') throw result.reason;
 }

@@ -63,7 +63,7 @@ export function CreateDatabase(given: { service?: Service; server?: string }) {
   const { bind, reset, values } = useFields({ service: '', server: '', env: 'DATABASE_URL', name: '' });
   const [isOpen, setOpen] = useState(false);
   const { data: servers, error } = useServers(isOpen);
-  const names = servers?.map((one) => one.server) ?? [];
+  const names = servers?.map((server) => server.server) ?? [];
   // A server that allows a stack stays hidden from the deployers of that stack, so they type its name.
   const isLimited = useOwnStack() !== undefined;
   const server = given.server ?? (values.server || (names.length === 1 && !isLimited ? names.join() : ''));

@@ -36,7 +36,7 @@ function ServerList() {
         label="database servers"
         query={servers}
         keyOf={({ server }) => server}
-        textOf={(one) => [one.server, one.image, ...consumersOf(one)].join(' ')}
+        textOf={(server) => [server.server, server.image, ...consumersOf(server)].join(' ')}
         empty={
           <Empty title="No databases yet">
             <p>
@@ -47,9 +47,9 @@ function ServerList() {
         }
         columns={[
           { title: 'Server', cell: ({ server }) => <Link href={`/databases/${server}`}>{server}</Link> },
-          { title: 'State', cell: (one) => <ServerStatus {...one} /> },
+          { title: 'State', cell: (server) => <ServerStatus {...server} /> },
           { title: 'Image', kind: 'detail', cell: ({ image }) => <span className="muted clipped">{image}</span> },
-          { title: 'Consumers', kind: 'detail', cell: (one) => <ServiceLinks names={consumersOf(one)} /> },
+          { title: 'Consumers', kind: 'detail', cell: (server) => <ServiceLinks names={consumersOf(server)} /> },
           { title: 'Restore window ends', kind: 'detail', cell: ({ windows }) => <Time at={windows.at(-1)?.until} /> },
           { title: 'Databases', kind: 'number', cell: ({ databases }) => databases.length },
         ]}

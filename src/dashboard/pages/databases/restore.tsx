@@ -34,8 +34,8 @@ export function RestoreWindows(server: Server) {
         </Empty>
       ) : (
         <ul className="card list">
-          {windows.map((one) => (
-            <li key={one.from}>{describe(one)}</li>
+          {windows.map((window) => (
+            <li key={window.from}>{describe(window)}</li>
           ))}
         </ul>
       )}
@@ -85,19 +85,19 @@ export function KeptDatabases({ members, restore, server, windows }: Server) {
 /** Values of the field "Restore" that no database has as its name. */
 const [whole, copy] = ['*', '+'];
 
-function changeFor(one: Server, scope: string, as: string): Change {
-  const target = one.stack === undefined ? as : `${one.stack}-${as}`;
+function changeFor(server: Server, scope: string, as: string): Change {
+  const target = server.stack === undefined ? as : `${server.stack}-${as}`;
   if (scope === copy)
-    return { subject: `service/${target}`, action: 'create', notes: [`${one.server} and its apps stay as they are`] };
+    return { subject: `service/${target}`, action: 'create', notes: [`${server.server} and its apps stay as they are`] };
   const consumers =
-    scope === whole ? consumersOf(one) : (one.databases.find(({ database }) => database === scope)?.services ?? []);
+    scope === whole ? consumersOf(server) : (server.databases.find(({ database }) => database === scope)?.services ?? []);
   const notes = [
     scope === whole
       ? 'the server restarts; its present data is kept as another volume'
       : 'the present database is kept under another name',
     `later writes are only in that data. This affects ${consumers.join(', ') || 'no service'}`,
   ];
-  return { subject: scope === whole ? `service/${one.server}` : `database ${scope}`, action: 'update', notes };
+  return { subject: scope === whole ? `service/${server.server}` : `database ${scope}`, action: 'update', notes };
 }
 
 const outsideWindows = (
@@ -108,8 +108,8 @@ const outsideWindows = (
   </div>
 );
 
-function Restore(one: Server) {
-  const { databases, server, state, windows } = one;
+function Restore(listed: Server) {
+  const { databases, server, state, windows } = listed;
   const [, navigate] = useLocation();
   const { bind, reset, values } = useFields({ time: localValue(windows.at(-1)?.until, true), scope: '', as: '' });
   const [isOff, setOff] = useState(false);
@@ -143,7 +143,7 @@ function Restore(one: Server) {
       title={`Restore ${server} to a point in time`}
       operation="startDatabaseRestore"
       input={{ server, at, as, database, isMachineOff, confirm: true }}
-      {...(scope !== '' && !isOutside && { changes: [{ ...changeFor(one, scope, values.as), differences }] })}
+      {...(scope !== '' && !isOutside && { changes: [{ ...changeFor(listed, scope, values.as), differences }] })}
       command={ctl('db', 'restore', server, ...flags({ at, as, database, 'machine-is-off': isMachineOff }))}
       isIncomplete={at === '' || isOutside || scope === ''}
       onOpen={() => {

@@ -16,7 +16,7 @@ import { consumersOf, type Server, ServerStatus } from './servers.tsx';
 
 export function ServerPage({ name }: { name: string }) {
   const servers = useServers();
-  const server = servers.data?.find((one) => one.server === name);
+  const server = servers.data?.find((server) => server.server === name);
   const summary = server && (
     <>
       {server.image} · <Link href={`/services/${name}`}>Instances, logs and usage</Link>
@@ -44,7 +44,7 @@ function Details(server: Server) {
   const { data: all, error } = useOperation('listProblems', {});
   const names = new Set<unknown>([name, ...databases.map(({ job }) => job)]);
   // `Change` shows a failed change, with its output.
-  const problems = all?.filter((one) => names.has(serviceOf(one)) && one.reason !== 'database_change_failed') ?? [];
+  const problems = all?.filter((problem) => names.has(serviceOf(problem)) && problem.reason !== 'database_change_failed') ?? [];
   return (
     <>
       {error && <Failure error={error} />}
@@ -70,7 +70,7 @@ function Details(server: Server) {
               ),
             },
             { title: 'Consumers', cell: ({ services }) => <ServiceLinks names={services} /> },
-            { title: 'Actions', kind: 'actions', cell: (one) => <ConnectionString {...one} /> },
+            { title: 'Actions', kind: 'actions', cell: (database) => <ConnectionString {...database} /> },
           ]}
         />
       </Section>
@@ -118,22 +118,22 @@ function Change({ change, problem, server, stack }: Server) {
   );
 }
 
-function ServerActions(one: Server) {
-  const { image: before, server, stack } = one;
+function ServerActions(listed: Server) {
+  const { image: before, server, stack } = listed;
   const { bind, reset, values } = useFields({ image: before });
   const [, navigate] = useLocation();
   const image = values.image.trim();
   const notes = ['the server is down while its data is dumped and loaded into a new volume; the previous volume stays'];
   return (
     <>
-      {one.databases.length > 0 && (
+      {listed.databases.length > 0 && (
         <Action
           label="Rotate passwords"
           title={`Give the databases of ${server} new passwords`}
           operation="startDatabaseRotation"
           input={{ server }}
           stack={stack}
-          changes={consumersOf(one).map((name) => ({
+          changes={consumersOf(listed).map((name) => ({
             subject: `service/${name}`,
             action: 'update',
             notes: ['it gets a new password, and restarts if it is running'],
@@ -141,7 +141,7 @@ function ServerActions(one: Server) {
           command={ctl('db', 'rotate', server)}
         />
       )}
-      {one.can_add_replicas && <AddReplicas {...one} />}
+      {listed.can_add_replicas && <AddReplicas {...listed} />}
       <Action
         label="Upgrade"
         title={`Upgrade ${server}`}
@@ -155,7 +155,7 @@ function ServerActions(one: Server) {
       >
         <TextField label="Image" required {...bind('image')} />
       </Action>
-      {consumersOf(one).length === 0 && (
+      {consumersOf(listed).length === 0 && (
         <Action
           label="Delete"
           look="danger"
@@ -205,7 +205,7 @@ function AddReplicas({ image, server, stack }: Server) {
 function AllowedStacks({ allowed_stacks: allowed, server, stack: owner }: Server) {
   const { bind, reset, values } = useFields({ stack: '' });
   const common = (stack: string, allow: boolean) => {
-    const after = allow ? [...allowed, stack] : allowed.filter((one) => one !== stack);
+    const after = allow ? [...allowed, stack] : allowed.filter((other) => other !== stack);
     return {
       operation: 'allowDatabases',
       input: { server, stack, allow },

@@ -49,7 +49,7 @@ function textsOf(stack: string, git: Git) {
 }
 
 function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; stacks: readonly RecordOf<'stack'>[] }) {
-  const gitOf = (stack: string): Git => stacks.find((one) => one.stack === stack)?.source?.git;
+  const gitOf = (stack: string): Git => stacks.find((candidate) => candidate.stack === stack)?.source?.git;
   const git = gitOf(name);
   const { values, bind } = useFields(textsOf(name, git));
   const [variables, setVariables] = useState<Variables>([]);
@@ -71,7 +71,7 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
     files: files.length > 0 || git?.files ? files : undefined,
     routes: routes.length > 0 || git?.routes ? routes : undefined,
     ...(isSsh ? { fingerprint: given('fingerprint') } : { token: given('token') }),
-    variables: Object.fromEntries(variables.filter(([one]) => one !== '')),
+    variables: Object.fromEntries(variables.filter(([key]) => key !== '')),
     prune,
   };
   return (

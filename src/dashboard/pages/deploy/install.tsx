@@ -34,13 +34,13 @@ export default function Install({ template }: { template: string }) {
           {...bind('host')}
         />
       )}
-      {missing.map(({ is_required: isRequired, name: one }) => (
+      {missing.map(({ is_required: isRequired, name: variable }) => (
         <SecretField
-          key={one}
-          label={one}
+          key={variable}
+          label={variable}
           hint={isRequired ? 'Required' : 'May stay empty'}
-          value={variables[one] ?? ''}
-          onChange={({ target }) => setVariables({ ...variables, [one]: target.value })}
+          value={variables[variable] ?? ''}
+          onChange={({ target }) => setVariables({ ...variables, [variable]: target.value })}
         />
       ))}
       <div className="row">
@@ -59,7 +59,7 @@ export default function Install({ template }: { template: string }) {
           isDisabled={
             stack === '' ||
             (routes.length > 0 && host === '') ||
-            missing.some((one) => one.is_required && !variables[one.name])
+            missing.some((variable) => variable.is_required && !variables[variable.name])
           }
           command={ctl('app', 'install', template, '--as', stack, ...(host ? ['--host', host] : []))}
           {...callbacks}
@@ -95,7 +95,7 @@ function About({ shown }: { shown: Shown }) {
   const warnings = {
     'It cannot be installed': refused,
     'It needs access to its machine, which an operator must grant': access.map(
-      (one) => `${one.service}: ${one.access.join(', ')}`,
+      (request) => `${request.service}: ${request.access.join(', ')}`,
     ),
     'The template has publicly known passwords': fixed,
     'Viewers can read these passwords': readable,

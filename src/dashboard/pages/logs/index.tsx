@@ -52,7 +52,7 @@ function Logs({ name, subject, parts }: LogsProps) {
   const [grep, part] = [parameters.get('search') ?? '', parameters.get(kind) ?? ''];
   const set = (key: string, value: string): void => {
     const entries = Object.entries({ ...Object.fromEntries(parameters), [key]: value });
-    setParameters(new URLSearchParams(entries.filter(([, one]) => one !== '')), { replace: true });
+    setParameters(new URLSearchParams(entries.filter(([, chosen]) => chosen !== '')), { replace: true });
   };
   const previous = parameters.has('previous');
   const selection = { subjects: [part ? `${kind}/${part}` : subject], previous, ...range, ...(grep && { grep }) };
@@ -130,8 +130,8 @@ function Lines({ selection, prefix }: { selection: Selection; prefix: string }) 
         aria-label="Logs"
         aria-live="off"
         tabIndex={0}
-        onScroll={({ currentTarget: one }) =>
-          (isAtEnd.current = one.scrollHeight - one.scrollTop - one.clientHeight < 20)
+        onScroll={({ currentTarget: element }) =>
+          (isAtEnd.current = element.scrollHeight - element.scrollTop - element.clientHeight < 20)
         }
       >
         {lines.length >= (isSearch ? mostLines : liveTail) && (

@@ -19,7 +19,7 @@ export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
   const { name, stack } = service;
   const calls = useOperation('compareCanary', { service: name }, { watch: [`service-status/${name}`], everyMs: 5000 });
   const old = useOperation('compareRevisions', { service: name }, { watch: recordsOf(name) }).data?.find(
-    (one) => one.revision === previous,
+    (revision) => revision.revision === previous,
   );
   const actions = (
     <>
@@ -50,11 +50,11 @@ export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
             <Table
               label="error rates"
               rows={revisions}
-              keyOf={(one) => one.revision}
+              keyOf={(revision) => revision.revision}
               columns={[
                 {
                   title: 'Revision',
-                  cell: (one) => <strong>{`${nameOf(one.revision)} (${one.is_canary ? 'canary' : 'old'})`}</strong>,
+                  cell: (revision) => <strong>{`${nameOf(revision.revision)} (${revision.is_canary ? 'canary' : 'old'})`}</strong>,
                 },
                 {
                   title: 'Instances',
@@ -68,7 +68,7 @@ export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
                 {
                   title: 'Calls',
                   kind: 'number',
-                  cell: (one) => (one.unknown < one.instances ? one.calls.toLocaleString('en') : '–'),
+                  cell: (revision) => (revision.unknown < revision.instances ? revision.calls.toLocaleString('en') : '–'),
                 },
                 {
                   title: 'Error rate',

@@ -56,7 +56,7 @@ export function Domains({ service }: OfService) {
                 <Dns host={host} />
                 {certificates.data && states && (
                   <Certificate
-                    all={certificates.data.filter((one) => one.host === host)}
+                    all={certificates.data.filter((certificate) => certificate.host === host)}
                     isSecure={own[0]?.startsWith('http:') !== true}
                   />
                 )}
@@ -90,20 +90,20 @@ function Dns({ host }: { host: string }) {
 
 /** `all`: one for each ingress node. */
 function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>; isSecure: boolean }) {
-  const one = all.find(({ state }) => state !== 'valid') ?? all[0];
-  if (!one) return <Status tone="idle">{isSecure ? 'No certificate yet' : 'HTTP only, without a certificate'}</Status>;
-  const [tone, label] = certificateStates[one.state];
+  const certificate = all.find(({ state }) => state !== 'valid') ?? all[0];
+  if (!certificate) return <Status tone="idle">{isSecure ? 'No certificate yet' : 'HTTP only, without a certificate'}</Status>;
+  const [tone, label] = certificateStates[certificate.state];
   return (
     <>
       <p>
         <Status tone={tone}>{label}</Status>{' '}
-        {one.expires_at && (
+        {certificate.expires_at && (
           <span className="muted">
-            · expiry <Time at={one.expires_at} />
+            · expiry <Time at={certificate.expires_at} />
           </span>
         )}
       </p>
-      {one.problems.map(
+      {certificate.problems.map(
         ({ message, reason }) =>
           reason !== 'host_elsewhere' && <Paragraph key={reason} className="muted" text={message} />,
       )}
@@ -150,10 +150,10 @@ function Remove({
 }: OfService & { record: RecordOf<'stack'> | undefined; host: string }) {
   const mayChange = useMay('changeService', stack);
   const { git, template } = record?.source ?? {};
-  if (record?.deployment && !record.overrides?.[name]?.routes?.some((one) => one.host === host)) {
-    const [href, place] = git?.routes?.some((one) => one.host === host)
+  if (record?.deployment && !record.overrides?.[name]?.routes?.some((route) => route.host === host)) {
+    const [href, place] = git?.routes?.some((route) => route.host === host)
       ? [`/deploy?from=repository&stack=${stack}`, 'Change it at the source']
-      : template?.hosts.some((one) => one.host === host)
+      : template?.hosts.some((candidate) => candidate.host === host)
         ? [`/stacks/${stack}`, 'Change it with an update']
         : [`/stacks/${stack}/edit`, 'Change it in the files'];
     return (

@@ -31,7 +31,7 @@ const tabs: readonly { path: string; label: string; content: ComponentType<OfSer
 export function Service() {
   const { name = '', tab } = useParams();
   const records = useRecords('service', name);
-  const service = records.data?.find((one) => one.name === name);
+  const service = records.data?.find((service) => service.name === name);
   const { data: problems, error } = useOperation('listProblems', {});
   const [state] = withProblems(
     useOperation('listServices', { service: name }, { watch: recordsOf(name) }).data,
@@ -58,7 +58,7 @@ export function Service() {
       actions={service && rollsOut(service) && <ServiceActions service={service} />}
     >
       {error && <Failure error={error} />}
-      {problems && <Why name={name} service={service} problem={problems.find((one) => serviceOf(one) === name)} />}
+      {problems && <Why name={name} service={service} problem={problems.find((problem) => serviceOf(problem) === name)} />}
       <Loaded query={records}>
         {() =>
           service ? (

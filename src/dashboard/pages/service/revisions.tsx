@@ -19,7 +19,7 @@ export function Revisions({ service }: OfService) {
   const reading = { watch: [`revision/${name}`], everyMs: Infinity, enabled: showValues } as const;
   const values = useOperation('compareRevisions', { service: name, showValues: true }, reading);
   const withValues = ({ revision }: Revision) =>
-    showValues ? values.data?.find((one) => one.revision === revision) : undefined;
+    showValues ? values.data?.find((candidate) => candidate.revision === revision) : undefined;
   const mayRead = useMay('stackVariables', stack) && stack !== undefined;
   return (
     <Loaded query={revisions}>
@@ -37,8 +37,8 @@ export function Revisions({ service }: OfService) {
             )}
             {showValues && values.error && <Failure error={values.error} />}
             <ol className="card list" aria-label="Revisions">
-              {found.map((one) => (
-                <Row key={one.revision} service={service} one={one} changed={(withValues(one) ?? one).from_previous} />
+              {found.map((revision) => (
+                <Row key={revision.revision} service={service} one={revision} changed={(withValues(revision) ?? revision).from_previous} />
               ))}
             </ol>
           </>
@@ -48,24 +48,24 @@ export function Revisions({ service }: OfService) {
   );
 }
 
-function Row({ service, one, changed }: OfService & { one: Revision; changed: Revision['from_previous'] }) {
+function Row({ service, one: revision, changed }: OfService & { one: Revision; changed: Revision['from_previous'] }) {
   return (
-    <li aria-label={`Revision ${one.number ?? one.revision}`}>
+    <li aria-label={`Revision ${revision.number ?? revision.revision}`}>
       <div className="row revision">
-        <strong>Revision {one.number ?? one.revision}</strong>
+        <strong>Revision {revision.number ?? revision.revision}</strong>
         <span className="muted grow">
-          <Time at={one.created_at} />
-          {one.based_on !== undefined && ` · based on revision ${one.based_on}`}
-          {one.requested_again_at && (
+          <Time at={revision.created_at} />
+          {revision.based_on !== undefined && ` · based on revision ${revision.based_on}`}
+          {revision.requested_again_at && (
             <>
               {' · restored '}
-              <Time at={one.requested_again_at} />
+              <Time at={revision.requested_again_at} />
             </>
           )}
         </span>
-        {one.failed && <Status tone="bad">Failed</Status>}
-        {one.current && <Status tone={one.failed ? 'idle' : 'good'}>Current</Status>}
-        {one.to_return.length > 0 && <RollBack service={service} to={one} />}
+        {revision.failed && <Status tone="bad">Failed</Status>}
+        {revision.current && <Status tone={revision.failed ? 'idle' : 'good'}>Current</Status>}
+        {revision.to_return.length > 0 && <RollBack service={service} to={revision} />}
       </div>
       {changed ? <Differences differences={changed} /> : <p className="muted">No previous revision is recorded</p>}
     </li>

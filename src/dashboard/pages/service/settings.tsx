@@ -10,12 +10,12 @@ import { type OfService, useStackOf } from './service.ts';
 
 /** One line for each value, without the punctuation of JSON. */
 function linesOf(value: unknown, path = ''): string[] {
-  const isPlain = (one: unknown): boolean => typeof one !== 'object' || one === null;
+  const isPlain = (value: unknown): boolean => typeof value !== 'object' || value === null;
   if (value === undefined) return [];
   if (isPlain(value) || (Array.isArray(value) && value.every(isPlain)))
     return [`${path && `${path}: `}${([value].flat() as (string | number | boolean)[]).join(' ')}`];
-  return Object.entries(value as object).flatMap(([name, one]) =>
-    linesOf(one, `${path} ${name.replaceAll('_', ' ')}`.trim()),
+  return Object.entries(value as object).flatMap(([name, value]) =>
+    linesOf(value, `${path} ${name.replaceAll('_', ' ')}`.trim()),
   );
 }
 
@@ -72,14 +72,14 @@ function Environment({ service }: OfService) {
   const record = useStackOf(service);
   const variables = [
     ...Object.entries(env).map(
-      ([one, value]): Variable => ({ name: one, value, origin: 'Its record', allows: 'removal' }),
+      ([key, value]): Variable => ({ name: key, value, origin: 'Its record', allows: 'removal' }),
     ),
     ...secrets.flatMap(({ name: secret, env: single, variables: listed = {} }): Variable[] =>
       single === undefined
-        ? Object.keys(listed).map((one) =>
-            record?.variables?.names.includes(`${name}:${one}`)
-              ? { name: one, origin: 'Set here', allows: 'removal' }
-              : { name: one, origin: 'Compose file', allows: 'change' },
+        ? Object.keys(listed).map((key) =>
+            record?.variables?.names.includes(`${name}:${key}`)
+              ? { name: key, origin: 'Set here', allows: 'removal' }
+              : { name: key, origin: 'Compose file', allows: 'change' },
           )
         : [
             {
@@ -101,7 +101,7 @@ function Environment({ service }: OfService) {
       owner={{ stack, service: name }}
       variables={variables.sort((a, b) => a.name.localeCompare(b.name))}
       reveal={async () =>
-        (await call('stackVariables', { stack: stack ?? '', services: [name] })).find((one) => one.service === name)
+        (await call('stackVariables', { stack: stack ?? '', services: [name] })).find((entry) => entry.service === name)
           ?.variables ?? {}
       }
     />

@@ -32,7 +32,7 @@ export function Summary({ service }: OfService) {
   const instances = useRecords('instance', service.name);
   const revisions = useRecords('revision', service.name).data;
   const nameOf: NameOf = (revision) =>
-    revisions ? String(revisions.find((one) => one.revision === revision)?.number ?? revision?.slice(0, 8) ?? '') : '…';
+    revisions ? String(revisions.find((candidate) => candidate.revision === revision)?.number ?? revision?.slice(0, 8) ?? '') : '…';
   return (
     <>
       {rollsOut(service) && instances.data && <Rollout service={service} instances={instances.data} nameOf={nameOf} />}
@@ -48,15 +48,15 @@ export function Summary({ service }: OfService) {
               title: 'Instance',
               cell: ({ instance_id: id }) => <Link href={`/services/${service.name}/logs?instance=${id}`}>{id}</Link>,
             },
-            { title: 'State', cell: (one) => <InstanceStatus instance={one} /> },
-            ...(service.subsets || instances.data?.some((one) => one.health_note)
-              ? [{ title: 'Role', cell: (one: Instance) => <Role {...one} /> }]
+            { title: 'State', cell: (instance) => <InstanceStatus instance={instance} /> },
+            ...(service.subsets || instances.data?.some((instance) => instance.health_note)
+              ? [{ title: 'Role', cell: (instance: Instance) => <Role {...instance} /> }]
               : []),
             { title: 'Node', kind: 'detail', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
             {
               title: 'Address',
               kind: 'detail',
-              cell: (one) => <span className="muted">{one.has_no_port ? one.ip : `${one.ip}:${one.port}`}</span>,
+              cell: (instance) => <span className="muted">{instance.has_no_port ? instance.ip : `${instance.ip}:${instance.port}`}</span>,
             },
             { title: 'Created', kind: 'detail', cell: ({ registered_at: at }) => <Time at={at} /> },
             { title: 'Revision', kind: 'detail', cell: ({ revision }) => nameOf(revision) },
@@ -76,10 +76,10 @@ function Rollout({ service, instances, nameOf }: OfService & { instances: readon
   const [status] = useRecords('service-status', service.name).data ?? [];
   if (!status?.rollout) return null;
   const { state, canary, revision, from_revision: from, since, message } = status.rollout;
-  const updated = instances.filter((one) => one.revision === revision && one.desired !== 'stopped');
-  const ready = updated.filter((one) => instanceTones[one.state] === 'good').length;
+  const updated = instances.filter((instance) => instance.revision === revision && instance.desired !== 'stopped');
+  const ready = updated.filter((instance) => instanceTones[instance.state] === 'good').length;
   const tones = updated
-    .map((one) => instanceTones[one.state])
+    .map((instance) => instanceTones[instance.state])
     .sort((a, b) => Number(b === 'good') - Number(a === 'good'));
   const desired = canary?.instances ?? status.desired;
   const progress = (

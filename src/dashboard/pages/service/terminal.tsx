@@ -40,8 +40,8 @@ export function Terminal({ service: { name, run } }: OfService) {
     <div className="column">
       <div className="row">
         <select aria-label="Instance" disabled={isOpen} value={id} onChange={({ target }) => choose(target.value)}>
-          {(isOpen ? [shell.instance] : running).map(({ instance_id: one }) => (
-            <option key={one}>{one}</option>
+          {(isOpen ? [shell.instance] : running).map(({ instance_id: instanceId }) => (
+            <option key={instanceId}>{instanceId}</option>
           ))}
         </select>
         {run?.image !== undefined && (

@@ -33,7 +33,7 @@ export function Alerts() {
           </Empty>
         }
         columns={[
-          { title: 'Channel', cell: (one) => <Name {...one} /> },
+          { title: 'Channel', cell: (channel) => <Name {...channel} /> },
           { title: 'Type', kind: 'detail', cell: ({ format }) => formats[format].label },
           {
             title: 'To',
@@ -41,7 +41,7 @@ export function Alerts() {
             cell: ({ host, to }) => <span className="clipped">{printable(to?.join(', ') ?? host)}</span>,
           },
           { title: 'Open alerts', kind: 'detail', cell: ({ open }) => open },
-          { title: 'Actions', kind: 'actions', cell: (one) => <ChannelActions {...one} /> },
+          { title: 'Actions', kind: 'actions', cell: (channel) => <ChannelActions {...channel} /> },
         ]}
       />
     </Section>
@@ -114,7 +114,7 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
   const { format, minutes, name } = values;
   const [url, delayS] = [values.url.trim(), Math.round(Number(minutes) * 60)];
   const { from, to } = format === 'email' ? { from: values.from, to: values.to.split(/[ ,]+/).filter(Boolean) } : {};
-  const before = channels.find((one) => one.name === name);
+  const before = channels.find((channel) => channel.name === name);
   const change = changeOf(`alert-channel/${name}`, before, {
     format,
     host: URL.parse(url)?.host,

@@ -19,24 +19,24 @@ type Target = ResultOf<'listBackupTargets'>[number];
 export function BackupTargets() {
   const targets = useOperation('listBackupTargets', {}, { watch: ['backup-target', 'backup', 'volume'] });
   const isOperator = useMay('addBackupTarget');
-  const actionsOf = (one: Target) => (
+  const actionsOf = (target: Target) => (
     <>
       <Action
         label="Test"
-        title={`Test the target ${one.name}`}
+        title={`Test the target ${target.name}`}
         operation="testBackupTarget"
-        input={{ name: one.name }}
-        command={ctl('backup', 'target', 'test', one.name)}
+        input={{ name: target.name }}
+        command={ctl('backup', 'target', 'test', target.name)}
         showResult={(tested) => <Tested {...tested} />}
       >
         <p>
-          {one.type === 'directory'
+          {target.type === 'directory'
             ? 'Each node looks for the directory.'
             : 'A controller writes, reads and deletes a small file.'}
         </p>
       </Action>
-      <SaveTarget targets={[one]} existing={one} />
-      <RemoveTarget {...one} />
+      <SaveTarget targets={[target]} existing={target} />
+      <RemoveTarget {...target} />
     </>
   );
   return (
@@ -63,7 +63,7 @@ export function BackupTargets() {
             {
               title: 'Type',
               kind: 'detail',
-              cell: (one) => `${typeNames[one.type]}${one.is_default ? ', default' : ''}`,
+              cell: (target) => `${typeNames[target.type]}${target.is_default ? ', default' : ''}`,
             },
             {
               title: 'Location',
@@ -123,7 +123,7 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
   const { accessKeyId, name, privateKey, secretAccessKey, type } = fields.values;
   const storage = storageOf(fields.values);
   const { hostKey, location, region } = storage;
-  const before = targets.find((one) => one.name === name);
+  const before = targets.find((target) => target.name === name);
   const leftBehind = before && before.location !== location ? before.backups : 0;
   const force = leftBehind > 0 && isCopied;
   const canKeepKeys = before?.location === location;
@@ -248,10 +248,10 @@ function ClusterBackup({
     .flatMap(({ backup }) => backup ?? [])
     .sort((a, b) => (b.at ?? '').localeCompare(a.at ?? ''));
   if (backups.length === 0) return <Status tone="warn">No controller reports a backup</Status>;
-  const failed = backups.find((one) => one.failed)?.failed;
+  const failed = backups.find((backup) => backup.failed)?.failed;
   if (failed) return <Status tone="bad">A controller could not {failed} it</Status>;
   const saved = backups.find(({ copied }) => targets.some(({ name }) => name === copied?.target));
-  const { at = '', copied } = saved ?? backups.find((one) => one.copied && one.copied.target === undefined) ?? {};
+  const { at = '', copied } = saved ?? backups.find((backup) => backup.copied && backup.copied.target === undefined) ?? {};
   if (!copied) return <Status tone="warn">Not at an S3 or SFTP target yet</Status>;
   const tone = Date.now() - Date.parse(at) < oldestMs ? 'good' : 'warn';
   return (

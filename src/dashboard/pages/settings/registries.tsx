@@ -37,7 +37,7 @@ export function Registries() {
             cell: ({ updated_by: author }) => <span className="muted">{author}</span>,
           },
           { title: 'Updated', kind: 'detail', cell: ({ updated_at: at }) => <Time at={at} /> },
-          { title: 'Actions', kind: 'actions', cell: (one) => <LoginActions {...one} /> },
+          { title: 'Actions', kind: 'actions', cell: (login) => <LoginActions {...login} /> },
         ]}
       />
     </Section>
@@ -87,7 +87,7 @@ function AddLogin({ logins }: { logins: readonly Login[] }) {
   const own = useOwnStack();
   const { bind, reset, values } = useFields({ registry: '', stack: own ?? '', username: '', password: '' });
   const [registry, stack] = [values.registry.trim().replaceAll(/^https?:\/\/|\/$/g, ''), values.stack || undefined];
-  const exists = logins.some((one) => one.registry === registry && one.stack === stack);
+  const exists = logins.some((login) => login.registry === registry && login.stack === stack);
   const notes = [
     `it is for the images of ${stack === undefined ? 'all stacks without a login of their own' : `the stack ${stack}`}`,
     ...(exists ? ['the present login stays unless the registry accepts this one'] : []),

@@ -53,7 +53,7 @@ export default function CallMap({
   services: readonly ServiceSummary[];
   calls: readonly Call[];
 }) {
-  const own = new Map(services.map((one) => [one.service, one]));
+  const own = new Map(services.map((service) => [service.service, service]));
   const pairs = calls.map(({ source, target }) => [source, target] as const);
   const names = [...new Set([...own.keys(), ...pairs.flat()])];
   // A change of state moves nothing.

@@ -35,8 +35,8 @@ export default function Deployments({ stack, record }: OfStack) {
     <Loaded query={history}>
       {(found) => (
         <ol className="card list" aria-label="Deployments">
-          {found.map((one, at) => (
-            <Row key={one.number} stack={stack} record={record} deployment={one} later={found.slice(0, at)} />
+          {found.map((deployment, at) => (
+            <Row key={deployment.number} stack={stack} record={record} deployment={deployment} later={found.slice(0, at)} />
           ))}
         </ol>
       )}

@@ -92,8 +92,8 @@ function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: S
           <div className="card editor">
             <div className="row">
               <select aria-label="File" value={file} onChange={({ target }) => setSearch({ file: target.value })}>
-                {[...new Set([...files, file, '.env'])].map((one) => (
-                  <option key={one}>{one}</option>
+                {[...new Set([...files, file, '.env'])].map((path) => (
+                  <option key={path}>{path}</option>
                 ))}
               </select>
               <span className="grow" />

@@ -12,18 +12,18 @@ type Project = ResultOf<'exportStack'>;
 const isUnsafe = ({ path }: { path: string }): boolean => /(^|\/)(\.git|HEAD)(\/|$)|\\/i.test(path);
 
 const entriesOf = ({ archives, files }: Project) => [
-  ...archives.map((one) => ({ ...one, path: `${one.path}.tar`, mode: '0600' })),
+  ...archives.map((archive) => ({ ...archive, path: `${archive.path}.tar`, mode: '0600' })),
   ...files,
 ];
 
 function save(stack: string, project: Project): void {
   const entries = entriesOf(project)
-    .filter((one) => !isUnsafe(one))
+    .filter((entry) => !isUnsafe(entry))
     .map(({ base64, mode, path }): [string, [Uint8Array, ZipOptions]] => [
       `${stack}/${path}`,
       // The system 3 is Unix, whose mode of a file is in the upper half.
       [
-        Uint8Array.from(atob(base64), (one) => one.charCodeAt(0)),
+        Uint8Array.from(atob(base64), (character) => character.charCodeAt(0)),
         { os: 3, attrs: (0o100000 | (parseInt(mode, 8) & 0o777)) * 2 ** 16 },
       ],
     ]);

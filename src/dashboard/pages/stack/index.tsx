@@ -35,9 +35,9 @@ export function Stack() {
   const { stack = '', tab } = useParams();
   const services = useOperation('listServices', { stack }, { watch: serviceKinds });
   const records = useRecords('stack', stack);
-  const record = records.data?.find((one) => one.stack === stack);
+  const record = records.data?.find((record) => record.stack === stack);
   const { data: listed, error } = useOperation('listProblems', {});
-  const problems = listed?.filter((one) => one.stack === stack);
+  const problems = listed?.filter((problem) => problem.stack === stack);
   const all = withProblems(services.data, problems);
   const [worst] = byUrgency(all);
   const Content = tabs.find(({ path }) => path === `/${tab}`)?.content ?? Summary;
@@ -86,8 +86,8 @@ function StackActions({ stack, services }: { stack: string; services: readonly S
         operation="restartStack"
         input={{ stack }}
         stack={stack}
-        changes={services.flatMap((one) =>
-          one.is_job ? [] : { subject: `service/${one.service}`, action: 'update', notes },
+        changes={services.flatMap((service) =>
+          service.is_job ? [] : { subject: `service/${service.service}`, action: 'update', notes },
         )}
         command={ctl('stack', 'restart', stack)}
       />
@@ -98,7 +98,7 @@ function StackActions({ stack, services }: { stack: string; services: readonly S
         operation="deleteStack"
         input={{ stack, confirm: true }}
         stack={stack}
-        changes={services.map((one) => ({ subject: `service/${one.service}`, action: 'delete' }))}
+        changes={services.map((service) => ({ subject: `service/${service.service}`, action: 'delete' }))}
         command={ctl('stack', 'delete', stack, '--yes')}
         onDone={() => navigate('/')}
       >

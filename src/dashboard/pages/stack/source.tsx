@@ -31,7 +31,7 @@ export default function Source({ record: { source, stack } }: { record: RecordOf
 
 function Repository({ stack, git }: { stack: string; git: Sources['git'] }) {
   const statuses = useRecords('stack-status', stack);
-  const status = statuses.data?.find((one) => one.stack === stack);
+  const status = statuses.data?.find((status) => status.stack === stack);
   const attempt = status?.attempt?.request === git.request ? status.attempt : undefined;
   const poll = status?.poll?.request === git.request ? status.poll : undefined;
   const facts = {
@@ -192,17 +192,17 @@ function Template({
   stack: string;
   template: Sources['template'];
 }) {
-  const newest = useRecords('catalog', catalog).data?.find((one) => one.name === catalog)?.commit;
+  const newest = useRecords('catalog', catalog).data?.find((candidate) => candidate.name === catalog)?.commit;
   const main = hosts.find(({ service }) => service === undefined);
   const { values, bind, reset } = useFields({ host: main?.host ?? '', prefer: '' });
   const [prune, setPrune] = useState(false);
   const [seed, setSeed] = useState('');
   const host = hostOf(values.host);
   const prefer = (values.prefer || undefined) as 'own' | 'template' | undefined;
-  const all = [...(host ? [{ host }] : []), ...hosts.filter((one) => one !== main)];
-  const flags = all.flatMap((one) => [
+  const all = [...(host ? [{ host }] : []), ...hosts.filter((host) => host !== main)];
+  const flags = all.flatMap((domain) => [
     '--host',
-    'service' in one ? `${one.host}=${[one.service, one.port].filter(Boolean).join(':')}` : one.host,
+    'service' in domain ? `${domain.host}=${[domain.service, domain.port].filter(Boolean).join(':')}` : domain.host,
   ]);
   const update = (
     <Action

@@ -122,7 +122,7 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
     const parent = element.current;
     if (!parent) return undefined;
     const hooks = { setCursor: [({ cursor }: Plot) => setPointed(cursor.idx ?? undefined)], setSelect: [select] };
-    const data: Plot.AlignedData = [times, ...lines.map((of) => points.map((one) => one[of] ?? null))];
+    const data: Plot.AlignedData = [times, ...lines.map((of) => points.map((point) => point[of] ?? null))];
     const plot = new Plot({ ...optionsFor(parent, kind, [firstMs, lastMs]), hooks }, data, parent);
     const observer = new ResizeObserver(() => plot.setSize({ width: parent.clientWidth, height }));
     observer.observe(parent);
@@ -132,12 +132,12 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
       plot.destroy();
     };
   }, [points, kind, isDark]);
-  const known = points.flatMap((one) => lines.flatMap((of) => one[of] ?? []));
+  const known = points.flatMap((point) => lines.flatMap((of) => point[of] ?? []));
   const summary = isCount
-    ? `Total ${format(known.reduce((sum, one) => sum + one, 0))}`
+    ? `Total ${format(known.reduce((sum, value) => sum + value, 0))}`
     : `Peak ${format(Math.max(...known))}`;
   const shown =
-    pointed === undefined ? points.findLast((one) => lines.some((of) => one[of] !== undefined)) : points[pointed];
+    pointed === undefined ? points.findLast((point) => lines.some((of) => point[of] !== undefined)) : points[pointed];
   return (
     <figure className="card padded column">
       <figcaption className="field">

@@ -81,8 +81,8 @@ export default function UsageHistory({ kind, name }: UsageProps) {
     { watch: ['event', 'stack', 'deployment-status'] },
   );
   const marks = (events.data ?? []).flatMap(({ first_at: at, id, mark, message }): Mark[] =>
-    markKinds.flatMap((one) =>
-      one.mark === mark ? { ...one, atMs: Date.parse(at), text: `${timeOf(Date.parse(at))} ${id}: ${message}` } : [],
+    markKinds.flatMap((kind) =>
+      kind.mark === mark ? { ...kind, atMs: Date.parse(at), text: `${timeOf(Date.parse(at))} ${id}: ${message}` } : [],
     ),
   );
   const zoom = (sinceMs: number, untilMs: number): void =>

@@ -45,7 +45,7 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
   const { title, name, list, verb, end } = types[type];
   // The stream of changes has no credentials.
   const credentials = useOperation(list, {}, { watch: [], everyMs: 5000 });
-  const shown = credentials.data?.filter((one) => (user ?? one.user) === one.user);
+  const shown = credentials.data?.filter((credential) => (user ?? credential.user) === credential.user);
   // Not in the dialog, which closes with the row of the token.
   const [revoked, setRevoked] = useState<ResultOf<'revokeApiToken'>>();
   const ending = ({ id, user: owner, is_current: isCurrent }: Credential) => (
@@ -80,10 +80,10 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
   const names: Column<Credential>[] =
     user === undefined
       ? [
-          { title: 'User', cell: (one) => withCurrent(<Actor name={one.user} />, one) },
-          { title: name, kind: 'detail', cell: (one) => printable(one.name ?? '') },
+          { title: 'User', cell: (credential) => withCurrent(<Actor name={credential.user} />, credential) },
+          { title: name, kind: 'detail', cell: (credential) => printable(credential.name ?? '') },
         ]
-      : [{ title: name, cell: (one) => withCurrent(printable(one.name ?? ''), one) }];
+      : [{ title: name, cell: (credential) => withCurrent(printable(credential.name ?? ''), credential) }];
   return (
     <Section title={title} note={shown?.length || undefined} actions={actions}>
       {revoked && <Remaining name={printable(revoked.name ?? revoked.user)} {...revoked.remaining} />}
@@ -94,7 +94,7 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
             rows={shown ?? []}
             first={10}
             keyOf={({ id }) => id}
-            textOf={(one) => `${one.user} ${one.name} ${one.created_by} ${describeRoles(one.roles)}`}
+            textOf={(credential) => `${credential.user} ${credential.name} ${credential.created_by} ${describeRoles(credential.roles)}`}
             empty={<Empty title={`No ${type}s yet`}>{children}</Empty>}
             columns={[
               ...names,
@@ -106,10 +106,10 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
               {
                 title: 'Created',
                 kind: 'detail',
-                cell: (one) => (
+                cell: (credential) => (
                   <>
-                    <Time at={one.created_at} />
-                    {one.created_by && one.created_by !== one.user && ` by ${printable(one.created_by)}`}
+                    <Time at={credential.created_at} />
+                    {credential.created_by && credential.created_by !== credential.user && ` by ${printable(credential.created_by)}`}
                   </>
                 ),
               },

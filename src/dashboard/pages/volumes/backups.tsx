@@ -40,12 +40,12 @@ export function Backups({ service: only, warning }: { service?: string; warning?
         columns={[
           { title: 'Service', cell: ({ service }) => <ServiceLinks names={[service]} /> },
           { title: 'Slot', kind: 'detail', cell: ({ slot }) => slot },
-          { title: 'State', cell: (one) => <State {...one} /> },
+          { title: 'State', cell: (backups) => <State {...backups} /> },
           { title: 'Content', kind: 'detail', cell: ({ backup_content: content }) => content && contents[content] },
           { title: 'Kept', kind: 'detail', cell: ({ snapshots }) => snapshots.length },
-          { title: 'Last', cell: (one) => <Last {...one} /> },
+          { title: 'Last', cell: (backups) => <Last {...backups} /> },
           { title: 'Next', kind: 'detail', cell: ({ due_at: at }) => <Time at={at} /> },
-          { title: 'Actions', kind: 'actions', cell: (one) => <Actions backups={one} warning={warning} /> },
+          { title: 'Actions', kind: 'actions', cell: (backups) => <Actions backups={backups} warning={warning} /> },
         ]}
       />
     </Section>

@@ -45,9 +45,9 @@ export function Volumes() {
   );
 }
 
-function actionOf(one: Volume) {
-  if (one.is_own && !one.in_use && one.services.length === 0) return <Delete {...one} />;
-  return one.is_own && one.data_of[0] !== undefined && <StartMove name={one.data_of[0]} from={one.node_id} />;
+function actionOf(row: Volume) {
+  if (row.is_own && !row.in_use && row.services.length === 0) return <Delete {...row} />;
+  return row.is_own && row.data_of[0] !== undefined && <StartMove name={row.data_of[0]} from={row.node_id} />;
 }
 
 function backupOf({ backup_at: at, no_backups: why }: Volume) {

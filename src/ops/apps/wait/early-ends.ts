@@ -50,7 +50,7 @@ export function missingGrant(clusterId: string, mirror: Mirror, name: string, ru
   const workload = workloadOfService(service, nothingReserved);
   const isOfRecord = status?.observed_mod_revision === mirror.get(keyOf(clusterId, 'service', name))?.modRevision;
   // What other records decide is known only from the status.
-  const others = service.run ? lacked.filter((one) => isOfRecord && isIndirect(one)) : lacked;
+  const others = service.run ? lacked.filter((source) => isOfRecord && isIndirect(source)) : lacked;
   if (!requestGap(grant, service, workload) && accessBeyond(grant?.access ?? [], others).length === 0) return undefined;
   const { details, message, reason } = blocked;
   return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
@@ -92,16 +92,16 @@ export function missingData(
     mirroredEntries(clusterId, mirror, 'volume').some(
       ({ record }) => record.node_id === node && copiesOf(record).has(source),
     );
-  const staying = instances.filter((one) => desiredOf(one) === 'running');
+  const staying = instances.filter((instance) => desiredOf(instance) === 'running');
   const lacking = staying.find(
-    (one) => isAwaited(one) && missingCopies(one).some((source) => isExpected(source, one.node_id)),
+    (instance) => isAwaited(instance) && missingCopies(instance).some((source) => isExpected(source, instance.node_id)),
   );
   if (!lacking) return undefined;
 
   // The controller lets a member clone its primary without a decision. In a rollout, that has the previous revision.
   const { service, slot } = lacking;
   const { run } = mirroredEntry(clusterId, mirror, 'service', service)?.record ?? {};
-  if (replicatedVolumeOf(run) && staying.some((one) => one.state === 'ready' && one.slot !== slot)) return undefined;
+  if (replicatedVolumeOf(run) && staying.some((instance) => instance.state === 'ready' && instance.slot !== slot)) return undefined;
 
   const meta = mirroredEntry(clusterId, mirror, 'cluster')?.record;
   const backups = mirroredEntries(clusterId, mirror, 'backup').map(({ record }) => record);
@@ -133,7 +133,7 @@ export function imageChecker(clusterId: string, name: string): (mirror: Mirror) 
  */
 export function startChecker(): (
   instances: readonly ServiceInstance[],
-  isAwaited: (one: ServiceInstance) => boolean,
+  isAwaited: (instance: ServiceInstance) => boolean,
 ) => Progress | undefined {
   let earlier: ReadonlySet<string> | undefined;
   return (instances, isAwaited) => {

@@ -65,7 +65,7 @@ function routeSettler(clusterId: string): (mirror: Mirror) => ReturnType<typeof 
     if (last?.kvs.length === kvs.length && last.kvs.every((kv, at) => kv === kvs[at])) return last.settled;
 
     const statuses = new Map(
-      mirroredEntries(clusterId, mirror, 'service-status').map((one) => [one.key.slice(prefix.length), one]),
+      mirroredEntries(clusterId, mirror, 'service-status').map((entry) => [entry.key.slice(prefix.length), entry]),
     );
     last = { kvs, settled: settleRoutes(mirroredEntries(clusterId, mirror, 'service'), statuses) };
     return last.settled;
@@ -158,7 +158,7 @@ function missingRoute(
         (route) =>
           route.host === host && route.path === path && route.service === service && isInEffect(route, options),
       );
-    const claim = claims.find((one) => !served(one));
+    const claim = claims.find((claim) => !served(claim));
     if (!claim) continue;
     return {
       text: explain('routes_pending', {

@@ -190,7 +190,7 @@ function observe(clusterId: string, mirror: Mirror, service: string): Observed {
   const record = mirror.get(keyOf(clusterId, 'service', service));
   const desired = mirroredEntry(clusterId, mirror, 'service', service)?.record;
   const kvs = [...mirror.entries(prefixOf(clusterId, 'instance', service))];
-  const instances = mirroredEntries(clusterId, mirror, 'instance', service).map((one) => one.record);
+  const instances = mirroredEntries(clusterId, mirror, 'instance', service).map((entry) => entry.record);
   const replicas = desired?.run && requestedReplicas(desired);
   return {
     service: record?.modRevision,

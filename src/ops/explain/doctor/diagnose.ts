@@ -106,7 +106,7 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
   const all = <K extends Kind>(kind: K, ...ids: string[]): Promise<Known<RecordByKind[K][]>> =>
     known(async () => {
       const found = await listKind(context, kind, ids);
-      for (const one of found) if (!one.ok) broken.push(one.invalid.key);
+      for (const entry of found) if (!entry.ok) broken.push(entry.invalid.key);
       return recordsIn(found);
     });
   const backupTargets = all('backup-target');

@@ -27,9 +27,9 @@ export async function tryPairs(context: AgentsContext, nodes: readonly string[])
   const alive = new Set((await listKind(context, 'liveness')).flatMap(keyIdsOf));
   const chosen = choosePeers(nodes.filter((node) => alive.has(node)));
   const names = new Map<string, string>();
-  for (const one of await readRecords(context, 'instance')) {
-    if (one.state === 'ready' && desiredOf(one) === 'running' && one.mesh_port !== undefined)
-      names.set(one.node_id, `${one.node_id}/${one.service}/${one.instance_id}`);
+  for (const instance of await readRecords(context, 'instance')) {
+    if (instance.state === 'ready' && desiredOf(instance) === 'running' && instance.mesh_port !== undefined)
+      names.set(instance.node_id, `${instance.node_id}/${instance.service}/${instance.instance_id}`);
   }
   const answers = await askEach(context, [...chosen.keys()], async (agents, node, signal) => {
     const peers = (chosen.get(node) ?? []).map((peer) => names.get(peer) ?? peer);

@@ -48,7 +48,7 @@ export async function askFloatingAddress(
 ): Promise<RouteAnswer | undefined> {
   const address = isKnown(meta) ? floatingAddressOf(meta.value) : undefined;
   const able = isKnown(nodes) ? nodes.value.filter(mayHold) : [];
-  const port = able.map((node) => ingressPortsOf(node).plain).find((one) => one !== undefined);
+  const port = able.map((node) => ingressPortsOf(node).plain).find((port) => port !== undefined);
   if (address === undefined || port === undefined) return undefined;
   return fetchRoute({ address, port, isSecure: false, host: unroutedHost, path: '/' });
 }

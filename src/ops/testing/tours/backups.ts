@@ -175,7 +175,7 @@ export const tour: Tour = async (ops, context) => {
   });
 
   assert.deepEqual(
-    (await ops.listBackupTargets(context)).map((one) => [one.name, one.is_default, one.backups]),
+    (await ops.listBackupTargets(context)).map((target) => [target.name, target.is_default, target.backups]),
     [['far', true, 2]],
   );
   const moved = { ...target, location: 'https://other.example/bucket' };

@@ -52,7 +52,7 @@ export const tour: Tour = async (ops, cluster) => {
   assert.match(JSON.stringify(waited.events), /1\/1 canaries ready; next: photoncloud-ctl rollout promote web/);
   const { revisions, unanswered } = await ops.compareCanary(context, { service });
   assert.deepEqual(
-    [revisions.map((one) => one.error_rate), unanswered.map((one) => one.node_id)],
+    [revisions.map((revision) => revision.error_rate), unanswered.map((node) => node.node_id)],
     [[undefined, 0.4], ['n1']],
   );
 

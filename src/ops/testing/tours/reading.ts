@@ -46,7 +46,7 @@ export const tour: Tour = async (ops, context) => {
   await context.clock.advance(1000);
   stop.abort();
   assert.deepEqual(
-    (await watching).events.map((one) => [one.type, 'status' in one]),
+    (await watching).events.map((event) => [event.type, 'status' in event]),
     [
       ['present', false],
       ['changed', true],
@@ -54,7 +54,7 @@ export const tour: Tour = async (ops, context) => {
     ],
   );
   assert.deepEqual(
-    (await following).events.map((one) => one.type === 'events' && one.events.map(({ reason }) => reason)),
+    (await following).events.map((event) => event.type === 'events' && event.events.map(({ reason }) => reason)),
     [['created'], ['scaled']],
   );
 

@@ -27,7 +27,7 @@ export const tour: Tour = async (ops, cluster) => {
   assert.deepEqual(await ops.cancelReboot(context), { changed: false });
   await ops.startReboot(context, input);
   await assert.rejects(
-    ops.startReboot(context, { ...input, steps: steps.map((one) => ({ ...one, node_id: 'silent' })) }),
+    ops.startReboot(context, { ...input, steps: steps.map((step) => ({ ...step, node_id: 'silent' })) }),
     {
       code: 'conflict',
     },
@@ -38,7 +38,7 @@ export const tour: Tour = async (ops, cluster) => {
     [{}, 'timed_out'],
     [{ outcome: 'timed_out' }, 'timed_out'],
     [{ outcome: 'cancelled' }, 'failed'],
-    [{ outcome: 'done', done: 1, steps: steps.map((one) => ({ ...one, boot_id: 'later' })) }, 'failed'],
+    [{ outcome: 'done', done: 1, steps: steps.map((step) => ({ ...step, boot_id: 'later' })) }, 'failed'],
     [{ outcome: 'done', done: 1 }, 'done'],
   ] as const) {
     await putAs(cluster, keyOf('demo', 'reboot'), { ...record, ...change });

@@ -59,7 +59,7 @@ export const tour: Tour = async (ops, context) => {
 
   await putUpdatedService(context);
   const current = async () =>
-    (await ops.rolloutHistory(context, { service: 'notes' })).find((one) => one.current)?.number;
+    (await ops.rolloutHistory(context, { service: 'notes' })).find((revision) => revision.current)?.number;
   const restoring = collect(ops.restoreRevision(context, { slots: 'notes', toRevision: '1', confirm: true }));
   await restoreReaches(context, 'copying');
   await context.clock.advance(1000);

@@ -44,7 +44,7 @@ export const tour: Tour = async (ops, cluster) => {
   assert.deepEqual([waited.result.outcome, waited.result.pending], ['timed_out', { about: 'shop-db' }]);
   assert.deepEqual(await ops.listStacks(context), [{ stack, ready: 0, services: 1, state: 'waiting' }]);
   assert.deepEqual(
-    (await ops.listServices(context, { stack })).map((one) => [one.service, one.stack, one.state]),
+    (await ops.listServices(context, { stack })).map((service) => [service.service, service.stack, service.state]),
     [['shop-db', stack, 'waiting']],
   );
   assert.deepEqual(

@@ -140,7 +140,7 @@ test('verification finds a forged, missing or outdated head', () => {
     { ...head, public_key: other.publicKey.export({ type: 'spki', format: 'der' }).toString('base64url') },
     signed(head, other),
   ];
-  for (const one of forged) assert.deepEqual(verify(one, records), ['head_forged']);
+  for (const head of forged) assert.deepEqual(verify(head, records), ['head_forged']);
   assert.deepEqual(summaryOf(verifyChain('other', { writer, head, records })), ['head_forged']);
   assert.deepEqual(verify(undefined, records), ['head_missing']);
   assert.deepEqual(verify(heads[1], records), ['unsigned 3', 'unsigned 4']);

@@ -37,9 +37,9 @@ function isVariables(name: string, value: unknown): boolean {
 /** Hides the values in all objects named `env`. */
 function withoutVariables(value: unknown, isVariable: boolean): unknown {
   if (typeof value !== 'object' || value === null) return isVariable ? hidden : value;
-  if (Array.isArray(value)) return value.map((one) => withoutVariables(one, isVariable));
+  if (Array.isArray(value)) return value.map((value) => withoutVariables(value, isVariable));
   return Object.fromEntries(
-    Object.entries(value).map(([name, one]) => [name, withoutVariables(one, isVariable || isVariables(name, one))]),
+    Object.entries(value).map(([name, value]) => [name, withoutVariables(value, isVariable || isVariables(name, value))]),
   );
 }
 

@@ -41,7 +41,7 @@ export function refusedSubject(
   const isSeen = ({ kind, name }: { kind: string; name: string }): boolean =>
     roleIn(person) !== undefined ||
     (kind === 'volume' ? scope.hasVolume(name) : scope.hasStack(name) || scope.hasService(name));
-  const hidden = named.find((one) => !isSeen(one));
+  const hidden = named.find((subject) => !isSeen(subject));
   const isDenied = code === 'api_denied' || code === 'store_denied';
   // To the user, the records of other stacks do not exist.
   const subject = isDenied ? (hidden ?? named[0]) : code === 'not_found' ? hidden : undefined;

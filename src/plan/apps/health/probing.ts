@@ -90,7 +90,7 @@ export function checkTargetOf(
  */
 export function misplacedListener(port: number, listeners: readonly Listener[]): string | undefined {
   const seen = listeners.filter(({ address }) => address !== dockerDns);
-  const [first, ...more] = seen.filter((one) => one.port === port);
+  const [first, ...more] = seen.filter((listener) => listener.port === port);
   if (first) {
     if ([first, ...more].some(({ address }) => !isLoopback(address))) return undefined;
     return `the app listens on ${hostPort(first.address, port)} in its container, which is unreachable from outside; have it listen on 0.0.0.0`;
@@ -109,15 +109,15 @@ export function misplacedProcess(
   seen: readonly Listener[],
 ): string | undefined {
   const reached = seen.filter(({ address }) => [addr, '0.0.0.0', '::'].includes(address));
-  if (seen.length === 0 || reached.some((one) => one.port === port)) return undefined;
+  if (seen.length === 0 || reached.some((listener) => listener.port === port)) return undefined;
   if (isUnit) {
     const actual = seen
-      .map((one) => hostPort(one.address, one.port))
+      .map((listener) => hostPort(listener.address, listener.port))
       .slice(0, 5)
       .join(', ');
     return `it listens on ${actual}, not on ${hostPort(addr, port)}; correct run.host_port, or the settings of the unit`;
   }
-  const here = seen.find((one) => one.port === port);
+  const here = seen.find((listener) => listener.port === port);
   if (here) return `it listens on ${hostPort(here.address, port)}, not on $HOST (${addr}); have it listen on $HOST`;
   const [fixed, ...more] = portsOf(reached);
   const remedy =
@@ -135,7 +135,7 @@ export function misplacedOnHost(
   { addr, port }: Pick<ProbeTarget, 'addr' | 'port'>,
   seen: readonly Listener[],
 ): string | undefined {
-  const here = seen.filter((one) => one.port === port);
+  const here = seen.filter((listener) => listener.port === port);
   const [first] = here;
   if (!first) return misplacedListener(port, seen);
   if (here.some(({ address }) => [addr, '0.0.0.0', '::'].includes(address))) return undefined;
@@ -148,5 +148,5 @@ export function reachablePorts(listeners: readonly Listener[], own: string): num
 }
 
 function portsOf(listeners: readonly Listener[]): number[] {
-  return [...new Set(listeners.map((one) => one.port))].sort((a, b) => a - b);
+  return [...new Set(listeners.map((listener) => listener.port))].sort((a, b) => a - b);
 }

@@ -14,10 +14,10 @@ const snapshot = running(checked);
 const late = { command: ['/check'], timeoutMs: 1000 };
 const starting: Unit = { ...unit('a'), startedAt: snapshot.nowMs, health: { state: 'starting', failures: 0, late } };
 
-function workOf(one: Assignment, value: Unit, change: Partial<LocalInstance> = {}): LocalInstance {
+function workOf(assignment: Assignment, value: Unit, change: Partial<LocalInstance> = {}): LocalInstance {
   return {
     name: 'web/a',
-    assignment: one,
+    assignment,
     origin: 'assigned',
     unit: { known: true, value },
     memory: {},

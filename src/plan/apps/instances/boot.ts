@@ -16,7 +16,7 @@ const patienceMs = 300_000;
 
 /** Returns the services whose records decide whether an instance starts. */
 export function awaitedServices(work: readonly LocalInstance[]): string[] {
-  return [...new Set(work.flatMap((one) => (isWaiting(one) ? dependenciesOf(one.assignment) : [])))].sort();
+  return [...new Set(work.flatMap((instance) => (isWaiting(instance) ? dependenciesOf(instance.assignment) : [])))].sort();
 }
 
 function isWaiting(work: LocalInstance): boolean {
@@ -73,18 +73,18 @@ function isMet(
   const needsReady = after.includes(service);
   // A job has done its work before the boot.
   const here = all.filter(
-    (one) => one.assignment.service === service && !one.assignment.job && !isLeaving(one) && one.outage === 'none',
+    (instance) => instance.assignment.service === service && !instance.assignment.job && !isLeaving(instance) && instance.outage === 'none',
   );
   const elsewhere = views.filter(
     ({ record }) => record.node_id !== snapshot.nodeId && !record.job && desiredOf(record) === 'running',
   );
-  const isMetHere = (one: LocalInstance): boolean => {
-    if (one.memory.endedWith === 0) return true;
-    if (!needsReady && driverOf(one.assignment))
-      return one.unit.known && one.unit.value?.startedAt !== undefined && !one.isResting;
+  const isMetHere = (instance: LocalInstance): boolean => {
+    if (instance.memory.endedWith === 0) return true;
+    if (!needsReady && driverOf(instance.assignment))
+      return instance.unit.known && instance.unit.value?.startedAt !== undefined && !instance.isResting;
     // The sidecar calls it only if its record allows that.
-    const record = views.find((view) => view.record.instance_id === one.assignment.instance_id)?.record;
-    return isReadyHere(snapshot, one) && (!record || record.state === 'ready' || mayAnswer(record));
+    const record = views.find((view) => view.record.instance_id === instance.assignment.instance_id)?.record;
+    return isReadyHere(snapshot, instance) && (!record || record.state === 'ready' || mayAnswer(record));
   };
   const isMetThere = ({ isReachable, record }: DependencyView): boolean => {
     if (record.state === 'completed') return true;

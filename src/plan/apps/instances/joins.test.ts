@@ -47,9 +47,9 @@ function nextOf(snapshot: NodeSnapshot): string {
   return [...actions.map(({ kind }) => kind), ...blocked.map(({ message }) => message)].join();
 }
 
-function grantOf(one: Assignment, joined: string[] = []): Grant {
-  const { access, spec = '' } = workloadOfAssignment(one, { ...nothingReserved, joined });
-  return { service: one.service, access, spec_sha256: spec };
+function grantOf(assignment: Assignment, joined: string[] = []): Grant {
+  const { access, spec = '' } = workloadOfAssignment(assignment, { ...nothingReserved, joined });
+  return { service: assignment.service, access, spec_sha256: spec };
 }
 
 test('a joiner is created in the running container of its target, with its resolv.conf and without a network or name of its own', () => {
@@ -106,7 +106,7 @@ test('if one of the two has a grant, the agent starts the joiner only if both ha
     assert.equal(
       next(
         [...both],
-        both.map((one) => grantOf(one, ['s-vpn'])),
+        both.map((assignment) => grantOf(assignment, ['s-vpn'])),
       ),
       'start_unit',
     );
@@ -117,7 +117,7 @@ test('a granted joiner waits until a joiner without a grant has stopped', () => 
     inStack('s-app', { join, privileged: true }),
     inStack('s-spy', { join }, { desired: 'draining' }),
   ];
-  const grants = [vpn, strongApp].map((one) => grantOf(one, ['s-vpn']));
+  const grants = [vpn, strongApp].map((assignment) => grantOf(assignment, ['s-vpn']));
   const units = [vpnUnit(), unit('s-spy', { joined: 'u-s-vpn', startedAt: 2 }, 's-spy')];
   assert.match(nextOf(nodeOf([vpn, strongApp, spy], units, { grants })), /s-spy must stop first/);
 });

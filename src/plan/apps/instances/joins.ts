@@ -23,15 +23,15 @@ const unitOf = ({ unit }: Local): Unit | undefined => (unit.known ? unit.value :
  * Adds `joining` to the instances with `run.join`, and a refusal to those that must wait. `isGranted`: whether an
  * instance needs a grant.
  */
-export function withJoins<One extends Local>(work: One[], nowMs: number, isGranted: (one: One) => boolean): One[] {
-  return work.map((one) => {
-    const join = one.assignment.run?.join;
-    if (!join || !one.unit.known) return one;
-    const found = (isGranted(one) && intruderBeside(one, work, nowMs)) || joinTargetOf(one, join.service, work);
-    const isLost = hasLost(one, work, nowMs);
-    if (typeof found !== 'string') return { ...one, joining: { target: found, isLost } };
+export function withJoins<One extends Local>(work: One[], nowMs: number, isGranted: (instance: One) => boolean): One[] {
+  return work.map((instance) => {
+    const join = instance.assignment.run?.join;
+    if (!join || !instance.unit.known) return instance;
+    const found = (isGranted(instance) && intruderBeside(instance, work, nowMs)) || joinTargetOf(instance, join.service, work);
+    const isLost = hasLost(instance, work, nowMs);
+    if (typeof found !== 'string') return { ...instance, joining: { target: found, isLost } };
     // As `Local`: the compiler cannot intersect all reasons with all reasons.
-    const local: Local = one;
+    const local: Local = instance;
     const refusal = local.refusal ?? reasonOf('join_waits', { service: join.service, problem: found });
     return { ...local, joining: { isLost }, refusal } as One;
   });
@@ -40,13 +40,13 @@ export function withJoins<One extends Local>(work: One[], nowMs: number, isGrant
 /** Returns the container that an instance joins, or a text that says why there is none. */
 function joinTargetOf(joiner: Local, service: string, work: readonly Local[]): Unit | string {
   const { run = {}, stack } = joiner.assignment;
-  const isJoined = (one: Local): number => Number(unitOf(one)?.id === unitOf(joiner)?.joined);
+  const isJoined = (instance: Local): number => Number(unitOf(instance)?.id === unitOf(joiner)?.joined);
   const [found] = work
     .filter(
       ({ assignment, origin }) =>
         assignment.service === service && assignment.desired === 'running' && origin !== 'leaving',
     )
-    .filter((one) => unitOf(one)?.state === 'running')
+    .filter((instance) => unitOf(instance)?.state === 'running')
     .sort((a, b) => isJoined(b) - isJoined(a) || (a.assignment.slot ?? 0) - (b.assignment.slot ?? 0));
   const [unit, other = {}] = [found && unitOf(found), found?.assignment.run];
   if (!found || !unit) return 'it has no running container on this node';
@@ -66,16 +66,16 @@ function joinTargetOf(joiner: Local, service: string, work: readonly Local[]): U
  */
 function intruderBeside(joiner: Local, work: readonly Local[], nowMs: number): string | undefined {
   const { stack } = joiner.assignment;
-  const found = work.find((one) => {
-    const unit = unitOf(one);
+  const found = work.find((instance) => {
+    const unit = unitOf(instance);
     if (
-      one === joiner ||
+      instance === joiner ||
       unit?.state !== 'running' ||
       unit.joined === undefined ||
-      (one.assignment.stack ?? stack) !== stack
+      (instance.assignment.stack ?? stack) !== stack
     )
       return false;
-    return one.refusal?.code === 'grant_missing' || !one.assignment.run?.join || hasLost(one, work, nowMs);
+    return instance.refusal?.code === 'grant_missing' || !instance.assignment.run?.join || hasLost(instance, work, nowMs);
   });
   return found && `${found.assignment.instance_id} must stop first`;
 }

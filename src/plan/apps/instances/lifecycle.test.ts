@@ -20,22 +20,22 @@ const record = (id: string, change: object = {}) =>
   ({ instance_id: id, service: 'web', node_id: 'n', ip: '10.0.0.1', port: 1, state: 'ready', ...change }) as const;
 
 /** Only the instance, without a sidecar or known bridges. */
-function running(one: Assignment): NodeSnapshot {
-  const snapshot = runningOn(one);
+function running(assignment: Assignment): NodeSnapshot {
+  const snapshot = runningOn(assignment);
   return { ...snapshot, mesh: { ...snapshot.mesh, enabled: false }, networks: { known: false, reason: 'not asked' } };
 }
 
 /** A running instance with a probe state for its current unit run. */
 function probed(
-  one: Assignment,
+  assignment: Assignment,
   probe: Partial<NonNullable<InstanceMemory['probe']>>,
   change: Partial<NodeSnapshot> = {},
 ): NodeSnapshot {
-  const snapshot = running(one);
+  const snapshot = running(assignment);
   const memory = new Map([
     [
-      `web/${one.instance_id}`,
-      { probe: { ...firstProbeState(runKey(unit(one.instance_id)), false, 0), probes: 3, ...probe } },
+      `web/${assignment.instance_id}`,
+      { probe: { ...firstProbeState(runKey(unit(assignment.instance_id)), false, 0), probes: 3, ...probe } },
     ],
   ]);
   return { ...snapshot, memory, ...change };
@@ -216,8 +216,8 @@ const reported = assignment('a', {
 });
 
 /** An instance whose drain has just ended. */
-function drainedNow(one: Assignment, change: Partial<NodeSnapshot> = {}): NodeSnapshot {
-  const first = look({ ...running({ ...one, desired: 'running' }), assignments: [one], ...change });
+function drainedNow(assignment: Assignment, change: Partial<NodeSnapshot> = {}): NodeSnapshot {
+  const first = look({ ...running({ ...assignment, desired: 'running' }), assignments: [assignment], ...change });
   return look({ ...first, monotonicMs: first.monotonicMs + 3000 });
 }
 
@@ -262,12 +262,12 @@ test('every removal of a running app calls pre_stop: a deleted record, another r
 });
 
 test('the removal of an instance whose record is deleted names its stack, for the archive of its output', () => {
-  const one = assignment('a', { ...none, stack: 'shop' });
+  const assigned = assignment('a', { ...none, stack: 'shop' });
   const engines = {
     docker: { known: true, value: [unit('a', { state: 'exited' })] },
     process: undefined,
   } satisfies NodeSnapshot['engines'];
-  const leaving = look({ ...running(one), assignments: [], leaving: [one], engines });
+  const leaving = look({ ...running(assigned), assignments: [], leaving: [assigned], engines });
   assert.partialDeepStrictEqual(planNode(later(leaving, 3000)).actions, [{ kind: 'remove_unit', stack: 'shop' }]);
 });
 
@@ -290,9 +290,9 @@ function startsOf(
   lives: readonly (number | 'hangs')[],
   chance: () => number,
 ): { starts: number[]; failures: number[]; creates: number } {
-  const one = assignment('a', { ...none, health: { type: 'http', path: '/', start_period_s: 1, restart_after_s: 1 } });
+  const assigned = assignment('a', { ...none, health: { type: 'http', path: '/', start_period_s: 1, restart_after_s: 1 } });
   let now: NodeSnapshot = {
-    ...running(one),
+    ...running(assigned),
     engines: {
       docker: { known: true, value: [unit('a', { state: 'exited', startedAt: 0, exitCode: 1 })] },
       process: undefined,

@@ -126,18 +126,18 @@ function inShutdown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Loc
   const neededBy = (service: string): Set<string> => {
     const needed = new Set([service]);
     for (const name of needed)
-      for (const one of byService.get(name) ?? []) for (const next of dependenciesOf(one.assignment)) needed.add(next);
+      for (const instance of byService.get(name) ?? []) for (const next of dependenciesOf(instance.assignment)) needed.add(next);
     return needed;
   };
   const needs = new Map([...byService.keys()].map((service) => [service, neededBy(service)]));
   const runs = ({ name, unit }: LocalInstance): boolean =>
     unit.known && unit.value?.state === 'running' && !hasFailedToStop(snapshot, instanceKey(name));
   const running = work.filter(runs).map(({ assignment }) => assignment.service);
-  return work.map((one) => {
-    const { desired, service } = one.assignment;
+  return work.map((instance) => {
+    const { desired, service } = instance.assignment;
     const isNeeded = running.some((other) => needs.get(other)?.has(service) && !needs.get(service)?.has(other));
-    const stays = isNeeded && desired === 'running' && one.origin !== 'leaving' && one.outage !== 'stop';
-    return { ...one, outage: stays ? 'stay' : 'stop' };
+    const stays = isNeeded && desired === 'running' && instance.origin !== 'leaving' && instance.outage !== 'stop';
+    return { ...instance, outage: stays ? 'stay' : 'stop' };
   });
 }
 
@@ -188,5 +188,5 @@ export function instancesUsing(
   work: readonly LocalInstance[],
   source: string,
 ): string[] {
-  return work.filter((one) => usesCopy(one.assignment, source) && mayRun(snapshot, one)).map(({ name }) => name);
+  return work.filter((instance) => usesCopy(instance.assignment, source) && mayRun(snapshot, instance)).map(({ name }) => name);
 }

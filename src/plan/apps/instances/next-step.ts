@@ -402,7 +402,7 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
     ...run?.env,
     ...(port === undefined || !listens(assignment) ? {} : { PORT: ownPort ?? String(port) }),
     // A container listens where its image decides.
-    ...Object.fromEntries((isContainer ? [] : extra).map((one) => [`PORT_${one.port}`, String(one.app_port)])),
+    ...Object.fromEntries((isContainer ? [] : extra).map((port) => [`PORT_${port.port}`, String(port.app_port)])),
     ...taskEnvironment(assignment),
     PHOTONCLOUD_SERVICE: assignment.service,
     PHOTONCLOUD_INSTANCE: assignment.instance_id,
@@ -541,5 +541,5 @@ type ExternalNetworks = NonNullable<Run['external_networks']>;
 function withReplicaName(networks: ExternalNetworks, { service, slot = 0, stack }: Assignment): ExternalNetworks {
   return stack === undefined
     ? networks
-    : networks.map((one) => ({ ...one, aliases: [...(one.aliases ?? []), `${service}-${slot + 1}`] }));
+    : networks.map((network) => ({ ...network, aliases: [...(network.aliases ?? []), `${service}-${slot + 1}`] }));
 }

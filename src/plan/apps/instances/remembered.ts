@@ -74,10 +74,10 @@ export function desiredStateAfter(
   drivers: ReadonlySet<DriverName>,
 ): DesiredState {
   const grants = [...seen.grants].flatMap(([service, grant]) =>
-    grant === 'broken' ? (before?.grants?.find((one) => one.service === service) ?? []) : grant,
+    grant === 'broken' ? (before?.grants?.find((grant) => grant.service === service) ?? []) : grant,
   );
   const ranges = [...(seen.ranges ?? [])].flatMap(([address, range]) =>
-    range === 'broken' ? (before?.ranges?.find((one) => one.address === address) ?? []) : range,
+    range === 'broken' ? (before?.ranges?.find((range) => range.address === address) ?? []) : range,
   );
   const now = new Set(seen.assignments.map(instanceName));
   const leaving = new Map<string, Assignment>();
@@ -89,7 +89,7 @@ export function desiredStateAfter(
   const known = new Set(
     [...(before?.assignments ?? []), ...(before?.leaving ?? [])].filter(driverOf).map(instanceName),
   );
-  const added = seen.assignments.filter((one) => !known.has(instanceName(one)));
+  const added = seen.assignments.filter((assignment) => !known.has(instanceName(assignment)));
   // Those that were assigned while the machine was off start in order too.
   const resting = { ...(before?.isFromLastBoot && atRest(added)), ...before?.resting };
   const sinceThen = new Set(before?.untouched);
@@ -117,7 +117,7 @@ export function desiredStateAfter(
 
 function atRest(assignments: readonly Assignment[]): Record<string, null> {
   return Object.fromEntries(
-    assignments.filter((one) => driverOf(one) && !one.job).map((one) => [instanceName(one), null]),
+    assignments.filter((assignment) => driverOf(assignment) && !assignment.job).map((assignment) => [instanceName(assignment), null]),
   );
 }
 
@@ -175,7 +175,7 @@ export function withInterrupted(
 ): DesiredState {
   const { interrupted: before = [], ...rest } = desired;
   const tasks = work.filter(
-    (one) => one.assignment.job && (before.includes(one.name) || phaseOf(one, monotonicMs) === 'halting'),
+    (instance) => instance.assignment.job && (before.includes(instance.name) || phaseOf(instance, monotonicMs) === 'halting'),
   );
   const interrupted = tasks.map(({ name }) => name);
   if (sameJson(interrupted, before)) return desired;
@@ -214,50 +214,50 @@ export function remember(
 ): Map<string, InstanceMemory> {
   const next = new Map<string, InstanceMemory>();
   const addresses = containerAddresses(snapshot, work);
-  for (const one of work) {
-    const { drainingSinceMs, drainBeganAt = snapshot.nowMs, crash, databases, inbound, listening } = one.memory;
+  for (const instance of work) {
+    const { drainingSinceMs, drainBeganAt = snapshot.nowMs, crash, databases, inbound, listening } = instance.memory;
     const memory: InstanceMemory = {};
-    const ending = isEnding(one);
+    const ending = isEnding(instance);
     const since =
       drainingSinceMs ??
-      (snapshot.trustLevel === 'trusted' || one.outage === 'stop' ? snapshot.monotonicMs : undefined);
+      (snapshot.trustLevel === 'trusted' || instance.outage === 'stop' ? snapshot.monotonicMs : undefined);
     if (ending && since !== undefined) {
       memory.drainingSinceMs = since;
       memory.drainBeganAt = drainBeganAt;
     }
     if (ending && inbound !== undefined) memory.inbound = inbound;
-    if (one.isResting && snapshot.trustLevel !== 'waiting')
-      memory.restingSinceMs = one.memory.restingSinceMs ?? snapshot.monotonicMs;
+    if (instance.isResting && snapshot.trustLevel !== 'waiting')
+      memory.restingSinceMs = instance.memory.restingSinceMs ?? snapshot.monotonicMs;
     if (listening) memory.listening = listening;
     if (databases) memory.databases = databases;
-    const probe = probeStateOf(one, probes.get(one.name), snapshot.monotonicMs);
+    const probe = probeStateOf(instance, probes.get(instance.name), snapshot.monotonicMs);
     if (probe) memory.probe = probe;
-    const probed = { ...one, memory: { ...one.memory, ...(probe && { probe }) } };
+    const probed = { ...instance, memory: { ...instance.memory, ...(probe && { probe }) } };
     const restarting = ending
       ? undefined
-      : restartAfter(probed, snapshot.monotonicMs, snapshot.busy.has(instanceKey(one.name)));
+      : restartAfter(probed, snapshot.monotonicMs, snapshot.busy.has(instanceKey(instance.name)));
     if (restarting) memory.restarting = restarting;
     if (crash) memory.crash = crash;
-    const address = addresses.get(one.name);
+    const address = addresses.get(instance.name);
     if (address !== undefined) memory.address = address;
-    const end = taskEnd(one, snapshot.nowMs, snapshot.interrupted?.includes(one.name) === true);
+    const end = taskEnd(instance, snapshot.nowMs, snapshot.interrupted?.includes(instance.name) === true);
     if (end) memory.taskEnd = end;
-    if (!isLeaving(one)) Object.assign(memory, endAfter(snapshot, one, restarting !== undefined));
+    if (!isLeaving(instance)) Object.assign(memory, endAfter(snapshot, instance, restarting !== undefined));
     const mayStayEnded = memory.endedWith !== undefined || memory.watch === 'undecided';
-    const unit = one.unit.known ? one.unit.value : undefined;
-    if (!isLeaving(one) && unit?.state === 'exited' && !end && !mayStayEnded && !one.isResting) {
+    const unit = instance.unit.known ? instance.unit.value : undefined;
+    if (!isLeaving(instance) && unit?.state === 'exited' && !end && !mayStayEnded && !instance.isResting) {
       // A unit that the agent stopped itself has not crashed.
-      if (one.outage !== 'none' || one.memory.halted === runKey(unit)) memory.halted = runKey(unit);
+      if (instance.outage !== 'none' || instance.memory.halted === runKey(unit)) memory.halted = runKey(unit);
       else
         memory.crash = afterCrash(
           crash,
           unit,
           snapshot.monotonicMs,
           chance(),
-          restarting?.reason ?? exitReason(unit, one.assignment.resources),
+          restarting?.reason ?? exitReason(unit, instance.assignment.resources),
         );
     }
-    if (Object.keys(memory).length > 0) next.set(one.name, memory);
+    if (Object.keys(memory).length > 0) next.set(instance.name, memory);
   }
   return next;
 }

@@ -322,9 +322,9 @@ test('an app without a port is ready after it has run for a while, and keeps the
 
 test('in a stack, a container without a check is ready although its main port stays closed, unless all published ports do', () => {
   const own = assignment('a', { mesh: { mode: 'none', every_port: true }, protocol: 'tcp', health: { type: 'image' } });
-  const after = (ranMs: number, listening?: number[], one = own): NodeSnapshot => {
+  const after = (ranMs: number, listening?: number[], assignment = own): NodeSnapshot => {
     const memory = new Map([['web/a', { probe: probe(), ...(listening && { listening }) }]]);
-    return at({ assignments: [one], engines: docker(unit('a', { startedAt: shortestDay - ranMs })), memory });
+    return at({ assignments: [assignment], engines: docker(unit('a', { startedAt: shortestDay - ranMs })), memory });
   };
   const state = (snapshot: NodeSnapshot): State => verdict(snapshot, record('starting'))[0];
   assert.deepEqual([after(4999, [22]), after(5000, [22]), after(29_999), after(30_000)].map(state), [
@@ -400,8 +400,8 @@ describe('a database server without a health check', () => {
 
 test('in a stack, an app that exits with 0 is completed only if it has no port', () => {
   const { protocol: _protocol, ...worker } = assignment('a', { mesh: { mode: 'none', every_port: true } });
-  const ended = (one: typeof plain): NodeSnapshot =>
-    at({ assignments: [one], memory: new Map([['web/a', { endedWith: 0 }]]) });
+  const ended = (assignment: typeof plain): NodeSnapshot =>
+    at({ assignments: [assignment], memory: new Map([['web/a', { endedWith: 0 }]]) });
   assert.deepEqual(verdict(ended(worker), record('starting')), ['completed', undefined]);
   assert.deepEqual(verdict(ended({ ...worker, protocol: 'tcp' }), record('starting')), ['unhealthy', 'not_restarted']);
 });

@@ -433,7 +433,7 @@ type AgentCondition = (typeof agentConditions)[number];
 function isStillPlanned({ busy, waits }: NodeSnapshot, { actions, blocked }: NodePlan, key: string): boolean {
   return (
     busy.has(key) ||
-    actions.some((one) => one.key === key) ||
+    actions.some((action) => action.key === key) ||
     blocked.some(({ reason }) => reason === waits.get(key)?.code)
   );
 }
@@ -461,7 +461,7 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
   const found: ConditionView[] = [];
   const add = (type: AgentCondition, reason: Reason): void => {
     const condition = { type, ...explainReason(reason) };
-    if (!found.some((one) => sameJson(one, condition))) found.push(condition);
+    if (!found.some((view) => sameJson(view, condition))) found.push(condition);
   };
   for (const driver of driverNames) {
     const engine = snapshot.engines[driver];

@@ -23,7 +23,7 @@ const signalAfterMs = 30_000;
 
 const isSame = (a: SecretId, b: SecretId): boolean => a.scope === b.scope && a.name === b.name;
 const isCached = ({ secrets }: NodeSnapshot, used: UsedSecret): boolean =>
-  secrets.cached.some((one) => isSame(one, used) && one.version === used.version);
+  secrets.cached.some((id) => isSame(id, used) && id.version === used.version);
 const startsApp = ({ kind }: NodeAction): boolean => ['create_unit', 'try_unit', 'start_unit'].includes(kind);
 
 /** An instance with secrets. */
@@ -92,7 +92,7 @@ export function withSecrets(snapshot: NodeSnapshot, work: LocalInstance, steps: 
   const isComplete = versions !== undefined || at.used.every((_, index) => at.written?.versions[index]);
   if (isComplete || !steps.actions.some(startsApp)) return { ...steps, actions: [...actions, ...steps.actions] };
   return {
-    actions: [...actions, ...steps.actions.filter((one) => !startsApp(one))],
+    actions: [...actions, ...steps.actions.filter((action) => !startsApp(action))],
     blocked: [{ key: about.key, ...whyWaiting(at) }],
   };
 }
@@ -106,7 +106,7 @@ function fetchKey({ name }: LocalInstance): string {
 }
 
 function whyWaiting({ snapshot, used, work }: Position): ReturnType<typeof explainReason> {
-  const secrets = [...new Set(used.flatMap((one) => (isCached(snapshot, one) ? [] : [one.name])))];
+  const secrets = [...new Set(used.flatMap((secret) => (isCached(snapshot, secret) ? [] : [secret.name])))];
   const wait = snapshot.waits.get(fetchKey(work));
   const hasVersions = used.every(({ version }) => version !== undefined);
   const failure = hasVersions
@@ -122,10 +122,10 @@ function whyWaiting({ snapshot, used, work }: Position): ReturnType<typeof expla
 function versionsToWrite({ run, snapshot, unit, used, work, written }: Position): string[] | undefined {
   const takesPrevious =
     unit !== undefined && unit.state !== 'running' && !written && snapshot.waits.has(fetchKey(work));
-  const versions = used.flatMap((one, index) => {
-    if (isCached(snapshot, one)) return one.version ?? [];
+  const versions = used.flatMap((secret, index) => {
+    if (isCached(snapshot, secret)) return secret.version ?? [];
     const mayDiffer = takesPrevious && run.secrets?.[index]?.on_change !== undefined;
-    return (mayDiffer && snapshot.secrets.cached.find((other) => isSame(one, other))?.version) || [];
+    return (mayDiffer && snapshot.secrets.cached.find((other) => isSame(secret, other))?.version) || [];
   });
   return versions.length === used.length ? versions : undefined;
 }
@@ -163,7 +163,7 @@ export function planSecretRemovals(snapshot: NodeSnapshot, work: readonly LocalI
   // The unit of an instance without a record is in `work` only while its engine answers.
   const isKnown = Object.values(snapshot.engines).every((engine) => engine?.known ?? true);
   const isGone = (name: string): boolean => {
-    const found = work.find((one) => one.name === name);
+    const found = work.find((instance) => instance.name === name);
     return found ? phaseOf(found, snapshot.monotonicMs) === 'gone' : isKnown && !snapshot.broken.has(name);
   };
   const names = snapshot.trustLevel === 'trusted' ? [...snapshot.secrets.written.keys()].filter(isGone).sort() : [];
@@ -182,9 +182,9 @@ export function planSecretRemovals(snapshot: NodeSnapshot, work: readonly LocalI
 export function keptSecrets(snapshot: NodeSnapshot, work: readonly LocalInstance[]): readonly SecretVersionId[] {
   const { cached } = snapshot.secrets;
   if (snapshot.trustLevel !== 'trusted' || cached.length === 0) return cached;
-  const used = work.flatMap((one) => (phaseOf(one, snapshot.monotonicMs) === 'gone' ? [] : secretsOf(one.assignment)));
-  const isUsed = (one: SecretVersionId): boolean =>
-    used.some((use) => isSame(one, use) && (one.version === use.version || !isCached(snapshot, use)));
+  const used = work.flatMap((instance) => (phaseOf(instance, snapshot.monotonicMs) === 'gone' ? [] : secretsOf(instance.assignment)));
+  const isUsed = (id: SecretVersionId): boolean =>
+    used.some((use) => isSame(id, use) && (id.version === use.version || !isCached(snapshot, use)));
   return [...cached.filter(isUsed), ...usedRouteSecrets(snapshot)];
 }
 

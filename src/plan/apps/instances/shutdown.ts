@@ -14,11 +14,11 @@ import {
 import { keepalivedKey } from '#plan/ingress/node/keepalived.ts';
 
 function haveAppsEnded(snapshot: NodeSnapshot, work: readonly LocalInstance[]): boolean {
-  return work.every((one) => {
-    const key = instanceKey(one.name);
+  return work.every((instance) => {
+    const key = instanceKey(instance.name);
     // Its app may still run, and systemd ends it.
-    if (!one.unit.known) return isDrained(one, snapshot.monotonicMs);
-    const unit = one.unit.value;
+    if (!instance.unit.known) return isDrained(instance, snapshot.monotonicMs);
+    const unit = instance.unit.value;
     return !unit || hasFailedToStop(snapshot, key) || (unit.state !== 'running' && !snapshot.busy.has(key));
   });
 }

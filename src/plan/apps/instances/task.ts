@@ -83,10 +83,10 @@ export function begunAfter(before: readonly string[], work: readonly LocalInstan
   const known = new Set(before);
   const isSeen = ({ name, unit }: LocalInstance): boolean =>
     known.has(name) || (unit.known && unit.value !== undefined);
-  const isReplaced = (one: LocalInstance): boolean =>
-    one.unit.known && one.unit.value?.state === 'created' && needsOtherAddress(one);
+  const isReplaced = (instance: LocalInstance): boolean =>
+    instance.unit.known && instance.unit.value?.state === 'created' && needsOtherAddress(instance);
   return work
-    .filter((one) => one.assignment.job !== undefined && isSeen(one) && !isReplaced(one))
+    .filter((instance) => instance.assignment.job !== undefined && isSeen(instance) && !isReplaced(instance))
     .map(({ name }) => name)
     .sort();
 }

@@ -82,7 +82,7 @@ function keepStopped(pass: Pass, { number, occupants, state }: Slot): boolean {
     (user) => holdOn(context, user) ?? [],
   );
   if (!hold) return false;
-  for (const { view } of occupants.filter((one) => !one.view.unreported)) {
+  for (const { view } of occupants.filter((occupant) => !occupant.view.unreported)) {
     spendStop(pass.budget, view);
     endInstance(
       context,

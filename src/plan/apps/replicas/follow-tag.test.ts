@@ -22,7 +22,7 @@ class Scene extends ModelCluster {
     this.addNode('a');
     this.registry = () => (this.tag === 'down' ? { problem: 'timed out' } : { digest: `app@${this.tag}` });
     this.becomesReady = ({ instance_id: id }) =>
-      !this.assignments('web').some((one) => one.instance_id === id && one.image_digest?.includes('bad'));
+      !this.assignments('web').some((assignment) => assignment.instance_id === id && assignment.image_digest?.includes('bad'));
     this.service = serviceOf('web', {
       ...more,
       update: { deadline_s: 60, follow: { schedule: `${hourS}` }, ...more.update },
@@ -67,7 +67,7 @@ class Scene extends ModelCluster {
 
   undo(image: string): void {
     const revisions = recordedRevisions(this.tables, 'web');
-    const { revision = '' } = revisions.find((one) => one.image_digest === `app@${image}`) ?? {};
+    const { revision = '' } = revisions.find((revision) => revision.image_digest === `app@${image}`) ?? {};
     this.edit({
       returned_to: { revision, after_number: Math.max(...revisions.map(({ number = 0, order = number }) => order)) },
     });

@@ -96,8 +96,8 @@ function check(managed: ManagedService, due: string): Outcome {
   if ('problem' in answer)
     return skip(answer.problem, 'check the registry and run.image; the controller asks again on schedule');
   const { digest } = answer;
-  const failed = recordedRevisions(tables, service.name).filter((one) => one.followed && one.failed);
-  if ([image, newestRevisionOf(managed), ...failed].some((one) => one?.image_digest === digest)) return 'done';
+  const failed = recordedRevisions(tables, service.name).filter((revision) => revision.followed && revision.failed);
+  if ([image, newestRevisionOf(managed), ...failed].some((image) => image?.image_digest === digest)) return 'done';
   if (
     workloadOfService(service, context.reserved).access.length > 0 &&
     !tables.grants.get(service.name)?.record.later_revisions

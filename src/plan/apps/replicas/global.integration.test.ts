@@ -150,23 +150,23 @@ test('after any changes, each matching node has exactly one instance, and the da
         }
       };
       checkData();
-      for (const one of steps) {
-        if ('zone' in one) edit(cluster, one.node, { intent: one.intent, labels: { zone: one.zone } });
-        else if ('isAlive' in one) cluster[one.isAlive ? 'live' : 'die'](one.node);
-        else if ('image' in one)
+      for (const step of steps) {
+        if ('zone' in step) edit(cluster, step.node, { intent: step.intent, labels: { zone: step.zone } });
+        else if ('isAlive' in step) cluster[step.isAlive ? 'live' : 'die'](step.node);
+        else if ('image' in step)
           cluster.put(
             'service',
             serviceOf('logs', {
-              ...specOf(one.image),
-              ...(one.replicas ? { replicas: one.replicas } : { mode: 'global' }),
+              ...specOf(step.image),
+              ...(step.replicas ? { replicas: step.replicas } : { mode: 'global' }),
             }),
           );
         else
-          for (let round = 0; round < one.rounds; round++) {
+          for (let round = 0; round < step.rounds; round++) {
             for (const action of cluster.plan().actions) cluster.apply(action);
             checkData();
             cluster.runAgents();
-            cluster.pass(one.seconds);
+            cluster.pass(step.seconds);
           }
       }
       for (const id of ['a', 'b', 'c']) cluster.live(id);

@@ -92,7 +92,7 @@ test('an instance returns to its node even if its successor has had to wait', ()
   cluster.put('service', { ...cluster.web, restart: 1 });
   for (const action of cluster.plan().actions) cluster.apply(action);
   cluster.becomesReady = ({ service }) => service !== 'other';
-  for (const one of cluster.instances('other')) cluster.put('instance', { ...one, state: 'unhealthy' });
+  for (const instance of cluster.instances('other')) cluster.put('instance', { ...instance, state: 'unhealthy' });
   assert.equal(cluster.nodes(), '');
   cluster.becomesReady = () => true;
   assert.equal(cluster.nodes(), 'a');
@@ -152,7 +152,7 @@ test('a drain, a loss and a constraint move a bound instance, report that once, 
       assert.match(next, /^[bc]$/);
       const notices = (): string[] => {
         const all = [...cluster.store].flatMap(
-          ([key, one]) => parseEntry(clusterId, { key, ...one, lease: '0' }) ?? [],
+          ([key, stored]) => parseEntry(clusterId, { key, ...stored, lease: '0' }) ?? [],
         );
         return findProblems({
           all,

@@ -53,9 +53,9 @@ export function lastNodesOf(
     if (slot === undefined) continue;
     const before = found.get(slot);
     // A successor counts only after its predecessor has ended: the move may still be cancelled.
-    const view = views.find((one) => occupies(one) && !one.failedWithNode) ?? (before ? undefined : views.at(-1));
+    const view = views.find((view) => occupies(view) && !view.failedWithNode) ?? (before ? undefined : views.at(-1));
     const last = view ? nodeOfInstance(context, service, view, before) : before;
-    if (last) found.set(slot, { ...last, isVacant: !views.some((one) => occupies(one) || one.record.held) });
+    if (last) found.set(slot, { ...last, isVacant: !views.some((view) => occupies(view) || view.record.held) });
   }
   return replicas === 0 ? found : renumbered(found, replicas);
 }

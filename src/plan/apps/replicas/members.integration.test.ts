@@ -61,7 +61,7 @@ class Members extends RestoringCluster {
         .filter(({ slot = 0 }) => slots.includes(slot))
         .map(({ instance_id: id }) => id),
     ];
-    this.becomesReady = (one) => !ids.includes(one.instance_id) && before(one);
+    this.becomesReady = (instance) => !ids.includes(instance.instance_id) && before(instance);
     for (const slot of slots) this.change(slot, { state: 'unhealthy', started: true });
   }
 
@@ -73,8 +73,8 @@ class Members extends RestoringCluster {
     // The constructor of the base class runs the agents too.
     if (!this.events) return;
     const all = this.instances('db');
-    for (const [at, one] of all.entries())
-      if (one.state === 'gone' && before[at]?.state !== 'gone') this.events.push(`stop ${one.slot}`);
+    for (const [at, instance] of all.entries())
+      if (instance.state === 'gone' && before[at]?.state !== 'gone') this.events.push(`stop ${instance.slot}`);
     const ready = all.filter(({ node_id: id, state }) => state === 'ready' && this.tables.liveness.has(id));
     this.fewestReady = Math.min(this.fewestReady, ready.length);
     if (this.elects && ready[0] && !ready.some(({ subset }) => subset))
@@ -82,7 +82,7 @@ class Members extends RestoringCluster {
   }
 
   change(slot: number | undefined, fields: Partial<ServiceInstance>): void {
-    this.put('instance', { ...(this.instances('db').find((one) => one.slot === slot) ?? assert.fail()), ...fields });
+    this.put('instance', { ...(this.instances('db').find((instance) => instance.slot === slot) ?? assert.fail()), ...fields });
     if (fields.subset) this.events.push(`primary ${slot}`);
   }
 
@@ -91,7 +91,7 @@ class Members extends RestoringCluster {
     this.settle();
   }
 
-  nodeOf = (slot: number): string => this.instances('db').find((one) => one.slot === slot)?.node_id ?? '';
+  nodeOf = (slot: number): string => this.instances('db').find((instance) => instance.slot === slot)?.node_id ?? '';
   seeds = (): unknown[] => this.assignments('db').flatMap(({ is_seed: isSeed, slot }) => (isSeed ? slot : []));
   reasons = (): string[] => this.status('db')?.blocked.map(({ reason }) => reason) ?? [];
 }
@@ -463,9 +463,9 @@ test('the guarantees hold under random faults, releases and updates, and the ser
     for (let step = 0; step < 12; step++) {
       pick(faults)?.(pick(nodes) ?? '', step);
       cluster.wait(pick([0, 60, 600]) ?? 0);
-      for (const { slot } of runningOf(cluster).filter((one) => !cluster.copies().includes(String(one.slot))))
+      for (const { slot } of runningOf(cluster).filter((instance) => !cluster.copies().includes(String(instance.slot))))
         assert.ok(
-          cluster.status('db')?.blocked.some((one) => one.slot === slot && one.reason === 'member_needed'),
+          cluster.status('db')?.blocked.some((obstacle) => obstacle.slot === slot && obstacle.reason === 'member_needed'),
           `seed ${seed}`,
         );
     }

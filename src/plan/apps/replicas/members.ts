@@ -81,7 +81,7 @@ export function isSeed(managed: ManagedService, slot: number): boolean {
   const isBroken = [...context.snapshot.tables.invalid.values()].some(({ ids }) => ids['service'] === service.name);
   if (sourceOf(managed) === undefined || isBroken || parts.orphans.length > 0) return false;
   const slots = copiesOf(managed).map(({ record }) => Number(record.slot));
-  const isAlone = slots.length === 0 ? slot === 0 : slots.every((one) => one === slot);
+  const isAlone = slots.length === 0 ? slot === 0 : slots.every((candidate) => candidate === slot);
   return isAlone && !parts.instances.some((view) => view.record.slot !== slot && exists(view));
 }
 
@@ -154,28 +154,28 @@ export function turnToStop(
 ): 'now' | 'later' | undefined {
   const { context, decision, parts, replicas, service } = managed;
   if (view.failedWithNode || (!isMember(view) && sourceOf(managed) === undefined)) return undefined;
-  const others = parts.instances.filter((one) => one !== view && !one.stranded && one.node.health === 'alive');
-  const rankOf = (one: InstanceView): number =>
-    isReleased(managed, one)
-      ? Number(isPrimary(one)) - 2
-      : replicas === 0 && one.record.slot === 0
+  const others = parts.instances.filter((instance) => instance !== view && !instance.stranded && instance.node.health === 'alive');
+  const rankOf = (view: InstanceView): number =>
+    isReleased(managed, view)
+      ? Number(isPrimary(view)) - 2
+      : replicas === 0 && view.record.slot === 0
         ? 2
-        : Number(isPrimary(one));
-  const earlier = others.filter((one) => exists(one) && rankOf(one) < rankOf(view));
+        : Number(isPrimary(view));
+  const earlier = others.filter((candidate) => exists(candidate) && rankOf(candidate) < rankOf(view));
   if (replicas === 0) return earlier.length > 0 ? 'later' : 'now';
   const ready = readyOf(managed);
   // It would delay the seed, or serve data that a restore has replaced.
   if (isReleased(managed, view) && (ready.length === 0 || isSetAside(managed, view.record.slot, view.node.id)))
     return 'now';
-  const isOutdated = (one: InstanceView): boolean =>
-    isReleased(managed, one) || decision.isOutdated(one.record.revision, one.mayServe);
+  const isOutdated = (view: InstanceView): boolean =>
+    isReleased(managed, view) || decision.isOutdated(view.record.revision, view.mayServe);
   if (isForeign(managed, view) || (view.node.intent !== 'draining' && isSeed(managed, view.record.slot ?? -1)))
     return 'now';
   if (view.ready && (ready.length < replicas || (isOutdated(view) && earlier.some(isOutdated)))) return 'later';
   // A member that is not ready may still have a vote. So it waits from the stop of another one until the successor has
   // started.
-  const isReplaced = (one: InstanceView): boolean =>
-    one.isEnding || (one.record.state === 'starting' && !isOutdated(one));
+  const isReplaced = (view: InstanceView): boolean =>
+    view.isEnding || (view.record.state === 'starting' && !isOutdated(view));
   const awaitsAside = ({ health, id }: NodeView): boolean =>
     health === 'alive' && Array.from({ length: replicas }).some((_, slot) => isSetAside(managed, slot, id));
   const isBusy =

@@ -29,7 +29,7 @@ class PullingCluster extends ModelCluster {
   serving(): (string | undefined)[] {
     const ready = this.instances('web').filter(({ desired, state }) => state === 'ready' && desired === 'running');
     return ready.map(
-      ({ instance_id: id }) => this.assignments('web').find((one) => one.instance_id === id)?.run?.image,
+      ({ instance_id: id }) => this.assignments('web').find((assignment) => assignment.instance_id === id)?.run?.image,
     );
   }
 

@@ -28,7 +28,7 @@ test('if a rollout replaces another one at full surge, the slot with two instanc
   for (let second = 0; second < 120 && cluster.status('web')?.rollout?.state !== 'complete'; second++) {
     for (const action of cluster.plan().actions) {
       if (!cluster.apply(action)) continue;
-      const ready = cluster.instances('web').filter((one) => one.state === 'ready' && one.desired === 'running');
+      const ready = cluster.instances('web').filter((instance) => instance.state === 'ready' && instance.desired === 'running');
       assert.ok(ready.length >= 3, `${ready.length} are ready after ${action.kind} ${action.key}`);
     }
     cluster.runAgents();
@@ -114,9 +114,9 @@ test('a health check by command belongs to the revision: other instances keep th
   cluster.settle();
   const seen = health();
   cluster.put('service', serviceOf('web', { replicas: 2, health: { command: ['/check'], restart_after_s: 9 } }));
-  cluster.settle(200, () => health().forEach((one) => seen.add(one)));
+  cluster.settle(200, () => health().forEach((line) => seen.add(line)));
   assert.deepEqual(
-    [...seen].map((one) => one.split(' ')[1]),
+    [...seen].map((line) => line.split(' ')[1]),
     ['http', 'command'],
   );
   const ids = cluster.instances('web').map(({ instance_id: id }) => id);
@@ -132,7 +132,7 @@ test('a health check by command belongs to the revision: other instances keep th
   cluster.put('service', serviceOf('web', { replicas: 2, health: { type: 'image' } }));
   cluster.settle();
   assert.deepEqual(
-    [...health()].map((one) => one.split(' ')[1]),
+    [...health()].map((line) => line.split(' ')[1]),
     ['image'],
   );
 });
@@ -142,8 +142,8 @@ function updateWithoutEnd(cluster: ModelCluster, more: Partial<Service>): void {
   cluster.put('service', serviceOf('web', more));
   for (let round = 0; round < 20; round++) {
     for (const action of cluster.plan().actions) cluster.apply(action);
-    for (const one of cluster.instances('web'))
-      if (one.state === 'starting') cluster.put('instance', { ...one, state: 'ready' });
+    for (const instance of cluster.instances('web'))
+      if (instance.state === 'starting') cluster.put('instance', { ...instance, state: 'ready' });
     cluster.pass(1);
   }
 }

@@ -22,13 +22,13 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
   const all: BlockedSlot[] = [
     ...nowhere,
     ...pausedRollout(managed),
-    ...adoptions.flatMap((one) => one.blocked ?? []),
+    ...adoptions.flatMap((adoption) => adoption.blocked ?? []),
     ...ofSlots,
   ];
   // Even if no instance is due, or the rollout has failed because of it.
   const missing = secretWait(context, entry.record);
   if (missing && !all.some(({ reason }) => reason === missing.reason)) all.push(missing);
-  for (const { slot: _slot, ...one } of all) context.blocked.push({ key: entry.key, ...one });
+  for (const { slot: _slot, ...obstacle } of all) context.blocked.push({ key: entry.key, ...obstacle });
   reportTimers(managed);
   const images = imagesOf(managed);
   const { conditions, follow } = planFollow(managed);

@@ -19,7 +19,7 @@ export function risksOf(managed: ManagedService): ReportedCondition[] {
   );
   const warnings =
     notes.length === 0 ? [] : [explain('health_warning', { warnings: [...new Set(notes)].sort().slice(0, 8) })];
-  return [...secondPrimary(managed), ...warnings.map((one) => ({ type: one.reason, ...one }))];
+  return [...secondPrimary(managed), ...warnings.map((warning) => ({ type: warning.reason, ...warning }))];
 }
 
 /** A subset of another name may have many members, as with Galera. */

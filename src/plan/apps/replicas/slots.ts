@@ -112,7 +112,7 @@ function slotsOnNodes(found: ReadonlyMap<number, Candidate>, slotNodes: Readonly
       ({ number, occupants }): Slot => ({
         number,
         state: 'surplus',
-        occupants: occupants.filter((one) => !stays(one)),
+        occupants: occupants.filter((occupant) => !stays(occupant)),
       }),
     );
   const numbers = [...slotNodes.keys()].sort((a, b) => a - b);

@@ -37,7 +37,7 @@ class ProbingCluster extends ModelCluster {
       ({ desired, node_id: node }) => desired === 'running' && this.tables.liveness.has(node) && !this.asleep.has(node),
     );
     const { becomesReady } = this;
-    this.becomesReady = (one) => one.service !== 'shop-web' && becomesReady(one);
+    this.becomesReady = (instance) => instance.service !== 'shop-web' && becomesReady(instance);
     super.runAgents();
     this.becomesReady = becomesReady;
     for (const assignment of probed) this.#probe(assignment);
@@ -77,7 +77,7 @@ class ProbingCluster extends ModelCluster {
   serving(): (string | undefined)[] {
     const ready = this.instances('shop-web').filter(({ desired, state }) => state === 'ready' && desired === 'running');
     return ready.map(
-      ({ instance_id: id }) => this.assignments('shop-web').find((one) => one.instance_id === id)?.run?.image,
+      ({ instance_id: id }) => this.assignments('shop-web').find((assignment) => assignment.instance_id === id)?.run?.image,
     );
   }
 

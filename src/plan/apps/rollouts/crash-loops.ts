@@ -35,7 +35,7 @@ const leastStartPeriodS = 30;
  */
 export function mayNeed(service: Service, other: Service, isChangedToo: boolean): boolean {
   if (other.name === service.name || dependenciesOf(other).includes(service.name)) return false;
-  const named = [...dependenciesOf(service), ...(service.upstreams ?? []).map((one) => one.service)];
+  const named = [...dependenciesOf(service), ...(service.upstreams ?? []).map((upstream) => upstream.service)];
   return named.includes(other.name) || isChangedToo || (other.stack !== undefined && other.stack === service.stack);
 }
 
@@ -45,10 +45,10 @@ export function findCrashLoop(
   needed: readonly ServiceRecords[],
   before: CrashMemory | undefined,
 ): { looping: ServiceInstance | undefined; memory: CrashMemory } {
-  const others = needed.filter((one) => isStarting(one, own.service));
+  const others = needed.filter((service) => isStarting(service, own.service));
   const starting = others.map(({ service }) => service.name).join();
   const all = [own, ...others].flatMap(({ instances }) => instances);
-  const byId = (value: (one: ServiceInstance) => number) => new Map(all.map((one) => [one.instance_id, value(one)]));
+  const byId = (value: (instance: ServiceInstance) => number) => new Map(all.map((instance) => [instance.instance_id, value(instance)]));
   const memory: CrashMemory = {
     past: byId(
       ({ instance_id: id, restarts = 0, state }) => before?.past.get(id) ?? (state === 'ready' ? restarts : 0),
@@ -60,7 +60,7 @@ export function findCrashLoop(
     ),
   };
   // Services that all keep crashing do not wait for each other.
-  const isHopeless = others.every((one) => loopingIn(one, memory));
+  const isHopeless = others.every((service) => loopingIn(service, memory));
   return { looping: isHopeless ? loopingIn(own, memory) : undefined, memory };
 }
 
@@ -69,7 +69,7 @@ export function isStarting({ instances, service, status }: ServiceRecords, calle
   if (!service.run) return false;
   if (!status) return true;
   // It runs, and may itself wait for the caller.
-  if (instances.some(failsVerify) && instances.every((one) => one.state === 'ready' || failsVerify(one))) return false;
+  if (instances.some(failsVerify) && instances.every((instance) => instance.state === 'ready' || failsVerify(instance))) return false;
   // What it waits for decides.
   if (instances.length === 0 && status.blocked.some(({ reason }) => reason === 'waiting_for_dependency')) return false;
   if (service.kind === 'job') return instances.length > 0;
@@ -85,12 +85,12 @@ function loopingIn(
   { atChange, past }: CrashMemory,
 ): ServiceInstance | undefined {
   const least = restartsWithin(Math.max(leastStartPeriodS, healthOf(service).start_period_s));
-  return instances.find((one) => {
-    const { instance_id: id, reason_code: code = '', restarts = 0 } = one;
+  return instances.find((instance) => {
+    const { instance_id: id, reason_code: code = '', restarts = 0 } = instance;
     if (
-      one.revision !== status?.revision ||
-      desiredOf(one) !== 'running' ||
-      one.state === 'ready' ||
+      instance.revision !== status?.revision ||
+      desiredOf(instance) !== 'running' ||
+      instance.state === 'ready' ||
       !crashes.has(code)
     )
       return false;

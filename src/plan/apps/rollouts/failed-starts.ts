@@ -14,7 +14,7 @@ export function findFailedStarts(
   earlier: ReadonlySet<string> | undefined,
 ): { failed: ServiceInstance[]; earlier: ReadonlySet<string> } {
   const failing = instances.filter(
-    (one) => one.reason_details?.['attempts'] !== undefined && desiredOf(one) === 'running',
+    (instance) => instance.reason_details?.['attempts'] !== undefined && desiredOf(instance) === 'running',
   );
   const old = new Set(failing.map(({ instance_id: id }) => id).filter((id) => earlier?.has(id) ?? true));
   return { failed: failing.filter(({ instance_id: id }) => !old.has(id)), earlier: old };

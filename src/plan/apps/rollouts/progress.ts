@@ -70,7 +70,7 @@ export function progressOf(target: Target, observed: Observed): Progress {
   const replacement = target.request && replacementOf(target.request, status, observed);
   if (replacement !== undefined) return replaced(target.service, replacement);
   if (observed.isJob && observed.replicas !== 0) return { state: 'done', text: 'seen by a controller' };
-  const others = instances.filter((one) => isOther(one, status));
+  const others = instances.filter((instance) => isOther(instance, status));
   // The status may ask for fewer instances for now: none until the runs of a previous job end.
   const desired = observed.replicas ?? status.desired;
   const { completed = 0 } = status;
@@ -95,7 +95,7 @@ export function progressOf(target: Target, observed: Observed): Progress {
     };
   }
   const lasting = ['not_restarted', 'post_start_failed', 'database_new', 'database_unchecked'];
-  const ended = instances.find((one) => lasting.includes(one.reason_code ?? '') && !isOther(one, status));
+  const ended = instances.find((instance) => lasting.includes(instance.reason_code ?? '') && !isOther(instance, status));
   if (ended) return failedProgressOf(ended, counts);
   if (rollout?.canary && observed.replicas !== 0) {
     const { instances: canaries, ready_at: readyAt } = rollout.canary;
@@ -192,17 +192,17 @@ export function obstaclesOf(service: string, status: ServiceStatus, instances: r
   if (blocked) {
     const { slot } = blocked;
     const held =
-      slot === undefined ? undefined : instances.find((one) => one.slot === slot && desiredOf(one) === 'running');
+      slot === undefined ? undefined : instances.find((instance) => instance.slot === slot && desiredOf(instance) === 'running');
     found.push({
       ...blocked,
       what: slot === undefined ? '' : `slot ${slot}: `,
       about: { ...about, ...(held && aboutOf(held)) },
     });
   }
-  const ill = instances.filter((one) => one.state !== 'ready' && one.reason !== undefined);
-  const first = ill.find((one) => !isOther(one, status)) ?? ill[0];
+  const ill = instances.filter((instance) => instance.state !== 'ready' && instance.reason !== undefined);
+  const first = ill.find((instance) => !isOther(instance, status)) ?? ill[0];
   if (first) found.push({ ...reasonIn(first, first.state), what: '', about: { ...about, ...aboutOf(first) } });
-  return found.filter((one, at) => found.findIndex(({ reason }) => reason === one.reason) === at);
+  return found.filter((obstacle, at) => found.findIndex(({ reason }) => reason === obstacle.reason) === at);
 }
 
 /** Follows the services that a service waits for, and returns what blocks the first one that waits for no other. */

@@ -33,9 +33,9 @@ export function requestedRevision(
   )
     return status.revision;
   const { after_number: after = -1, revision: chosen } = service.returned_to ?? {};
-  const rankOf = (one: ServiceRevision): number => {
-    if (one.revision === chosen && orderOf(one) <= after) return after + 0.5;
-    return isAbandoned(one) ? -1 : orderOf(one);
+  const rankOf = (revision: ServiceRevision): number => {
+    if (revision.revision === chosen && orderOf(revision) <= after) return after + 0.5;
+    return isAbandoned(revision) ? -1 : orderOf(revision);
   };
   const [newest] = revisionsOfSpec(revisions, base).sort((a, b) => rankOf(b) - rankOf(a));
   return newest?.revision ?? base;
@@ -67,7 +67,7 @@ export function nextPlace(
   service: Service,
   revisions: readonly ServiceRevision[],
 ): Pick<ServiceRevision, 'based_on' | 'number' | 'order'> {
-  const [number, order] = [1 + Math.max(0, ...revisions.map((one) => one.number ?? 0)), nextOrder(service, revisions)];
+  const [number, order] = [1 + Math.max(0, ...revisions.map((revision) => revision.number ?? 0)), nextOrder(service, revisions)];
   const last = revisions.toSorted((a, b) => orderOf(b) - orderOf(a))[0]?.number;
   return {
     number,
@@ -88,7 +88,7 @@ export function withPromotion(service: Service, revision: string, revisions: rea
 export function isPromoted({ promoted }: Service, revision: string, revisions: readonly ServiceRevision[]): boolean {
   return (
     promoted?.revision === revision &&
-    revisions.every((one) => one.revision === revision || orderOf(one) <= promoted.after_number)
+    revisions.every((candidate) => candidate.revision === revision || orderOf(candidate) <= promoted.after_number)
   );
 }
 

@@ -12,7 +12,7 @@ function clusterWith(registry: ModelCluster['registry']): ModelCluster {
 }
 
 const digests = (cluster: ModelCluster, service = 'web'): (string | undefined)[] => [
-  ...new Set(cluster.assignments(service).map((one) => one.image_digest)),
+  ...new Set(cluster.assignments(service).map((assignment) => assignment.image_digest)),
 ];
 
 function revisionOf(cluster: ModelCluster): ServiceRevision {

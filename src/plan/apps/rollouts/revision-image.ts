@@ -59,7 +59,7 @@ function earlierBuildOf(
     sameJson(spec.run.build, run.build) &&
     (run.pinned_image !== undefined || (spec.restart ?? 0) === (restart ?? 0));
   const [same] = recordedRevisions(tables, name)
-    .filter((one) => isSame(one) && hasBuildFor(tables, one, stack))
+    .filter((revision) => isSame(revision) && hasBuildFor(tables, revision, stack))
     .sort((a, b) => orderOf(b) - orderOf(a));
   const { built_for, built_image, built_on, image_architectures } = same ?? {};
   return {
@@ -118,7 +118,7 @@ function pinOf(tables: ClusterTables, service: Service): string | undefined {
   const pinned = pinnedDigestOf(run);
   if (pinned === undefined && (stack === undefined || !holdsDatabase(service))) return undefined;
   const [last] = recordedRevisions(tables, name)
-    .filter((one) => !isAbandoned(one))
+    .filter((revision) => !isAbandoned(revision))
     .sort((a, b) => orderOf(b) - orderOf(a));
   if (pinned === undefined)
     return last?.spec.run.image === run.image && last?.spec.restart === restart ? last?.image_digest : undefined;

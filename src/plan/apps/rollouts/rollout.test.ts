@@ -26,7 +26,7 @@ const rolloutOf = (cluster: ModelCluster) => cluster.status('web')?.rollout;
 /** Instances of the image `bad` never become ready. */
 function refuseBad(cluster: ModelCluster): void {
   cluster.becomesReady = ({ instance_id }) =>
-    cluster.assignments('web').find((one) => one.instance_id === instance_id)?.run?.image !== 'bad';
+    cluster.assignments('web').find((assignment) => assignment.instance_id === instance_id)?.run?.image !== 'bad';
 }
 
 /** Several passes, in which some work may be left. */
@@ -116,7 +116,7 @@ test('a higher restart counter replaces every instance within the limits; undo r
   const first = cluster.status('web')?.revision;
   cluster.put('service', web('app:1', { restart: 1 }));
   cluster.settle(200, () => {
-    assert.ok(cluster.instances('web').filter((one) => one.state === 'ready' && one.desired === 'running').length >= 3);
+    assert.ok(cluster.instances('web').filter((instance) => instance.state === 'ready' && instance.desired === 'running').length >= 3);
   });
   assert.ok(idsOf(cluster).every((id) => !before.includes(id)));
   assert.deepEqual(imagesOf(cluster), ['app:1', 'app:1', 'app:1']);

@@ -139,7 +139,7 @@ function hasReplacedImageOnData(input: RolloutInput, revision: string): boolean 
 function afterRequest(input: RolloutInput): RolloutState {
   const { revision, running, service, status } = input;
   const recorded = status?.record.rollout && afterPromotion(input, status.record.rollout);
-  if (!recorded) return beginRollout(input, status?.record.revision ?? running.find((one) => one !== revision));
+  if (!recorded) return beginRollout(input, status?.record.revision ?? running.find((other) => other !== revision));
   const { from_revision: previous, state } = recorded;
   // Only a complete rollout with replicas has proved that its revision works.
   const isProven = state === 'complete' && previous === undefined;
@@ -167,7 +167,7 @@ function hasBegunReplicas(
   { revisions, running }: RolloutInput,
   { from_revision: previous, revision }: RolloutState,
 ): boolean {
-  const isReplicated = (one: string): boolean => replicatedVolumeOf(revisions?.get(one)?.record.spec.run) !== undefined;
+  const isReplicated = (hash: string): boolean => replicatedVolumeOf(revisions?.get(hash)?.record.spec.run) !== undefined;
   return previous !== undefined && !isReplicated(previous) && isReplicated(revision) && running.includes(revision);
 }
 
@@ -217,7 +217,7 @@ function deadlineOf({ heldUpUntilMs, nowMs, service }: RolloutInput): string {
 function needsPromotion(input: RolloutInput, previous: string | undefined): boolean {
   const { record } = input.service;
   if (updateSettingsOf(record).canary === 0 || previous === undefined || !isKnown(input, previous)) return false;
-  const revisions = [...(input.revisions?.values() ?? [])].map((one) => one.record);
+  const revisions = [...(input.revisions?.values() ?? [])].map((revision) => revision.record);
   return !isPromoted(record, input.revision, revisions);
 }
 
@@ -294,7 +294,7 @@ function wrongChecksAtMs(
   rollout: RolloutState,
 ): number | undefined {
   if (emptySubset === undefined || service.record.update?.auto_rollback === false) return undefined;
-  const [before, after] = [rollout.from_revision, rollout.revision].map((one = '') => revisions?.get(one)?.record.spec);
+  const [before, after] = [rollout.from_revision, rollout.revision].map((hash = '') => revisions?.get(hash)?.record.spec);
   if (!before || !after || sameJson(before.subsets, after.subsets) || !sameJson(before.run, after.run))
     return undefined;
   const sinceMs = timeOf(status?.record.conditions.find(({ type }) => type === 'subset_empty')?.since);

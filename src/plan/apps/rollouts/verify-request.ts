@@ -56,7 +56,7 @@ function speaksHttp(
   { extra_ports: extraPorts = [], protocol }: Partial<Pick<Service, 'extra_ports' | 'protocol'>>,
   { port }: HttpRoute,
 ): boolean {
-  const extra = extraPorts.find((one) => one.port === port);
+  const extra = extraPorts.find((candidate) => candidate.port === port);
   return (extra ? extra.protocol : protocol) === 'http';
 }
 

@@ -51,7 +51,7 @@ export function takePorts(
   spec: PortsSpec & Pick<RevisionSpec, 'extra_ports' | 'run'>,
 ): OwnPorts | undefined {
   const extra = extraPortsOf(spec);
-  for (const one of machinePortsOf(spec.run)) use.ports.take(one.addr, portKeyOf(one));
+  for (const port of machinePortsOf(spec.run)) use.ports.take(port.addr, portKeyOf(port));
   const [main, ...others] = takePairs(use, service, fixedPortsOf({ ...spec, extra_ports: extra }), spec.run) ?? [];
   if (main) {
     const ports = [main, ...others].flatMap(({ app, mesh }) => [app, mesh]);
@@ -74,7 +74,7 @@ export function takeExtraPorts(
   const pairs = takePairs(
     use,
     service,
-    ports.map((one) => one.host_port),
+    ports.map((port) => port.host_port),
   );
   return pairs && withPairs(ports, pairs);
 }

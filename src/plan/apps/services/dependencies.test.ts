@@ -41,11 +41,11 @@ test('an instance starts only if all dependencies have a ready instance, and con
   assert.equal(cluster.status('web')?.ready, 2, 'what runs is not stopped');
   // If a dependency is missing, a rollout waits and stops nothing that it can't replace, even with stop-first.
   const update = { order: 'stop-first', max_unavailable: 2 } as const;
-  const before = cluster.instances('web').map((one) => one.instance_id);
+  const before = cluster.instances('web').map((instance) => instance.instance_id);
   cluster.put('service', serviceOf('web', { replicas: 2, after: ['db'], run: { image: 'app:2' }, update }));
   cluster.settle();
   assert.deepEqual(
-    cluster.instances('web').map((one) => one.instance_id),
+    cluster.instances('web').map((instance) => instance.instance_id),
     before,
   );
   assert.match(waitOf(cluster, 'web') ?? '', /^waits for db/);

@@ -116,7 +116,7 @@ function waitFor(
   const isMetBy = (some: ServiceInstance[]): boolean =>
     hasReady(context, some) || (until === 'started' && hasStarted(context, name, some));
   if (isMetBy(all)) {
-    if (revision === undefined || isMetBy(all.filter((one) => (one.revision ?? revision) === revision)))
+    if (revision === undefined || isMetBy(all.filter((instance) => (instance.revision ?? revision) === revision)))
       return undefined;
     return `${name}: its new revision ${until === 'ready' ? 'is not ready' : 'has not started'} yet`;
   }
@@ -214,7 +214,7 @@ export function cycleConditions(context: PlanContext, name: string): ReportedCon
     suspectsOf.set(context, found);
   }
   const all = found;
-  const way = all.has(name) ? cycleOf(name, (one) => all.get(one) ?? []) : undefined;
+  const way = all.has(name) ? cycleOf(name, (dependent) => all.get(dependent) ?? []) : undefined;
   if (!way) return [];
   const path = `$.${dependencyFieldOf(context.snapshot.tables.services.get(name)?.record ?? {}, way[1])}`;
   return [

@@ -96,7 +96,7 @@ class World {
     else cluster.delete(cluster.key('grant', 'web'));
     cluster.put('service', change.after);
     assert.deepEqual(this.grant, next, 'the grant is valid');
-    for (const workload of assignments.map((one) => workloadOfAssignment(one, nothingReserved)))
+    for (const workload of assignments.map((assignment) => workloadOfAssignment(assignment, nothingReserved)))
       if (!runGap(grant, workload)) assert.equal(runGap(next, workload), undefined, 'a running instance stays covered');
     assert.equal(runGap(next, requestedWorkload(change.after, change)), undefined, 'the new record is covered');
     if (verdict !== 'ask')
@@ -180,7 +180,7 @@ test('a rollout that fails returns to the previous revision, and replaces its lo
   world.run(4);
   const ready = world.cluster.instances('web').filter(({ state }) => state === 'ready');
   assert.deepEqual(
-    ready.map((one) => one.revision),
+    ready.map((instance) => instance.revision),
     [revision, revision, revision],
   );
 });
@@ -195,7 +195,7 @@ test('the previous revision stays covered while it has no instance', () => {
   );
   world.run(4);
   assert.deepEqual(
-    world.cluster.assignments('web').map((one) => one.revision),
+    world.cluster.assignments('web').map((assignment) => assignment.revision),
     [revision, revision],
   );
 });
@@ -208,7 +208,7 @@ test("the image stays pinned until it changes, or until an operator's restart", 
     world.cluster.settle();
     images.push(world.grant?.image);
     assert.deepEqual(
-      [...new Set(world.cluster.assignments('web').map((one) => one.image_digest))],
+      [...new Set(world.cluster.assignments('web').map((assignment) => assignment.image_digest))],
       [world.grant?.image],
     );
   }

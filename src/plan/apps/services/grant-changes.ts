@@ -77,14 +77,14 @@ export function reservedAfter(
 ): Reserved {
   const kept = grants.map((grant) =>
     services.some(({ name }) => name === grant.service)
-      ? { ...grant, access: grant.access.filter((one) => !isName(one)) }
+      ? { ...grant, access: grant.access.filter((access) => !isName(access)) }
       : grant,
   );
   const withServices = (reserved: Reserved): Reserved => {
     const next = services.flatMap((service) => {
       const { name, run = {} } = service;
       const own = [...hostAccessOf(run), ...routeAccessOf(service), ...nameAccessOf(service, reserved)];
-      const grant = grants.find((one) => one.service === name);
+      const grant = grants.find((grant) => grant.service === name);
       const isLater =
         laterRevisions || (grant?.later_revisions === true && accessBeyond(grant.access, own).length === 0);
       return isLater ? [] : [{ service: name, access: [...own, ...sharedAccessOf(run), `namespaces:${name}`] }];
@@ -102,7 +102,7 @@ export function reservedAfter(
 export function grantsDuring(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Grant[] {
   const current = grants.map(({ previous: _previous, ...grant }) => grant);
   const [before, after] = [reservedBy(current), reservedAfter(current, services, laterRevisions)];
-  const isKept = (one: string): boolean => isReserved(one, before) || !isReserved(one, after);
+  const isKept = (access: string): boolean => isReserved(access, before) || !isReserved(access, after);
   return grants.map((grant) => (grant.later_revisions ? { ...grant, access: grant.access.filter(isKept) } : grant));
 }
 
@@ -137,7 +137,7 @@ export function grantVerdict(change: ServiceChange): GrantVerdict {
   if (!grant || !before || !wasCovered(change)) return isCovered ? 'keep' : 'ask';
   const had = workloadOfService(before, change.reserved).access;
   if (!isCovered) {
-    const isOwn = !hasUntrustedInput && !othersSecrets.some((one) => one.is_new);
+    const isOwn = !hasUntrustedInput && !othersSecrets.some((secret) => secret.is_new);
     const isKnown = isOwn || (runGap(grant, requested) === undefined && isWithinPlacement(grant, after));
     return isKnown && accessBeyond(had, requested.access).length === 0 ? 'renew' : 'ask';
   }
@@ -207,14 +207,14 @@ export function grantAfter(change: ServiceChange, inUse: InUse): Grant | undefin
   const image = terms.spec_sha256 === undefined ? undefined : keptImage(change);
   const next: Grant = { ...terms, ...(image !== undefined && { image }) };
   // Without an image, the terms cover every image only until the controller adds one.
-  const staysCovered = (one: Workload): boolean =>
-    runGap(next, one) === undefined &&
-    (one.image === undefined || next.later_revisions === true || image !== undefined);
+  const staysCovered = (workload: Workload): boolean =>
+    runGap(next, workload) === undefined &&
+    (workload.image === undefined || next.later_revisions === true || image !== undefined);
   const entries = coveredWorkloads(change, inUse)
-    .filter((one) => !staysCovered(one))
-    .map(({ spec = withoutSpec, unreserved: _unreserved, ...one }) => ({ ...one, spec_sha256: spec }));
+    .filter((workload) => !staysCovered(workload))
+    .map(({ spec = withoutSpec, unreserved: _unreserved, ...terms }) => ({ ...terms, spec_sha256: spec }));
   const all = [...entries, ...(inUse.isIncomplete ? allTermsOf(change.grant) : [])];
-  const previous = [...new Map(all.map((one) => [canonicalJson(one), one])).values()];
+  const previous = [...new Map(all.map((terms) => [canonicalJson(terms), terms])).values()];
   if (previous.length > 0) return { ...next, previous };
   return next.access.length > 0 ? next : undefined;
 }
@@ -243,7 +243,7 @@ function allTermsOf(grant: Grant | undefined): NonNullable<Grant['previous']> {
  */
 function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, runs }: InUse): Workload[] {
   const { after, before, grant, reserved, revisions } = change;
-  const isCovered = (one: Workload): boolean => one.access.length > 0 && runGap(grant, one) === undefined;
+  const isCovered = (workload: Workload): boolean => workload.access.length > 0 && runGap(grant, workload) === undefined;
   const isConfirmed = grantVerdict(change) === 'ask';
   const running = assignments.flatMap((assignment) => {
     const workload = workloadOfAssignment(assignment, reserved);

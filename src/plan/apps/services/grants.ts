@@ -100,7 +100,7 @@ export function startWait(context: PlanContext, from: InstanceSpec): Explained |
  * it until then.
  */
 function writerWait(context: PlanContext, sources: readonly string[]): Explained | undefined {
-  const reserved = sources.filter((one) => context.reserved.volumes.includes(one));
+  const reserved = sources.filter((source) => context.reserved.volumes.includes(source));
   if (reserved.length === 0) return undefined;
   for (const assignments of context.snapshot.tables.assignments.values())
     for (const { record } of assignments.values()) {
@@ -108,8 +108,8 @@ function writerWait(context: PlanContext, sources: readonly string[]): Explained
       const joined = record.run?.join?.pid
         ? context.snapshot.tables.assignments.get(record.run.join.service)
         : undefined;
-      const runs = [record, ...[...(joined?.values() ?? [])].map((one) => one.record)].map(({ run = {} }) => run);
-      const volume = runs.flatMap(clusterVolumesOf).find((one) => reserved.includes(one));
+      const runs = [record, ...[...(joined?.values() ?? [])].map((entry) => entry.record)].map(({ run = {} }) => run);
+      const volume = runs.flatMap(clusterVolumesOf).find((volume) => reserved.includes(volume));
       if (volume !== undefined && context.nodes.get(record.node_id).health === 'alive' && isUngranted(context, record))
         return explain('ungranted_writer', { instance: record.instance_id, volume });
     }

@@ -47,7 +47,7 @@ function withSpecId(context: PlanContext, action: ClusterAction, write: RecordWr
   const key = context.key('run-spec', node_id, service, spec.spec_id);
   const { consumers, stored } = specs.get(key) ?? {};
   const modRevision = modRevisionOf(stored);
-  const isAdded = [...action.guards, ...(action.specs ?? [])].some((one) => one.key === key);
+  const isAdded = [...action.guards, ...(action.specs ?? [])].some((guard) => guard.key === key);
   if (!consumers?.has(write.key) && !isAdded) {
     named.add(key);
     if (stored?.ok) action.guards = [...action.guards, { key, modRevision }];

@@ -134,7 +134,7 @@ export function passVersions(context: PlanContext, service: Service, assignment:
   // A grant covers the versions together with the hooks and the probe that were applied with them.
   const candidates = [next, withInPlaceChanges(service, assignment.record)];
   const granted = candidates.find(
-    (one) => !grantWait(context, service.name, workloadOfAssignment(one, context.reserved)),
+    (candidate) => !grantWait(context, service.name, workloadOfAssignment(candidate, context.reserved)),
   );
   if (granted)
     planAction(context, 'assignment_write', assignment.key, 'a secret has another version', [

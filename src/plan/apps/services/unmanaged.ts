@@ -103,13 +103,13 @@ function presentWait(context: PlanContext, { assignment, node, record }: Instanc
   const service = context.snapshot.tables.services.get(record.service)?.record;
   const extra = (record.extra_ports ?? []).map(({ app_port: port }) => port);
   const access = new Set(loopbackAccessOf(record.ip, record.port, extra));
-  if (assignment) for (const one of workloadOfAssignment(assignment.record, context.reserved).access) access.add(one);
+  if (assignment) for (const needed of workloadOfAssignment(assignment.record, context.reserved).access) access.add(needed);
   else if (service && !service.run)
-    for (const one of registeredAccessOf(
+    for (const needed of registeredAccessOf(
       { ...service, extra_ports: [], upstreams: [] },
       { instance: record, node: node.entry?.record },
     ))
-      access.add(one);
+      access.add(needed);
   return grantWait(context, record.service, { access: [...access].sort() });
 }
 
@@ -135,9 +135,9 @@ function countReady(parts: ServiceParts): Pick<ServiceReport, 'desired' | 'ready
 
 /** Returns the extra ports of a registered instance: its app listens where the service says. */
 function registeredPorts(service: Service, { extra_ports: before = [] }: ServiceInstance): InstancePort[] {
-  return extraPortsOf(service).map((one) => {
-    const own = meshModeOf(service) === 'none' ? undefined : before.find(({ port }) => port === one.port)?.mesh_port;
-    return { ...one, app_port: one.host_port ?? one.port, ...(own !== undefined && { mesh_port: own }) };
+  return extraPortsOf(service).map((extraPort) => {
+    const own = meshModeOf(service) === 'none' ? undefined : before.find(({ port }) => port === extraPort.port)?.mesh_port;
+    return { ...extraPort, app_port: extraPort.host_port ?? extraPort.port, ...(own !== undefined && { mesh_port: own }) };
   });
 }
 

@@ -38,7 +38,7 @@ export class LastKnownRecords implements LastKnown {
       change();
       // The assignments that have waited for it are valid now.
       if (parsed?.kind === 'run-spec')
-        for (const one of this.assignments.keys()) if (!tables.invalid.has(one)) this.assignments.delete(one);
+        for (const key of this.assignments.keys()) if (!tables.invalid.has(key)) this.assignments.delete(key);
     }
   }
 }

@@ -76,13 +76,13 @@ export function parseSavedConfig(json: string): SavedSidecarConfig | undefined {
  */
 export function localAddressesIn(config: SidecarConfig | undefined): string[] {
   return [config?.service.control_addr, ...(config?.upstream ?? []).map(({ bind }) => bind)].filter(
-    (one) => one !== undefined,
+    (bind) => bind !== undefined,
   );
 }
 
 /** Returns the entry of an instance in what the agent last wrote. */
 export function instanceIn(file: SidecarFile | undefined, id: string): SidecarInstance | undefined {
-  return file?.config?.instance?.find((one) => one.id === id);
+  return file?.config?.instance?.find((instance) => instance.id === id);
 }
 
 /**

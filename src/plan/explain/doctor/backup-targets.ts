@@ -14,7 +14,7 @@ export function checkBackupTargets({ backupTargets: targets, controllers, isNode
   if (!isKnown(targets)) return checkFindings('backup_targets', [notChecked(targets)], 0, '');
   const remote = targets.value.filter(isRemote).map(({ name }) => name);
   const local = targets.value
-    .filter((one) => !isRemote(one))
+    .filter((target) => !isRemote(target))
     .map(({ name }) => troubleOf(reasonOf('backups_unprotected', { target: name })));
   const lacking = (remote.length > 0 ? controllers.value : []).map(
     ({ controller_id: id, missing_programs: programs, name = id }) =>

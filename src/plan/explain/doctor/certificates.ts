@@ -56,7 +56,7 @@ function holdersOf(held: readonly Held[]): { holders: string[] } {
 function timeTroubles(held: readonly Held[], nowMs: number): Trouble[] {
   const expired = held.filter(({ notAfter }) => nowMs >= notAfter);
   const [nodes, services] = [expired.filter(({ ofNode }) => ofNode), expired.filter(({ ofNode }) => !ofNode)];
-  const late = held.filter((one) => nowMs < one.notAfter && nowMs > renewedBy(one));
+  const late = held.filter((certificate) => nowMs < certificate.notAfter && nowMs > renewedBy(certificate));
   return [
     ...nodes.map(({ who, nodeId }) =>
       troubleOf(reasonOf('node_certificate_expired', { holder: who }), { node: nodeId }),

@@ -36,7 +36,7 @@ export function checkFindings(
   count: number,
   well: string,
 ): Finding[] {
-  const found = new Map(troubles.flatMap((one) => (one === undefined ? [] : [[one.message, one]])));
+  const found = new Map(troubles.flatMap((trouble) => (trouble === undefined ? [] : [[trouble.message, trouble]])));
   if (found.size > 0)
     return [...found.values()].map(({ result, message, advice }) => ({ check, result, message, advice }));
   return count === 0 ? [] : [{ check, result: 'pass', message: well }];

@@ -68,15 +68,15 @@ export function checkIngress(facts: Known<readonly IngressFacts[]>): Finding[] {
       0,
       '',
     );
-  return serving.flatMap((one) => {
-    const count = one.answers.length;
-    const guarded = one.answers.filter((answer) => 'status' in answer && [401, 403].includes(answer.status)).length;
+  return serving.flatMap((node) => {
+    const count = node.answers.length;
+    const guarded = node.answers.filter((answer) => 'status' in answer && [401, 403].includes(answer.status)).length;
     const note = guarded === 0 ? '' : `; ${guarded} with 401 or 403`;
     return checkFindings(
       'routes',
-      nodeTroubles(one),
+      nodeTroubles(node),
       count,
-      `node ${one.node.node_id} answered for ${count} of ${count} routes${note}`,
+      `node ${node.node.node_id} answered for ${count} of ${count} routes${note}`,
     );
   });
 }

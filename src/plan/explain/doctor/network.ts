@@ -14,8 +14,8 @@ export function checkNetwork(
   nodeId: string,
 ): Finding[] {
   const untried = trial
-    ? troublesOf(trial, (one) => [
-        'refusal' in one ? troubleOf(reasonOf('no_network', { problem: one.refusal, advice: one.advice })) : undefined,
+    ? troublesOf(trial, (trial) => [
+        'refusal' in trial ? troubleOf(reasonOf('no_network', { problem: trial.refusal, advice: trial.advice })) : undefined,
       ])
     : [];
   const packets = trial && isKnown(trial) && 'app' in trial.value ? trial.value : undefined;

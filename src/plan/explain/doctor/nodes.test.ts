@@ -26,7 +26,7 @@ test('up to 32 nodes try all others; more try a bounded sample in which each is 
 
 test('a sample says that it is one', () => {
   const facts = [...choosePeers(names(33))].map(
-    ([node, peers]) => [node, { peers, paths: { value: peers.map((one) => open(one)) } }] as const,
+    ([node, peers]) => [node, { peers, paths: { value: peers.map((peer) => open(peer)) } }] as const,
   );
   assert.match(checkPairs(new Map(facts))[0]?.message ?? '', /^not checked: only a sample of the 1056 paths/);
 });

@@ -35,7 +35,7 @@ export function checkHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
       .map(({ who }) => troubleOf(reasonOf('certificate_unassigned', { holder: who }), { node: nodeId })),
   );
   const untrusted = troublesOf(roots, (ids) => bundleTroubles(store, ids));
-  const outdated = recorded.map((one) => recordTrouble(store, agent, one));
+  const outdated = recorded.map((certificate) => recordTrouble(store, agent, certificate));
   return [
     ...checkFindings(
       'certificate',

@@ -41,7 +41,7 @@ export function parsePathFacts({ mtu, node_id, ports }: Record<string, unknown>)
   const hasPorts =
     Array.isArray(ports) &&
     ports.length <= 2 &&
-    ports.every((one) => Number.isSafeInteger(one?.port) && isKey(portStates, one?.state));
+    ports.every((port) => Number.isSafeInteger(port?.port) && isKey(portStates, port?.state));
   return typeof node_id === 'string' && hasMtu && hasPorts ? ({ node_id, ports, mtu } as PathFacts) : undefined;
 }
 
@@ -95,7 +95,7 @@ export function checkPairs(nodes: PairFacts): Finding[] {
   });
   const connected = tried.filter(({ ports }) => ports.length > 0).length;
   const sizes = tried.flatMap(({ mtu }) => (typeof mtu === 'string' ? [] : mtu.path));
-  const smallest = sizes.reduce((one, other) => Math.min(one, other), Infinity);
+  const smallest = sizes.reduce((size, other) => Math.min(size, other), Infinity);
   return [
     ...checkFindings('pairs', gaps, 0, ''),
     ...checkFindings('connections', closed, connected, `${connected} of ${all} paths between nodes accept connections`),

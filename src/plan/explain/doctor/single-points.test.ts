@@ -184,7 +184,7 @@ test('services are listed by their ready instances, and those with volumes only 
   cluster.put('service', serviceOf('db', { ...onBig, ...runWith('db') }));
   cluster.put('service', serviceOf('migration'));
   cluster.settle();
-  for (const one of cluster.instances('migration')) cluster.put('instance', { ...one, state: 'completed' });
+  for (const instance of cluster.instances('migration')) cluster.put('instance', { ...instance, state: 'completed' });
   assert.deepEqual(pointsOf(cluster), [
     'replicas: these services have no ready instance on a second machine: broken (not ready), one (c), together (c)',
     'data: these services have volumes that exist on one machine only: db (c)',
@@ -203,7 +203,7 @@ test('two nodes on one machine are one machine', () => {
 test('what could not be read is listed as not checked', () => {
   const cluster = redundant();
   const messagesOf = (...input: Parameters<typeof singlePointsOf>): string =>
-    singlePointsOf(...input).reduce((all, one) => all + one.message, '');
+    singlePointsOf(...input).reduce((all, point) => all + point.message, '');
   assert.equal(
     messagesOf(cluster.snapshot(), { unknown: 'no response', next: 'retry' }, []),
     'not checked: no response',
@@ -233,7 +233,7 @@ test('replicated data is listed unless a ready majority remains without any one 
   cluster.settle();
   assert.deepEqual(pointsOf(cluster), []);
   const noted = (note: string): string[] => {
-    for (const one of cluster.instances('db')) cluster.put('instance', { ...one, health_note: note });
+    for (const instance of cluster.instances('db')) cluster.put('instance', { ...instance, health_note: note });
     cluster.settle();
     return pointsOf(cluster);
   };
@@ -249,6 +249,6 @@ test('while a machine is off, the advice is to bring it back', () => {
   const { node_id: off } = cluster.instances('web')[0] ?? assert.fail();
   cluster.die(off);
   const points = singlePointsOf(cluster.snapshot(), { value: ['a', 'b', 'c'].map((id) => voter(id, id !== off)) }, []);
-  const advice = points.flatMap((one) => (one.part === 'ingress' ? [] : `${one.part}: ${one.advice.split(';')[0]}`));
+  const advice = points.flatMap((point) => (point.part === 'ingress' ? [] : `${point.part}: ${point.advice.split(';')[0]}`));
   assert.deepEqual(advice, [`store: bring back ${off}`, `replicas: bring back ${off}`]);
 });

@@ -48,8 +48,8 @@ export function singlePointsOf(
   certificates: readonly HostCertificate[],
 ): SinglePoint[] {
   const services = [...tables.services.values()].map(({ record }) => record);
-  const groupOf = (one: Service) =>
-    replicatedVolumeOf(one.run) ? 'replicated' : nodesWithData(tables, one).length > 0 ? 'bound' : 'free';
+  const groupOf = (service: Service) =>
+    replicatedVolumeOf(service.run) ? 'replicated' : nodesWithData(tables, service).length > 0 ? 'bound' : 'free';
   const { bound = [], free = [], replicated = [] } = Object.groupBy(services, groupOf);
   const ofMachines = isPartial
     ? [unchecked('records', beyondStacks)]
@@ -252,7 +252,7 @@ function memberPoints(tables: ClusterTables, services: readonly Service[]): Sing
   return services.flatMap((service): SinglePoint[] => {
     const [{ kind, name }, replicas] = [service, replicasOf(service)];
     const machines = readyInstancesOf(tables, name).map(({ node_id: id }) => machineOf(tables, id));
-    const fewest = Math.min(machines.length, ...machines.map((lost) => machines.filter((one) => one !== lost).length));
+    const fewest = Math.min(machines.length, ...machines.map((lost) => machines.filter((machine) => machine !== lost).length));
     if (kind === 'job' || replicas === 0) return [];
     const { conditions = [] } = tables.statuses.get(name)?.record ?? {};
     const risks = conditions

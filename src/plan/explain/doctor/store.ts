@@ -19,7 +19,7 @@ export function checkStore(store: StoreFacts): Finding[] {
 export function checkBackups({ controllers }: Pick<StoreFacts, 'controllers'>, nowMs: number): Finding[] {
   const all = isKnown(controllers) ? controllers.value : [];
   const backups = all.flatMap(({ backup }) => backup ?? []);
-  const { at, copied } = backups.find((one) => one.copied?.target) ?? backups.find((one) => one.copied) ?? {};
+  const { at, copied } = backups.find((backup) => backup.copied?.target) ?? backups.find((backup) => backup.copied) ?? {};
   const troubles = backupProblems(all, nowMs).map((problem) => troubleOf(problem));
   if (isOnlyLocal(all) && troubles.length === 0) troubles.push(troubleOf(reasonOf('backup_not_copied')));
   const how = copied?.target === undefined ? 'copy_command has copied' : `the target ${copied.target} has received`;
@@ -105,7 +105,7 @@ export function spaceTroubles(access: StoreAccessFacts): Trouble[] {
     ...crowded.map(({ nodeId: node, part, bytes, limit }) =>
       troubleOf(reasonOf('share_crowded', { node, part, bytes, limit }), { node }),
     ),
-  ].filter((one) => one !== undefined);
+  ].filter((trouble) => trouble !== undefined);
 }
 
 /** Lists the users with access to the store, as a finding. Only an administrator may list all of them. */

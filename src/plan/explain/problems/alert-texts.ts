@@ -28,7 +28,7 @@ const longestBytes = 3800;
 export function alertText(alert: Alert): string {
   const entries = [
     ...alert.firing.map(
-      (one) => `${one.severity} ${one.subject}, since ${one.since}: ${one.message}\n  do: ${one.advice}\n`,
+      (problem) => `${problem.severity} ${problem.subject}, since ${problem.since}: ${problem.message}\n  do: ${problem.advice}\n`,
     ),
     ...alert.resolved.map(({ reason, subject }) => `resolved ${subject}: ${reason}\n`),
   ];

@@ -112,7 +112,7 @@ export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state
   const memory = { ...input.memory, seen };
   if (state.pending || now - (memory.alertMs ?? Number.NEGATIVE_INFINITY) < delayMs) return { memory, state };
 
-  const open = new Map(state.open.map((one) => [one.key, one]));
+  const open = new Map(state.open.map((problem) => [problem.key, problem]));
   const resolved = now - memory.startMs < delayMs ? [] : state.open.filter(({ key }) => !seen.has(key));
   for (const { key } of resolved) open.delete(key);
   const newFor = (ms: number): Firing[] => {
@@ -128,10 +128,10 @@ export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state
   };
   if (resolved.length + newFor(delayMs).length === 0) return { memory, state };
   // What follows from a problem begins a little later, and belongs in the same alert.
-  const firing = newFor(delayMs / 2).map((one) => {
+  const firing = newFor(delayMs / 2).map((problem) => {
     // A problem that has returned, such as a crash, knows only its latest beginning.
-    const beganMs = Math.round(nowMs - now + (seen.get(one.key)?.firstMs ?? now));
-    return beganMs < (parseTimestamp(one.since) ?? 0) ? { ...one, since: timestamp(beganMs) } : one;
+    const beganMs = Math.round(nowMs - now + (seen.get(problem.key)?.firstMs ?? now));
+    return beganMs < (parseTimestamp(problem.since) ?? 0) ? { ...problem, since: timestamp(beganMs) } : problem;
   });
   for (const { key, reason, severity, subject } of firing) open.set(key, { key, subject, severity, reason });
   const pending = {
@@ -168,7 +168,7 @@ export function testAlert(id: string, nowMs: number): Alert {
 export function withoutTexts(alert: Alert, failures: number): Alert | undefined {
   if (failures < 6 || alert.firing.length === 0) return undefined;
   const texts = { message: 'the receiver did not accept its text', advice: 'run photoncloud-ctl problems' };
-  return { ...alert, firing: alert.firing.map((one) => ({ ...one, ...texts })) };
+  return { ...alert, firing: alert.firing.map((problem) => ({ ...problem, ...texts })) };
 }
 
 /** Returns a channel's state after an attempt to send an alert. `problem`: why the attempt failed. */

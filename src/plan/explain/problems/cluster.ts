@@ -44,7 +44,7 @@ export function storeProblems({ access, all, previousMeta }: ProblemFacts): Clus
   if (!trust.trusted) reported.push(explainReason(trust.refusal));
   // Critical even if only a newer controller knows the reason.
   const frozen = new Map(
-    reported.map((one) => [one.reason, { ...clusterProblemOf('store', one), severity: 'critical' as const }]),
+    reported.map((reason) => [reason.reason, { ...clusterProblemOf('store', reason), severity: 'critical' as const }]),
   );
   return [...ofTroubles('store', access ? spaceTroubles(access) : []), ...frozen.values(), ...down];
 }
@@ -123,10 +123,10 @@ export function hostProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   return hostCertificates(all, nowMs).flatMap(({ expires_at: at = '', host, node_id: node, problems, state, tls }) => {
     const isDue = tls === 'secret' && state === 'valid' && (parseTimestamp(at) ?? 0) - nowMs < replaceBeforeMs;
     const stack = stacks.get(host);
-    return [...problems, ...(isDue ? [explain('https_expires', { host, expires_at: at })] : [])].map((one) => ({
+    return [...problems, ...(isDue ? [explain('https_expires', { host, expires_at: at })] : [])].map((explained) => ({
       ...clusterProblemOf(
-        one.reason === 'host_elsewhere' || one.reason === 'https_expires' ? 'cluster' : `node/${node}`,
-        one,
+        explained.reason === 'host_elsewhere' || explained.reason === 'https_expires' ? 'cluster' : `node/${node}`,
+        explained,
         { node },
       ),
       ...(stack !== undefined && { stack }),
@@ -148,8 +148,8 @@ export function channelProblems({ all }: ProblemFacts): ClusterProblem[] {
 }
 
 export function dashboardProblems({ all }: ProblemFacts): ClusterProblem[] {
-  const [host] = all.flatMap((one) => (one.ok && one.kind === 'cluster' && one.entry.record.dashboard_host) || []);
-  const isServed = all.some((one) => one.ok && one.kind === 'ingress' && one.entry.record.dashboard);
+  const [host] = all.flatMap((entry) => (entry.ok && entry.kind === 'cluster' && entry.entry.record.dashboard_host) || []);
+  const isServed = all.some((entry) => entry.ok && entry.kind === 'ingress' && entry.entry.record.dashboard);
   return host === undefined || isServed ? [] : [clusterProblemOf('cluster', explain('dashboard_unserved', { host }))];
 }
 

@@ -86,7 +86,7 @@ const criticalDespiteReplicas: ReadonlySet<string> = new Set<ReasonCode>([
 export function findProblems(facts: ProblemFacts): ClusterProblem[] {
   const { all, stacks } = facts;
   // Records of another format may look invalid here, and must not be repaired.
-  const misfit = formatRefusal(formatOf(all.find((one) => entryKindOf(one) === 'cluster')));
+  const misfit = formatRefusal(formatOf(all.find((entry) => entryKindOf(entry) === 'cluster')));
   if (misfit) return [clusterProblemOf('store', explainReason(misfit))];
   const [services, statuses] = [byId(all, 'service'), byId(all, 'service-status')];
   const [[meta], stackRecords] = [validRecordsOf(all, 'cluster'), byId(all, 'stack')];
@@ -143,8 +143,8 @@ function recordProblems({ all, strays }: ProblemFacts): ClusterProblem[] {
         }))
       : invalidReasons(found.invalid);
     const stack = found.ok ? undefined : found.invalid.stack;
-    return reasons.map((one) => ({
-      ...clusterProblemOf([kind, ...ids].join('/'), one, { edit: editCommand(kind, ...ids) }),
+    return reasons.map((reason) => ({
+      ...clusterProblemOf([kind, ...ids].join('/'), reason, { edit: editCommand(kind, ...ids) }),
       ...(stack !== undefined && { stack }),
     }));
   });

@@ -46,8 +46,8 @@ import { rebootFailure } from '#plan/reboots/advance.ts';
 function conditionReader({
   all,
   stacks,
-}: ProblemFacts): (subject: string, one: Condition, about: Partial<About>) => ClusterProblem[] {
-  const broken = new Set(all.flatMap((one) => (one.ok ? [] : [one.invalid.key])));
+}: ProblemFacts): (subject: string, condition: Condition, about: Partial<About>) => ClusterProblem[] {
+  const broken = new Set(all.flatMap((entry) => (entry.ok ? [] : [entry.invalid.key])));
   return (subject, { type, key = '', ...rest }, about) =>
     broken.has(key)
       ? []
@@ -70,10 +70,10 @@ export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
         ? []
         : [clusterProblemOf(subject, { ...absence, since: lost?.since }, about)]),
       ...conditions
-        .filter((one) => one !== lost && !isRouteReport(one))
-        .flatMap((one) =>
-          ofCondition(subject, one, about).map((found) =>
-            closing.has(one) ? { ...found, severity: 'critical' as const } : found,
+        .filter((condition) => condition !== lost && !isRouteReport(condition))
+        .flatMap((condition) =>
+          ofCondition(subject, condition, about).map((found) =>
+            closing.has(condition) ? { ...found, severity: 'critical' as const } : found,
           ),
         ),
     ];
@@ -108,16 +108,16 @@ export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
     if (!status) return [];
     const { blocked, conditions, rollout } = status;
     const [subject, about] = [`service/${service}`, { service, edit: editCommand('service', service) }];
-    const found = conditions.flatMap((one) => ofCondition(subject, one, about));
-    for (const one of leftNodesOf(status))
-      if (facts.nowMs - (parseTimestamp(one.since) ?? 0) < leftShownMs)
-        found.push(clusterProblemOf(`${subject} slot ${one.slot}`, one, about));
+    const found = conditions.flatMap((condition) => ofCondition(subject, condition, about));
+    for (const node of leftNodesOf(status))
+      if (facts.nowMs - (parseTimestamp(node.since) ?? 0) < leftShownMs)
+        found.push(clusterProblemOf(`${subject} slot ${node.slot}`, node, about));
     const isBuilding = [...conditions.map(({ type }) => type), ...blocked.map(({ reason }) => reason)].includes(
       'image_building',
     );
-    for (const one of blocked.filter(({ reason }) => !isBuilding || reason !== 'member_waits'))
-      if (one.reason !== 'image_pending' && (rollout?.state !== 'progressing' || !rolloutWaits.has(one.reason)))
-        found.push(clusterProblemOf(one.slot === undefined ? subject : `${subject} slot ${one.slot}`, one, about));
+    for (const obstacle of blocked.filter(({ reason }) => !isBuilding || reason !== 'member_waits'))
+      if (obstacle.reason !== 'image_pending' && (rollout?.state !== 'progressing' || !rolloutWaits.has(obstacle.reason)))
+        found.push(clusterProblemOf(obstacle.slot === undefined ? subject : `${subject} slot ${obstacle.slot}`, obstacle, about));
     if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return found;
     if (failedUpdateOf(status)) return found;
     const failure = {
@@ -173,7 +173,7 @@ function outdatedMembers(service: Service): ClusterProblem[] {
  * rollout is not absent.
  */
 export function memberProblems({ all }: ProblemFacts): ClusterProblem[] {
-  const services = validRecordsOf(all, 'service').filter((one) => replicatedVolumeOf(one.run) && replicasOf(one) > 0);
+  const services = validRecordsOf(all, 'service').filter((record) => replicatedVolumeOf(record.run) && replicasOf(record) > 0);
   if (services.length === 0) return [];
   const [silent, statuses, backups] = [silentNodes(all), byId(all, 'service-status'), byId(all, 'backup')];
   const instancesOf = Map.groupBy(validRecordsOf(all, 'instance'), ({ service }) => service);
@@ -184,7 +184,7 @@ export function memberProblems({ all }: ProblemFacts): ClusterProblem[] {
     const absent = [
       ...instances.filter(({ node_id: id, reason_code: code }) => silent.has(id) || code === 'node_lost'),
       ...(statuses.get(service)?.blocked.filter(({ reason }) => reason === 'member_absent') ?? []),
-    ].filter(({ slot }) => !ready.some((one) => one.slot === slot));
+    ].filter(({ slot }) => !ready.some((instance) => instance.slot === slot));
     const found = outdatedMembers(record);
     const problem = whyNotWritable(record, instances, silent);
     if (problem !== undefined)
@@ -200,7 +200,7 @@ export function memberProblems({ all }: ProblemFacts): ClusterProblem[] {
       found.push(
         clusterProblemOf(`backup/${service}/0`, explain('dump_member_absent', { service, node: backup.node_id })),
       );
-    return found.map((one) => ({ ...one, ...(stack !== undefined && { stack }) }));
+    return found.map((problem) => ({ ...problem, ...(stack !== undefined && { stack }) }));
   });
 }
 
@@ -245,10 +245,10 @@ function startsNormally(record: ServiceInstance, service: Service | undefined, n
 export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   const [services, statuses] = [byId(all, 'service'), byId(all, 'service-status')];
   const stuck = validRecordsOf(all, 'instance').filter(
-    (one) =>
-      ['starting', 'unhealthy'].includes(one.state) &&
-      one.reason_code !== 'node_lost' &&
-      !startsNormally(one, services.get(one.service), nowMs),
+    (instance) =>
+      ['starting', 'unhealthy'].includes(instance.state) &&
+      instance.reason_code !== 'node_lost' &&
+      !startsNormally(instance, services.get(instance.service), nowMs),
   );
   const events = Map.groupBy(stuck.length === 0 ? [] : validRecordsOf(all, 'event'), ({ kind, id }) => `${kind}/${id}`);
   const groups = Map.groupBy(stuck, ({ reason_code: code, service, state }) => `${service} ${code ?? state}`);
@@ -346,11 +346,11 @@ export function followingProblems({ all }: ProblemFacts): ClusterProblem[] {
   return validRecordsOf(all, 'stack').flatMap(({ source, stack }) => {
     const status = statuses.get(stack);
     const { notes_version: notes, retry, since } = status?.attempt ?? {};
-    return (source?.git ? followingObstacles(stack, source.git, status) : []).map((one) => {
+    return (source?.git ? followingObstacles(stack, source.git, status) : []).map((reason) => {
       const hasNotes =
-        notes !== undefined && one.reason !== 'following_paused' && [since, retry?.since].includes(one.since);
+        notes !== undefined && reason.reason !== 'following_paused' && [since, retry?.since].includes(reason.since);
       const hint = hasNotes ? `; a deployer sees the details with: photoncloud-ctl stack status ${stack}` : '';
-      return { ...clusterProblemOf(`stack/${stack}`, { ...one, message: one.message + hint }), stack };
+      return { ...clusterProblemOf(`stack/${stack}`, { ...reason, message: reason.message + hint }), stack };
     });
   });
 }
@@ -367,8 +367,8 @@ export function moveProblems({ all }: ProblemFacts): ClusterProblem[] {
 
 /** Finds failed and overdue backups. They have their own subject, so that their alerts hide none about the service. */
 export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  const about = (kind: string, { service, slot, stack }: Archive | Backup, one: ExplainedReason): ClusterProblem => ({
-    ...clusterProblemOf(`${kind}/${service}/${slot}`, one),
+  const about = (kind: string, { service, slot, stack }: Archive | Backup, reason: ExplainedReason): ClusterProblem => ({
+    ...clusterProblemOf(`${kind}/${service}/${slot}`, reason),
     ...(stack !== undefined && { stack }),
   });
   const aboutBackup = (backup: Backup, finding: ExplainedReason): ClusterProblem => {
@@ -382,7 +382,7 @@ export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
       backupFindings(backup, nowMs).map((finding) => aboutBackup(backup, finding)),
     ),
     ...archives.flatMap((archive) =>
-      archiveFindings(archive, archives, nowMs).map((one) => about('archive', archive, one)),
+      archiveFindings(archive, archives, nowMs).map((finding) => about('archive', archive, finding)),
     ),
   ];
 }
@@ -391,7 +391,7 @@ const mostNamed = 5;
 
 /** Finds data without backups. A missing target is one problem of the cluster. */
 export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[] {
-  if (all.some((one) => !one.ok && ['cluster', 'stack', 'backup-target'].includes(one.invalid.kind))) return [];
+  if (all.some((entry) => !entry.ok && ['cluster', 'stack', 'backup-target'].includes(entry.invalid.kind))) return [];
   const services = byId(all, 'service');
   const found = [...unsavedData(validRecordsOf(all, 'service'), validRecordsOf(all, 'volume'), settingsTablesOf(all))];
   const { ofCluster = [], own = [] } = Object.groupBy(found, ([, [first]]) =>
@@ -403,8 +403,8 @@ export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[]
     ...(names.length > 0 ? [clusterProblemOf('cluster', explain('no_backup_target', { services: text }))] : []),
     ...own.flatMap(([name, reasons]) => {
       const stack = services.get(name)?.stack;
-      return reasons.map((one) => ({
-        ...clusterProblemOf(`backup/${name}`, one),
+      return reasons.map((reason) => ({
+        ...clusterProblemOf(`backup/${name}`, reason),
         ...(stack !== undefined && { stack }),
       }));
     }),
@@ -417,8 +417,8 @@ export function localNameProblems({ all }: ProblemFacts): ClusterProblem[] {
   const nodes = validRecordsOf(all, 'node');
   if (!nodes.some(({ local_names: names, node_id: id }) => names && liveness.has(id))) return [];
   return [...byId(all, 'service-status')].flatMap(([service, status]) =>
-    localNameStates(status?.hosts?.names ?? [], nodes, liveness).problems.map((one) =>
-      clusterProblemOf(`service/${service}`, one, { service }),
+    localNameStates(status?.hosts?.names ?? [], nodes, liveness).problems.map((problem) =>
+      clusterProblemOf(`service/${service}`, problem, { service }),
     ),
   );
 }

@@ -58,7 +58,7 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
     Map.groupBy(known, ({ service }) => service),
     new Set(unknown.map(({ service }) => service)),
   ];
-  const misfit = formatRefusal(formatOf(all.find((one) => entryKindOf(one) === 'cluster')));
+  const misfit = formatRefusal(formatOf(all.find((entry) => entryKindOf(entry) === 'cluster')));
   return {
     meta: misfit ? 'unsupported' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',
     cluster_id: meta?.cluster_id ?? null,

@@ -72,13 +72,13 @@ export function callsByRevision(
 ): RevisionCalls[] {
   const rows = [...Map.groupBy(instances, ({ revision = '' }) => revision)].map(([revision, some]): RevisionCalls => {
     const counted = some.flatMap(({ instance_id, node_id }) => {
-      const found = answers.get(node_id)?.find((one) => one.instance_id === instance_id);
+      const found = answers.get(node_id)?.find((instance) => instance.instance_id === instance_id);
       return found ? [{ ...found, node_id }] : [];
     });
     const { calls, failed } = sumOfCalls(counted);
     const [worst] = counted
-      .filter((one) => one.failed > 0)
-      .map(({ instance_id, node_id, ...one }) => ({ instance_id, node_id, error_rate: one.failed / one.calls }))
+      .filter((instance) => instance.failed > 0)
+      .map(({ instance_id, node_id, ...calls }) => ({ instance_id, node_id, error_rate: calls.failed / calls.calls }))
       .sort((a, b) => b.error_rate - a.error_rate);
     const numbers = { instances: some.length, unknown: some.length - counted.length, calls, failed };
     return {

@@ -22,7 +22,7 @@ const files: Readonly<Record<string, readonly string[]>> = {
  */
 export function groupFiles(text: Text, name: string): string[] {
   return groupsNamed(text, name).flatMap(({ controllers, directory }) =>
-    controllers.flatMap((one) => files[one] ?? []).map((file) => `${directory}/${file}`),
+    controllers.flatMap((controller) => files[controller] ?? []).map((file) => `${directory}/${file}`),
   );
 }
 
@@ -130,8 +130,8 @@ interface Relative {
 /** Returns the processes of a session, and their descendants. */
 export function processesOfSession<P extends Relative>(all: readonly P[], session: number): P[] {
   const children = Map.groupBy(all, ({ parent }) => parent);
-  const family = new Set(all.filter((one) => one.session === session));
-  for (const one of family) for (const child of children.get(one.pid) ?? []) family.add(child);
+  const family = new Set(all.filter((candidate) => candidate.session === session));
+  for (const member of family) for (const child of children.get(member.pid) ?? []) family.add(child);
   return [...family];
 }
 

@@ -26,7 +26,7 @@ function nodeWith(stepMs: number, ...steps: (Sums | undefined)[]): NodeHistory {
 
 function merge(untilMs: number, ...nodes: NodeHistory[]) {
   const query = { sinceMs: 0, untilMs, stepMs: nodes[0]?.stepMs ?? minuteMs };
-  return mergeHistories('services', query, new Map(nodes.map((one, at) => [`n${at}`, one])), untilMs);
+  return mergeHistories('services', query, new Map(nodes.map((node, at) => [`n${at}`, node])), untilMs);
 }
 
 function requestsOf(count: number, headMs: number): RequestSums {
@@ -69,7 +69,7 @@ test('while the node that counts the requests is down, they are unknown, even if
     nodeWith(minuteMs, idle, idle, undefined),
   );
   assert.deepEqual(
-    points.map((one) => one.requests),
+    points.map((point) => point.requests),
     [6, undefined, 0],
   );
 });
@@ -79,7 +79,7 @@ test('an average is of the time in which the service ran, on one node, on two at
   const ran = (minutes: number): Sums => ({ minutes: 60, running_minutes: minutes, memory_bytes: 10 * minutes });
   const memoryOf = (...nodes: Sums[][]) => {
     const histories = nodes.map((steps) => nodeWith(hourMs, ...steps));
-    const answers = histories.map((one) => ({ ...one, series: one.series.filter(({ sums }) => sums.running_minutes) }));
+    const answers = histories.map((history) => ({ ...history, series: history.series.filter(({ sums }) => sums.running_minutes) }));
     const { points, rows } = merge(3 * hourMs, ...answers);
     return [rows[0]?.memory_bytes, points[1]?.memory_bytes];
   };
@@ -111,7 +111,7 @@ function averagesOf(...minutes: InstanceReading[][]) {
       atMs: at * minuteMs,
       node,
       disks: [],
-      instances: new Map(runs.map((one) => [one.instanceId, one])),
+      instances: new Map(runs.map((run) => [run.instanceId, run])),
     }),
   );
   const steps = samples.slice(1).map((after, at) => {
@@ -192,10 +192,10 @@ test("only the node's table names a route, and a sidecar can report nothing but 
     { ...web, service: 'other', route: 'pc-1', sums },
   ];
   assert.deepEqual(
-    seriesOfMinute({ requests, routes, restarted: [], stacks: new Map() }).map((one) => [
-      one.service,
-      one.route,
-      one.sums.requests,
+    seriesOfMinute({ requests, routes, restarted: [], stacks: new Map() }).map((series) => [
+      series.service,
+      series.route,
+      series.sums.requests,
     ]),
     [
       ['web', 'shop.example/', 1],

@@ -152,21 +152,21 @@ export function seriesOfMinute({ load, requests, restarted, routes, stacks }: Mi
   if (load) add('', { ...load, minutes: 1 });
   for (const disk of load?.disks ?? []) add('', { disk_used_bytes: disk.used_bytes });
   // A service that has left since the measurement has no known stack.
-  const services = Map.groupBy(load?.runs.filter((one) => stacks.has(one.service)) ?? [], (one) => one.service);
+  const services = Map.groupBy(load?.runs.filter((run) => stacks.has(run.service)) ?? [], (run) => run.service);
   for (const [service, runs] of services) {
     // All of them ran at the end of the minute.
     const minutes = Math.max(...runs.map(({ share }) => share));
     add(service, { running_minutes: minutes, restarts: 0 });
     // A new replica has probably replaced one whose memory was not measured.
-    for (const one of runs)
-      add(service, { ...scaled(one, rateNames, one.share), ...scaled(one, ['memory_bytes'], minutes) });
+    for (const run of runs)
+      add(service, { ...scaled(run, rateNames, run.share), ...scaled(run, ['memory_bytes'], minutes) });
   }
-  for (const one of restarted) addSeries(totals, { ...one, sums: { restarts: 1 } });
-  for (const { instances: _instances, ...one } of requests) {
-    const route = routes.get(one.route);
+  for (const series of restarted) addSeries(totals, { ...series, sums: { restarts: 1 } });
+  for (const { instances: _instances, ...total } of requests) {
+    const route = routes.get(total.route);
     addSeries(totals, {
-      ...one,
-      route: route?.service === one.service ? (route.host + route.path).slice(0, longestRoute) : '',
+      ...total,
+      route: route?.service === total.service ? (route.host + route.path).slice(0, longestRoute) : '',
     });
   }
   return [...totals.values()];
@@ -216,7 +216,7 @@ export function linesOfHistory({ points, series, stepMs }: NodeHistory): object[
 
 /** Parses these lines from an agent, which may have sent anything; undefined if they are no history. */
 export function parseHistory([head, ...lines]: readonly Fields[]): NodeHistory | undefined {
-  const stepMs = resolutions.find((one) => one.stepMs === head?.['step_ms'])?.stepMs;
+  const stepMs = resolutions.find((resolution) => resolution.stepMs === head?.['step_ms'])?.stepMs;
   if (stepMs === undefined) return undefined;
   const sumsOf = (line: Fields): Sums => sumsIn(line['sums'], sumNames, 1e20);
   return {
@@ -300,15 +300,15 @@ export function mergeHistories(
   const sinceMs = floorTo(query.sinceMs, stepMs);
   const untilMs = Math.min(Math.ceil(query.untilMs / stepMs) * stepMs, floorTo(nowMs, minuteMs));
   const histories = [...answers.values()];
-  const nodes = histories.map(({ points }) => Map.groupBy(points, (one) => floorTo(one.atMs, stepMs)));
+  const nodes = histories.map(({ points }) => Map.groupBy(points, (point) => floorTo(point.atMs, stepMs)));
   const callers = histories.map(({ points }) => points.some(({ sums }) => sums.requests !== undefined));
   const steps: Step[] = [];
   for (let atMs = sinceMs; atMs < untilMs; atMs += stepMs) {
     const ofNodes = nodes.map((node) => totalOf(node.get(atMs) ?? []));
     // Not their sum: the nodes measure at the same time.
-    const minutes = Math.min(Math.max(0, ...ofNodes.map((one) => one.minutes ?? 0)), stepMs / minuteMs);
+    const minutes = Math.min(Math.max(0, ...ofNodes.map((node) => node.minutes ?? 0)), stepMs / minuteMs);
     // A node that counts requests and has not measured may have missed some.
-    const isCounted = callers.includes(true) && ofNodes.every((one, at) => !callers[at] || one.minutes);
+    const isCounted = callers.includes(true) && ofNodes.every((node, at) => !callers[at] || node.minutes);
     steps.push({
       atMs,
       endMs: atMs + stepMs,
@@ -342,15 +342,15 @@ function rowsOf(subject: HistorySubject, answers: ReadonlyMap<string, NodeHistor
     }));
   const isOfRoutes = subject === 'routes';
   const series = [...answers.values()]
-    .flatMap((one) => one.series)
+    .flatMap((answer) => answer.series)
     .filter(({ route, service }) => (isOfRoutes ? route : service) !== '');
   const groups = Map.groupBy(series, ({ route, service, stack }) => `${stack} ${service} ${isOfRoutes ? route : ''}`);
   return [...groups.values()].map((some) => {
     const [{ route, service, stack }] = some as [SeriesSums];
-    const firstMs = some.reduce((ms, one) => Math.min(ms, one.first_ms ?? 0), Infinity);
-    const lastMs = some.reduce((ms, one) => Math.max(ms, one.last_ms ?? Infinity), 0);
+    const firstMs = some.reduce((ms, series) => Math.min(ms, series.first_ms ?? 0), Infinity);
+    const lastMs = some.reduce((ms, series) => Math.max(ms, series.last_ms ?? Infinity), 0);
     const minutes = steps.reduce(
-      (sum, one) => (one.endMs > firstMs && one.atMs <= lastMs ? sum + one.minutes : sum),
+      (sum, step) => (step.endMs > firstMs && step.atMs <= lastMs ? sum + step.minutes : sum),
       0,
     );
     return { ...(stack && { stack }), service, ...(isOfRoutes && { route }), ...figuresOf(totalOf(some), minutes) };

@@ -41,7 +41,7 @@ const rowsBy: Record<Subject, (nodes: readonly { nodeId: string; load: NodeLoad 
     })),
   instances: (nodes) =>
     nodes.flatMap(({ nodeId, load }) =>
-      load.instances.map((one) => ({ node_id: nodeId, ...one, ...nearestLimits([one]) })),
+      load.instances.map((instance) => ({ node_id: nodeId, ...instance, ...nearestLimits([instance]) })),
     ),
   services: (nodes) => {
     const all = Map.groupBy(
@@ -63,7 +63,7 @@ function compare(a: Load, b: Load, name: keyof Load): number {
 
 /** Sums up loads. A value is absent if one of its parts is. */
 function sumOfLoads(all: readonly Load[]): Load {
-  const sums = loadNames.map((name) => [name, all.reduce((sum, one) => sum + (one[name] ?? Number.NaN), 0)] as const);
+  const sums = loadNames.map((name) => [name, all.reduce((sum, amounts) => sum + (amounts[name] ?? Number.NaN), 0)] as const);
   return Object.fromEntries(sums.filter(([, sum]) => !Number.isNaN(sum)));
 }
 
@@ -71,10 +71,10 @@ function nearestLimits(all: readonly Limited[]): Pick<Row, 'resources' | 'shares
   const resources: Resources = {};
   const shares: Row['shares'] = {};
   for (const name of resourceNames) {
-    for (const one of all) {
-      const limit = one.resources[name];
+    for (const limited of all) {
+      const limit = limited.resources[name];
       if (limit === undefined) continue;
-      const share = Math.round(((one[name] ?? Number.NaN) / limit) * 1000) / 1000;
+      const share = Math.round(((limited[name] ?? Number.NaN) / limit) * 1000) / 1000;
       if (Number.isNaN(share)) resources[name] ??= limit;
       else if (share >= (shares[name] ?? 0)) [resources[name], shares[name]] = [limit, share];
     }

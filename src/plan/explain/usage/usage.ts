@@ -101,11 +101,11 @@ function loadBetween(before: Reading | undefined, after: Reading, elapsedMs: num
 /** Returns the rates between two samples, for the node and each instance of the later one. */
 export function nodeLoadBetween(before: Sample, after: Sample, resources: Resources): NodeLoad {
   const elapsedMs = after.atMs - before.atMs;
-  const instances = [...after.instances].map(([name, one]) => ({
-    service: one.service,
-    instance_id: one.instanceId,
-    resources: one.resources,
-    ...loadBetween(before.instances.get(name), one, elapsedMs),
+  const instances = [...after.instances].map(([name, instance]) => ({
+    service: instance.service,
+    instance_id: instance.instanceId,
+    resources: instance.resources,
+    ...loadBetween(before.instances.get(name), instance, elapsedMs),
   }));
   return { ...loadBetween(before.node, after.node, elapsedMs), resources, disks: after.disks, instances };
 }
@@ -126,16 +126,16 @@ export interface RunLoad extends Load {
  */
 export function runsBetween(before: Sample, after: Sample): RunLoad[] {
   const elapsedMs = after.atMs - before.atMs;
-  return [...after.instances].flatMap(([name, one]) => {
+  return [...after.instances].flatMap(([name, instance]) => {
     const earlier = before.instances.get(name);
-    const ageMs = Math.max(one.ageMs ?? Infinity, shortestRunMs);
+    const ageMs = Math.max(instance.ageMs ?? Infinity, shortestRunMs);
     // Twice the time: the agent may have seen the start only after the earlier sample.
-    const isNew = earlier?.run !== one.run && ageMs < 2 * elapsedMs;
-    const network = one.sharesNetwork ? {} : { receivedBytes: 0, sentBytes: 0 };
-    const start = { ...one, usage: { cpuS: 0, readBytes: 0, writtenBytes: 0, ...network } };
-    const load = isNew ? loadBetween(start, one, ageMs) : loadBetween(earlier, one, elapsedMs);
-    const isMeasured = (one.usage.cpuS === undefined ? load.memory_bytes : load.cpu_millicores) !== undefined;
-    return isMeasured ? [{ ...load, service: one.service, share: isNew ? Math.min(1, ageMs / elapsedMs) : 1 }] : [];
+    const isNew = earlier?.run !== instance.run && ageMs < 2 * elapsedMs;
+    const network = instance.sharesNetwork ? {} : { receivedBytes: 0, sentBytes: 0 };
+    const start = { ...instance, usage: { cpuS: 0, readBytes: 0, writtenBytes: 0, ...network } };
+    const load = isNew ? loadBetween(start, instance, ageMs) : loadBetween(earlier, instance, elapsedMs);
+    const isMeasured = (instance.usage.cpuS === undefined ? load.memory_bytes : load.cpu_millicores) !== undefined;
+    return isMeasured ? [{ ...load, service: instance.service, share: isNew ? Math.min(1, ageMs / elapsedMs) : 1 }] : [];
   });
 }
 
@@ -151,25 +151,25 @@ export function parseNodeLoad(answer: Fields): NodeLoad {
   return {
     ...amountsIn(answer, loadNames),
     resources: amountsIn(answer['resources'], resourceNames),
-    disks: listIn(answer['disks']).flatMap((one) => {
-      const { used_bytes, free_bytes } = amountsIn(one, ['used_bytes', 'free_bytes']);
-      const { path } = one;
+    disks: listIn(answer['disks']).flatMap((disk) => {
+      const { used_bytes, free_bytes } = amountsIn(disk, ['used_bytes', 'free_bytes']);
+      const { path } = disk;
       return typeof path === 'string' && used_bytes !== undefined && free_bytes !== undefined
         ? [{ path, used_bytes, free_bytes }]
         : [];
     }),
-    instances: listIn(answer['instances']).flatMap((one) => {
-      const { instance_id, service } = one;
+    instances: listIn(answer['instances']).flatMap((instance) => {
+      const { instance_id, service } = instance;
       if (!isName(instance_id) || !isName(service)) return [];
       return [
-        { service, instance_id, resources: amountsIn(one['resources'], resourceNames), ...amountsIn(one, loadNames) },
+        { service, instance_id, resources: amountsIn(instance['resources'], resourceNames), ...amountsIn(instance, loadNames) },
       ];
     }),
   };
 }
 
 function listIn(value: unknown): Fields[] {
-  return Array.isArray(value) ? value.filter((one) => typeof one === 'object' && one !== null) : [];
+  return Array.isArray(value) ? value.filter((value) => typeof value === 'object' && value !== null) : [];
 }
 
 export function amountsIn<Name extends string>(value: unknown, names: readonly Name[]): Partial<Record<Name, number>> {

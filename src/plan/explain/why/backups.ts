@@ -27,7 +27,7 @@ export function explainBackups(why: Why, name: string): void {
   for (const window of windowsOf(archives, tables))
     answer.actual.push(`it can be restored to any time ${describeWindow(window)}`);
   for (const archive of archives)
-    for (const one of archiveFindings(archive, archives, nowMs)) why.block(`archive of ${name}/${archive.slot}`, one);
+    for (const finding of archiveFindings(archive, archives, nowMs)) why.block(`archive of ${name}/${archive.slot}`, finding);
   const ageOf = (at: string | undefined): string =>
     at === undefined ? 'none' : `${age(nowMs - (parseTimestamp(at) ?? nowMs))} old`;
   for (const [index, record] of records.entries()) {
@@ -36,7 +36,7 @@ export function explainBackups(why: Why, name: string): void {
     const findings = backupFindings(record, nowMs);
     if (obstacle !== undefined && !findings.some(({ details }) => details?.['problem'] === obstacle))
       findings.push(explain('data_backup_waits', { slot, problem: obstacle }));
-    for (const one of findings) why.block(`backups of ${slot}`, one);
+    for (const finding of findings) why.block(`backups of ${slot}`, finding);
     if (index >= mostSlots) continue;
     const {
       backup_at: last,

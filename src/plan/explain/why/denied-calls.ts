@@ -34,7 +34,7 @@ export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedC
   };
   const [services, nodes, instances] = [byId(all, 'service'), byId(all, 'node'), validRecordsOf(all, 'instance')];
   const places = new Set(instances.map(({ node_id: node, service }) => `${node}/${service}`));
-  const containers = new Map(instances.map((one) => [one.container_address, one]));
+  const containers = new Map(instances.map((instance) => [instance.container_address, instance]));
   const found = new Map<string, DeniedCall>();
   const add = (source: string, target: string, reason: Explained) =>
     found.set(`${source} ${target}`, { source, target, reason });

@@ -12,7 +12,7 @@ export function grantLines(why: Why, name: string): string[] {
   const [service, grant] = [why.tables.services.get(name)?.record, why.tables.grants.get(name)?.record];
   const { access = [], spec } = service ? workloadOfService(service, why.context.reserved) : {};
   const asked = [
-    ...access.map((one) => `asks for ${describeHostAccess(one)}`),
+    ...access.map((access) => `asks for ${describeHostAccess(access)}`),
     ...(spec === undefined ? [] : [`its spec_sha256 is ${spec}`]),
     ...(service && spec !== undefined ? missingGrantLines(why, service) : []),
   ];

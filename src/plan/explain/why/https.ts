@@ -25,20 +25,20 @@ export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): Ho
     if (endpoint !== undefined && own.has(address)) own.add(endpoint);
   const rows = [...tables].flatMap(([node, table]) => {
     const report = reports.get(node);
-    const seen = new Map(report?.hosts.map((one) => [one.host, one]));
+    const seen = new Map(report?.hosts.map((host) => [host.host, host]));
     return (table?.https?.hosts ?? []).map(({ host, tls }): HostCertificate => {
-      const one = seen.get(host) ?? { host };
+      const entry = seen.get(host) ?? { host };
       const row = {
         host,
         tls,
         node_id: node,
-        ...(one.expires_at && { expires_at: one.expires_at }),
-        ...(one.issuer && { issuer: one.issuer }),
+        ...(entry.expires_at && { expires_at: entry.expires_at }),
+        ...(entry.issuer && { issuer: entry.issuer }),
       };
       if (!liveness.has(node)) return { ...row, state: 'unknown', problems: [] };
       return report?.is_http_only
         ? { ...row, state: 'http_only', problems: [] }
-        : { ...row, ...stateOf(one, tls, own, nowMs) };
+        : { ...row, ...stateOf(entry, tls, own, nowMs) };
     });
   });
   // The name may lead to a load balancer, or to a public address of another node.

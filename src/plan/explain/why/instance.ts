@@ -44,12 +44,12 @@ export function explainInstance(why: Why, service: string, id: string): boolean 
     answer.actual.push(
       broken.length > 0 ? 'unknown: its record is invalid' : 'its record is missing, its assignment exists',
     );
-  for (const one of broken)
+  for (const invalid of broken)
     blockBroken(
       why,
-      `${one.kind} ${id}`,
-      one,
-      editCommand(one.kind, ...Object.values(one.ids)),
+      `${invalid.kind} ${id}`,
+      invalid,
+      editCommand(invalid.kind, ...Object.values(invalid.ids)),
       'the instance does not change',
     );
   const brokenService = context.invalid.services.get(service);
@@ -64,10 +64,10 @@ export function explainInstance(why: Why, service: string, id: string): boolean 
   if (record) {
     blockInstance(why, record);
     followInstance(why, record);
-    for (const one of tables.statuses.get(service)?.record.blocked ?? []) {
-      if (one.reason === 'rollout_paused' && isOutdated(why, record)) blockWaiting(why, id, one, service);
-      if (one.slot === undefined || one.slot !== record.slot || one.reason === 'node_lost') continue;
-      blockWaiting(why, `slot ${one.slot}`, one, service);
+    for (const obstacle of tables.statuses.get(service)?.record.blocked ?? []) {
+      if (obstacle.reason === 'rollout_paused' && isOutdated(why, record)) blockWaiting(why, id, obstacle, service);
+      if (obstacle.slot === undefined || obstacle.slot !== record.slot || obstacle.reason === 'node_lost') continue;
+      blockWaiting(why, `slot ${obstacle.slot}`, obstacle, service);
     }
   }
   followPlan(why, (key) => key.endsWith(`/${service}/${id}`));

@@ -17,7 +17,7 @@ import type { Why } from './parts.ts';
 export function explainMoves(why: Why, isMeant: (move: Move) => boolean): void {
   const { answer, tables } = why;
   const moves = movesOf(tables).map(({ record }) => record);
-  for (const move of moves.filter((one) => isMeant(one) && !hasEnded(one))) {
+  for (const move of moves.filter((move) => isMeant(move) && !hasEnded(move))) {
     const slots = (move.slots ?? [move]).map(slotName).join(', ');
     answer.actual.push(explainMove(tables, move).message);
     if (usesOldCopy(move) || move.copy_as !== undefined) continue;

@@ -147,22 +147,22 @@ function blockDrain(why: Why, view: NodeView): void {
       answer.actual.push(`drained: ${emptyText(tables, view.id)}`);
     return;
   }
-  for (const one of left.slice(0, mostLeft)) {
-    const holder = whyStillOnNode(tables, one);
+  for (const leftover of left.slice(0, mostLeft)) {
+    const holder = whyStillOnNode(tables, leftover);
     if (holder.reason === 'moving') continue;
-    const service = tables.services.get(one.service)?.record;
-    const { record } = one;
+    const service = tables.services.get(leftover.service)?.record;
+    const { record } = leftover;
     why.block(
-      one.instance,
+      leftover.instance,
       { ...holder, message: `still on the node: ${holder.message}`, since },
       {
         about: {
           node: view.id,
-          service: one.service,
-          instance: `${one.service}/${one.instance}`,
-          edit: editCommand('instance', one.service, one.instance),
+          service: leftover.service,
+          instance: `${leftover.service}/${leftover.instance}`,
+          edit: editCommand('instance', leftover.service, leftover.instance),
           ...(record && { release: releaseCommandOf(why, record) }),
-          ...(record?.job && { run: `${one.service}/${record.job.run_id}` }),
+          ...(record?.job && { run: `${leftover.service}/${record.job.run_id}` }),
         },
         advice: holder.reason === 'no_node' && service ? whyNoNode(why, service)?.advice : undefined,
       },

@@ -238,7 +238,7 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
   const look = adviceOn('waiting_for_dependency', {}, { services: [first] });
   const instances = recordsOf(tables.instances.get(first));
   const stuck = instances.find(
-    (one) => desiredOf(one) === 'running' && one.state !== 'ready' && one.reason !== undefined,
+    (instance) => desiredOf(instance) === 'running' && instance.state !== 'ready' && instance.reason !== undefined,
   );
   const cause = stuck && reasonIn(stuck, stuck.state ?? 'pending');
   if (!cause) return look;

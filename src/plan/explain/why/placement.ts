@@ -155,6 +155,6 @@ export function blockStart(why: Why, what: string, service: Service): boolean {
 function boundIn(why: Why, service: string, slot: number): ServiceInstance | undefined {
   const records = recordsOf(why.tables.instances.get(service));
   return records.find(
-    (one) => one.slot === slot && one.job === undefined && isBound(why, one) && why.tables.nodes.has(one.node_id),
+    (instance) => instance.slot === slot && instance.job === undefined && isBound(why, instance) && why.tables.nodes.has(instance.node_id),
   );
 }

@@ -38,7 +38,7 @@ export function followAttempt(
   const leaves = why.plan.actions.some(
     ({ key, kind }) => kind === 'instance_drain' && key === why.context.key('instance', service, id),
   );
-  const failure = failures.find((one) => one === code);
+  const failure = failures.find((failure) => failure === code);
   const spec = why.tables.services.get(service)?.record;
   if (leaves) return undefined;
   if (crashes.has(code)) {
@@ -108,7 +108,7 @@ export function outlookText(
   const own = why.context.key('instance', service, id);
   if (plan.actions.some(({ key, kind }) => key === own && kind === 'instance_delete')) return `${id} is removed`;
   const blocked = (plannedStatus(why, plan, service) ?? why.tables.statuses.get(service)?.record)?.blocked ?? [];
-  const held = blocked.find((one) => one.slot === slot);
+  const held = blocked.find((obstacle) => obstacle.slot === slot);
   switch (held?.reason) {
     case 'pinned':
       return `${id} stays there: it was placed by hand`;

@@ -142,8 +142,8 @@ function adviceOnAffinity(nodes: readonly NodeUse[], { request }: NodeSearch): s
 function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }: NodeSearch): string {
   const lacks = nodes.map(({ node }) => ({ id: node.node_id, ...claims.lackOn(node, disks) }));
   const { code, id, pool } =
-    lacks.find((one) => one.code === 'pool_unmounted') ??
-    lacks.find((one) => one.code === 'pool_full') ??
+    lacks.find((lack) => lack.code === 'pool_unmounted') ??
+    lacks.find((lack) => lack.code === 'pool_full') ??
     lacks[0] ??
     {};
   if (code === 'pool_unmounted') return `mount the disk of the pool ${pool} on ${id}`;
@@ -165,7 +165,7 @@ function adviceOnPorts(why: Why, nodes: readonly NodeUse[], { request }: NodeSea
   const field = isOwn ? 'the port of the app' : first.port === run.host_port ? 'run.host_port' : extra;
   const isPublished = machinePortsOf(run).some(({ port }) => port === first.port);
   const others = `add a node, or change ${isPublished ? 'the published port' : field}: ${editCommand('service', service)}`;
-  const { user, use, port } = missing.find((one) => one.user) ?? first;
+  const { user, use, port } = missing.find((lack) => lack.user) ?? first;
   if (!user) return `free port ${port} on a node, ${others}`;
   if (user.service === service) return `add a node, or lower replicas: ${use.view.id} already runs an instance of it`;
   return `move service ${user.service} off ${use.view.id}, where ${user.text} uses port ${port}; ${others}`;

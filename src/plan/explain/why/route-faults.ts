@@ -24,7 +24,7 @@ export function accountsFault(service: string, { conditions }: Node, { routes }:
 /** Returns why a host of the service lacks its own or its internal certificate on a node. */
 export function certificateFault(service: string, { caddy }: Node, { routes }: IngressTable): Explained | undefined {
   const found = caddy?.unusable_certificates?.find(({ host }) =>
-    routes.some((one) => one.service === service && one.host === host),
+    routes.some((route) => route.service === service && route.host === host),
   );
   return found && explain('https_unusable', found);
 }

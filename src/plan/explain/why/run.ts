@@ -50,12 +50,12 @@ export function explainRun(why: Why, service: string, id: string): boolean {
     blockInstance(why, record);
     followInstance(why, record);
   }
-  for (const one of plan.blocked) if (one.key === key) blockPlanned(why, run, one);
+  for (const obstacle of plan.blocked) if (obstacle.key === key) blockPlanned(why, run, obstacle);
   followRun(why, run);
   // This plan has no answers of registries.
   const login = tables.statuses.get(service)?.record.blocked.find(({ reason }) => reason === 'login_needed');
   if (login && run.revision === undefined) why.block(`service ${service}`, login);
-  else followPlan(why, (one) => one === key);
+  else followPlan(why, (planned) => planned === key);
   return true;
 }
 

@@ -176,8 +176,8 @@ function describeDesired(service: Service | undefined, broken: boolean): string[
 }
 
 function withoutUnknown(why: Why, status: ServiceStatus, instances: readonly ServiceInstance[]): ServiceStatus {
-  if (!instances.some((one) => isUnknown(why, one))) return status;
-  const known = instances.filter((one) => one.state === 'ready' && !isUnknown(why, one)).length;
+  if (!instances.some((instance) => isUnknown(why, instance))) return status;
+  const known = instances.filter((instance) => instance.state === 'ready' && !isUnknown(why, instance)).length;
   return { ...status, ready: Math.min(status.ready, known), updated: Math.min(status.updated, known) };
 }
 
@@ -211,7 +211,7 @@ function instanceLines(why: Why, instances: readonly ServiceInstance[]): string[
 
 function siteLines({ tables }: Why, instances: readonly ServiceInstance[]): string[] {
   const sites = sitesOf(tables);
-  const ready = instances.filter((one) => one.state === 'ready' && desiredOf(one) === 'running' && !one.has_no_port);
+  const ready = instances.filter((instance) => instance.state === 'ready' && desiredOf(instance) === 'running' && !instance.has_no_port);
   const own = new Set(ready.flatMap(({ node_id: id }) => sites.get(id) ?? []));
   return own.size === 0
     ? []
@@ -317,12 +317,12 @@ function blockStatus(why: Why, name: string, status: ServiceStatus): void {
       ({ node_id: node, slot: own }) =>
         own === slot && (isAbsent(why.context.nodes.get(node)) || !why.tables.nodes.has(node)),
     );
-  for (const one of status.blocked) {
-    const { slot, reason } = one;
+  for (const obstacle of status.blocked) {
+    const { slot, reason } = obstacle;
     // The instance itself reports this obstacle.
     if (reason === 'node_lost' && isOnAbsentNode(slot)) continue;
     const what = slot === undefined ? `service ${name}` : `slot ${slot}`;
-    blockWaiting(why, what, one, name);
+    blockWaiting(why, what, obstacle, name);
   }
   if (!failedUpdateOf(status)) blockRollout(why, name, status);
   const lost = why.context.nodes.known.find(

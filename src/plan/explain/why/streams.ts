@@ -34,7 +34,7 @@ export function streamStates(
   const states: StreamStates = { served: [], refused: [], missing: [] };
   const ingress = nodes.filter(({ roles }) => roles?.includes(ingressRole));
   for (const { stream } of streamsOf(service)) {
-    const refused = conditions.filter((one) => isAbout(one, stream));
+    const refused = conditions.filter((condition) => isAbout(condition, stream));
     states.refused.push(...refused);
     if (ingress.length === 0) states.missing.push({ reason: explain('no_ingress', placeOfStream(stream)) });
     for (const { conditions: own = [], ip, node_id: node, streams } of ingress) {
@@ -42,7 +42,7 @@ export function streamStates(
         states.served.push(`${hostPort(ip, stream.listen)}/${stream.protocol}`);
       else if (refused.length === 0) {
         const reason =
-          own.find((one) => isAbout(one, stream)) ?? explain('routes_pending', { node, ...placeOfStream(stream) });
+          own.find((condition) => isAbout(condition, stream)) ?? explain('routes_pending', { node, ...placeOfStream(stream) });
         states.missing.push({ node, reason });
       }
     }

@@ -52,14 +52,14 @@ function ask(
     { kind, ids },
   );
   assert.ok(answer, `${kind} ${ids.join('/')} is not known`);
-  for (const one of answer.blocked) assert.ok(one.advice.length > 10, `${one.reason} comes without advice`);
+  for (const obstacle of answer.blocked) assert.ok(obstacle.advice.length > 10, `${obstacle.reason} comes without advice`);
   assert.ok(answer.next.length > 0, 'no next step is reported');
   assert.doesNotMatch(JSON.stringify(answer), /undefined/);
   return answer;
 }
 
 function obstacle(answer: Explanation, reason: string): Obstacle {
-  const found = answer.blocked.find((one) => one.reason === reason);
+  const found = answer.blocked.find((obstacle) => obstacle.reason === reason);
   assert.ok(found, `no ${reason} among ${JSON.stringify(answer.blocked, null, 1)}`);
   return found;
 }
@@ -587,9 +587,9 @@ test('an instance on a lost node has one forecast, that of the planner', () => {
     const status = cluster.status('web');
     assert.ok(status);
     // The controller's clocks differ from this one.
-    const blocked = status.blocked.map((one) => ({
-      ...one,
-      retry_at: timestamp(Date.parse(one.retry_at ?? '') + 3000),
+    const blocked = status.blocked.map((obstacle) => ({
+      ...obstacle,
+      retry_at: timestamp(Date.parse(obstacle.retry_at ?? '') + 3000),
     }));
     cluster.put('service-status', { ...status, blocked }, 'web');
     const { next } = ask(cluster, 'service', ['web']);
@@ -801,7 +801,7 @@ test('a crash loop is reported while the app runs, until it is stable', () => {
       ask(cluster, 'instance', ['web', id], { events: [killed] }),
     ]) {
       assert.deepEqual(
-        answer.blocked.map((one) => one.reason),
+        answer.blocked.map((obstacle) => obstacle.reason),
         ['out_of_memory'],
       );
       assert.match(answer.blocked[0]?.message ?? '', /it ended 3 times, last 8 s ago, and is/);
@@ -809,7 +809,7 @@ test('a crash loop is reported while the app runs, until it is stable', () => {
     }
     cluster.pass(600);
     assert.ok(
-      !ask(cluster, 'service', ['web'], { events: [killed] }).blocked.some((one) => one.reason === 'out_of_memory'),
+      !ask(cluster, 'service', ['web'], { events: [killed] }).blocked.some((obstacle) => obstacle.reason === 'out_of_memory'),
     );
   }
 });
@@ -1107,7 +1107,7 @@ test('a run that never started shows the obstacle, not its output', () => {
     cluster.settle();
     for (const answer of [ask(cluster, 'job-run', ['backup', 'r1']), ask(cluster, 'service', ['backup'])]) {
       assert.deepEqual(
-        answer.blocked.map((one) => one.reason),
+        answer.blocked.map((obstacle) => obstacle.reason),
         [reason, 'run_failed'],
       );
       assert.equal(answer.blocked[1]?.advice, 'fix that; then run it again: photoncloud-ctl job run backup');

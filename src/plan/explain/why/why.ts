@@ -116,7 +116,7 @@ function begin(input: WhyInput): Why {
       { reason, details, message, ...reported },
       { since = reported.since, retryAt = reported.retry_at, advice, about } = {},
     ) => {
-      if (answer.blocked.some((one) => one.subject === subject && one.reason === reason && one.message === message))
+      if (answer.blocked.some((obstacle) => obstacle.subject === subject && obstacle.reason === reason && obstacle.message === message))
         return;
       answer.blocked.push({
         subject,
@@ -166,8 +166,8 @@ function explainSettings(why: Why, kind: 'cluster' | 'policy', id: string): bool
   const broken = [...tables.invalid.values()].filter(({ key }) =>
     sameJson(eventSubjectOf(tables.clusterId, key), { kind, id }),
   );
-  for (const one of broken.filter((other) => other.kind !== 'cluster'))
-    blockBroken(why, shortKey(why, one.key), one, editCommand(one.kind, ...Object.values(one.ids)));
+  for (const invalid of broken.filter((other) => other.kind !== 'cluster'))
+    blockBroken(why, shortKey(why, invalid.key), invalid, editCommand(invalid.kind, ...Object.values(invalid.ids)));
   if (kind === 'policy') {
     const { source_service: source, target_service: target } = tables.policies.get(id)?.record ?? {};
     if (source !== undefined) answer.desired.push(`a policy for calls from ${source} to ${target}`);

@@ -23,7 +23,7 @@ export function authRefusal(tables: ClusterTables, source: string, auth: Forward
   const broken = [...tables.invalid.values()].find(({ kind }) => kind === 'policy');
   if (!meta || broken) {
     const isPublished = publishedAuth(tables).some(
-      (one) => one.source === source && calledName(one.auth) === calledName(auth),
+      (published) => published.source === source && calledName(published.auth) === calledName(auth),
     );
     return isPublished ? undefined : refusal(`${broken?.key ?? 'the record of the cluster'} is invalid`);
   }
@@ -42,7 +42,7 @@ function networksOf({ addresses, services }: ClusterTables, name: string): reado
   const service = services.get(name)?.record;
   if (service) return joinedNetworksOf(service);
   return (
-    networksInAddresses([...addresses.values()].map(({ record }) => record).filter((one) => one.service === name)).get(
+    networksInAddresses([...addresses.values()].map(({ record }) => record).filter((address) => address.service === name)).get(
       name,
     ) ?? []
   );

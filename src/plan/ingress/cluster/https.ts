@@ -43,7 +43,7 @@ export function settleHttps(
 ): Https['hosts'] {
   const { ingress, meta, services } = context.snapshot.tables;
   const published = (host: string) =>
-    [...ingress.values()].flatMap(({ record }) => record.https?.hosts ?? []).find((one) => one.host === host);
+    [...ingress.values()].flatMap(({ record }) => record.https?.hosts ?? []).find((entry) => entry.host === host);
   const decided = new Map<string, { holder: string; source: Https['hosts'][number] | undefined }>();
   for (const { host, isKept, path, service } of claims.toSorted((a, b) => a.createdRevision - b.createdRevision)) {
     const entry = isKept ? undefined : services.get(service);

@@ -32,7 +32,7 @@ export function settleSecrets(
 ): IngressTable['secrets'] {
   const { ingress, services } = context.snapshot.tables;
   const published = new Map(
-    [...ingress.values()].flatMap(({ record }) => record.secrets ?? []).map((one) => [secretKey(one), one]),
+    [...ingress.values()].flatMap(({ record }) => record.secrets ?? []).map((secret) => [secretKey(secret), secret]),
   );
   const settled = new Map<string, SecretVersionId>();
   const keptOf = publishedSecretsOf(hosts);
@@ -58,6 +58,6 @@ export function settleSecrets(
 export function proxyKeyVersion(context: PlanContext, nodeId: string): SecretVersionId {
   const published = context.snapshot.tables.ingress
     .get(nodeId)
-    ?.record.secrets?.find((one) => secretKey(one) === secretKey(proxyKey));
+    ?.record.secrets?.find((secret) => secretKey(secret) === secretKey(proxyKey));
   return { ...proxyKey, version: currentVersion(context, proxyKey, published?.version) ?? '0'.repeat(16) };
 }

@@ -272,7 +272,7 @@ for (const [change, before, after, closed] of [
 test('one stack can have 3,000 routes without options, whose host and service have 40 characters together', () => {
   const cluster = withIngress();
   for (let at = 10; at < 60; at++) {
-    const routes = Array.from({ length: 60 }, (_, one) => ({ host: `customer-${at}-${10 + one}.example.com` }));
+    const routes = Array.from({ length: 60 }, (_, index) => ({ host: `customer-${at}-${10 + index}.example.com` }));
     cluster.put('service', serviceOf(`shop-tenant-${at}`, { stack: 'shop', routes, replicas: 0 }));
   }
   cluster.settle();
@@ -307,7 +307,7 @@ test('a large stack takes no space of small ones by adding certificates to its r
   const cluster = withIngress();
   for (const more of [{}, { tls: 'secret', tls_secret: 'a'.repeat(30) }] as const) {
     for (let at = 10; at < 65; at++) {
-      const routes = Array.from({ length: 60 }, (_, one) => ({ host: `blog-${at}-${one}.example`, ...more }));
+      const routes = Array.from({ length: 60 }, (_, index) => ({ host: `blog-${at}-${index}.example`, ...more }));
       cluster.put('service', serviceOf(`blog-${at}`, { stack: 'blog', routes, replicas: 0 }));
     }
     cluster.settle();

@@ -113,7 +113,7 @@ export function settleRoutes(
       if (!isHttpRoute(route)) continue;
       const { host, path = '/', port } = route;
       const called = { service: entry.record.name, ...(port !== undefined && { port }) };
-      const { protocol } = extraPortsOf(entry.record).find((one) => one.port === port) ?? entry.record;
+      const { protocol } = extraPortsOf(entry.record).find((candidate) => candidate.port === port) ?? entry.record;
       const claim = {
         host,
         path,

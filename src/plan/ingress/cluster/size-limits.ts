@@ -76,25 +76,25 @@ export function fitIntoTable(
   const taken = new Map<string, number>();
   const ranked = sizes
     .sort((a, b) => (a.own[0]?.createdRevision ?? 0) - (b.own[0]?.createdRevision ?? 0))
-    .map((one) => {
-      const had = published.get(one.service) ?? [];
+    .map((size) => {
+      const had = published.get(size.service) ?? [];
       // A host that the service no longer names may belong to another stack.
-      const kept = had.filter(({ host }) => one.own.some((claim) => claim.host === host));
+      const kept = had.filter(({ host }) => size.own.some((claim) => claim.host === host));
       const routes = kept.map(({ host, options }) => {
         // A certificate counts once, for the oldest service of its host.
         const name = certificates.get(host);
         return { ...options, ...(certificates.delete(host) && name && { tls_secret: name }) };
       });
-      const keptBytes = totalBytes(kept) + secretBytes({ routes, stack: one.own[0]?.stack ?? '' });
+      const keptBytes = totalBytes(kept) + secretBytes({ routes, stack: size.own[0]?.stack ?? '' });
       // Routes that a stack keeps count towards its size, or it could add one small service after another.
-      taken.set(one.owner, (taken.get(one.owner) ?? 0) + keptBytes);
-      return { ...one, kept, keptBytes, isServed: totalBytes(one.own) <= totalBytes(had) };
+      taken.set(size.owner, (taken.get(size.owner) ?? 0) + keptBytes);
+      return { ...size, kept, keptBytes, isServed: totalBytes(size.own) <= totalBytes(had) };
     })
     .sort((a, b) => Number(b.isServed) - Number(a.isServed) || a.bytes - b.bytes || (a.service < b.service ? -1 : 1))
-    .map((one) => {
-      const stackBytes = (taken.get(one.owner) ?? 0) + one.bytes - one.keptBytes;
-      taken.set(one.owner, stackBytes);
-      return { ...one, stackBytes, isSmall: stackBytes <= smallStackBytes };
+    .map((service) => {
+      const stackBytes = (taken.get(service.owner) ?? 0) + service.bytes - service.keptBytes;
+      taken.set(service.owner, stackBytes);
+      return { ...service, stackBytes, isSmall: stackBytes <= smallStackBytes };
     })
     .sort((a, b) => Number(b.isServed) - Number(a.isServed) || a.stackBytes - b.stackBytes);
   let total = ranked.reduce((sum, { keptBytes }) => sum + keptBytes, 0);
@@ -107,7 +107,7 @@ export function fitIntoTable(
       refused.set(service, explain('routes_too_large', { service, bytes, most }));
     else [total, ofLarge] = [total + growth, ofLarge + (isSmall ? 0 : growth)];
   }
-  const kept = ranked.flatMap((one) => (refused.has(one.service) ? closeOutdated(one.kept, one.own) : []));
+  const kept = ranked.flatMap((service) => (refused.has(service.service) ? closeOutdated(service.kept, service.own) : []));
   // If another service now claims the path of a kept route, it gets the path.
   const all = [...kept, ...claims.filter(({ service }) => !refused.has(service))];
   return { claims: [...new Map(all.map((claim) => [placeOf(claim), claim])).values()], refused };

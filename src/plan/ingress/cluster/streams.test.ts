@@ -23,7 +23,7 @@ function routesAfter(cluster: ModelCluster, services: Service[] = [], node = 'a'
   for (const service of services) cluster.put('service', service);
   cluster.settle();
   const streams = cluster.assignments('ingress').find(({ node_id: id }) => id === node)?.mesh.streams ?? [];
-  return streams.map((one) => `${streamName(one)} ${one.service}`);
+  return streams.map((stream) => `${streamName(stream)} ${stream.service}`);
 }
 
 const conditions = (cluster: ModelCluster, name: string): string[] =>

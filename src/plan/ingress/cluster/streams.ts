@@ -31,7 +31,7 @@ export function streamClaims(services: Iterable<Entry<Service>>): StreamClaim[] 
   return [...services]
     .filter(({ record }) => record.routes !== undefined)
     .sort((a, b) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1))
-    .flatMap(({ key, record }) => streamsOf(record).map((one) => ({ ...one, key })));
+    .flatMap(({ key, record }) => streamsOf(record).map((stream) => ({ ...stream, key })));
 }
 
 /** Gives each port to one claim. `holderOf`: the service that had a port last. */
@@ -41,7 +41,7 @@ export function settleStreams(
 ): { granted: StreamClaim[]; conflicts: (StreamClaim & { conflict: Explained })[] } {
   const isHeld = ({ stream }: StreamClaim): boolean => holderOf(streamName(stream)) === stream.service;
   const granted = new Map<string, StreamClaim>();
-  const conflicts = [...claims.filter(isHeld), ...claims.filter((one) => !isHeld(one))].flatMap((claim) => {
+  const conflicts = [...claims.filter(isHeld), ...claims.filter((claim) => !isHeld(claim))].flatMap((claim) => {
     const { stream } = claim;
     const holder = granted.get(streamName(stream))?.stream.service;
     if (holder !== undefined)

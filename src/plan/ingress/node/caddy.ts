@@ -172,7 +172,7 @@ export function planCaddy(snapshot: NodeSnapshot): Steps {
   const running = at(caddy.running.value, caddyServerPath);
   const dueInMs = routesDueInMs(snapshot);
   // One reload for the routes and all their secrets.
-  if (dueInMs !== undefined && fetches.some((one) => !snapshot.waits.has(one.key))) return steps;
+  if (dueInMs !== undefined && fetches.some((fetch) => !snapshot.waits.has(fetch.key))) return steps;
   if (dueInMs !== undefined && isAheadOfSidecar(snapshot, caddy.table, running)) {
     steps.blocked.push({ key, ...explain('sidecar_pending'), retryAt: snapshot.nowMs + dueInMs });
     return steps;

@@ -82,7 +82,7 @@ export const toHttps = {
  */
 function hostMatcher({ routes }: IngressTable, host: string[], not: object[] = []): object {
   const exact = new Set(
-    host.some(isWildcard) ? routes.map((route) => route.host).filter((one) => !isWildcard(one)) : [],
+    host.some(isWildcard) ? routes.map((route) => route.host).filter((name) => !isWildcard(name)) : [],
   );
   const others = [...exact.difference(new Set(host))];
   const except = [...(others.length > 0 ? [{ host: others }] : []), ...not];
@@ -115,7 +115,7 @@ function pendingRoutes(table: IngressTable, { files }: Serving, pems: readonly L
   if (!files) return [];
 
   const tags = new Set(pems.flatMap((pem) => pem.tags));
-  const unloaded = loadedHosts(table).flatMap((one) => (tags.has(secretKey(certificateId(one))) ? [] : [one.host]));
+  const unloaded = loadedHosts(table).flatMap((host) => (tags.has(secretKey(certificateId(host))) ? [] : [host.host]));
   const ordered = orderedHosts(table);
   const stored = { file: { root: files.certificates, try_files: ['/*/{http.request.host}/{http.request.host}.crt'] } };
   // No file has such a name, even if the host has a certificate.
@@ -133,7 +133,7 @@ function pendingRoutes(table: IngressTable, { files }: Serving, pems: readonly L
  * certificate.
  */
 function redirectRoutes(table: IngressTable, caddy: Serving, pems: readonly LoadedPem[]): object[] {
-  const host = (table.https?.hosts ?? []).map((one) => one.host);
+  const host = (table.https?.hosts ?? []).map((host) => host.host);
   if (host.length === 0) return [];
   // A load balancer that ends TLS would get the same redirect forever.
   const match = { protocol: 'http', ...hostMatcher(table, host, proxiedHttps(table)) };
@@ -150,9 +150,9 @@ function connectionPolicies(table: IngressTable, { files }: Serving): object[] {
   const { exact = [], wildcards = [] } = Object.groupBy(loaded, ({ host }) =>
     isWildcard(host) ? 'wildcards' : 'exact',
   );
-  const policyOf = (one: (typeof loaded)[number]) => ({
-    match: { sni: [one.host] },
-    certificate_selection: { any_tag: [secretKey(certificateId(one))] },
+  const policyOf = (certificate: (typeof loaded)[number]) => ({
+    match: { sni: [certificate.host] },
+    certificate_selection: { any_tag: [secretKey(certificateId(certificate))] },
   });
   const ordered = wildcards.length > 0 ? orderedHosts(table) : [];
   return [

@@ -44,7 +44,7 @@ function isHostIn(address: string, cidr: string): boolean {
 
 /** Returns the port at which Caddy serves plain HTTP at each address of the machine. */
 export function plainPortOf(listen: readonly string[]): number | undefined {
-  const ports = listen.filter((one) => /^(0\.0\.0\.0|\[::\])?:\d+$/.test(one)).map(portOf);
+  const ports = listen.filter((address) => /^(0\.0\.0\.0|\[::\])?:\d+$/.test(address)).map(portOf);
   return ports.find((port) => port === installPorts.routes || !secureAddress(listen));
 }
 
@@ -70,7 +70,7 @@ function desiredOf({ caddy, keepalived }: NodeSnapshot): Desired | undefined {
     .filter((peer) => peer !== ip && !peer.includes(':'))
     .map((peer) => ({
       address: peer,
-      isNeighbour: lan !== undefined && [ip, peer].every((one) => isHostIn(one, lan.cidr)),
+      isNeighbour: lan !== undefined && [ip, peer].every((address) => isHostIn(address, lan.cidr)),
     }));
   const held = lan ? { address, device: lan.device } : marker;
   return {

@@ -41,9 +41,9 @@ export function chooseLan(
 ): Lan | undefined {
   const isPrivate = (cidr: string): boolean => privateRanges.some((range) => isInSubnet(addressOf(cidr), range));
   const isServed = (address: string): boolean =>
-    listen.some((one) => ['', '0.0.0.0', '[::]', address].includes(one.replace(/:\d+$/, '')));
-  const rank = (one: MachineInterface): number =>
-    one.cidrs.some((cidr) => addressOf(cidr) === nodeIp) ? 0 : one.hasDefaultRoute ? 1 : 2;
+    listen.some((listener) => ['', '0.0.0.0', '[::]', address].includes(listener.replace(/:\d+$/, '')));
+  const rank = (device: MachineInterface): number =>
+    device.cidrs.some((cidr) => addressOf(cidr) === nodeIp) ? 0 : device.hasDefaultRoute ? 1 : 2;
   return all
     .filter(
       ({ cidrs, hasCard, hasDefaultRoute, isEthernet }) =>

@@ -55,7 +55,7 @@ function needsOf({ caddy: { mode, table }, nowMs }: Cached): Need[] {
   const { acme, internal_ca: ca } = table.https ?? {};
   const about = (id: SecretId) => ({ key: actionKey(id), id, reason: 'a route needs it' });
   const fetched = (table.secrets ?? []).flatMap((secret): Need[] => {
-    const user = hosts.find((one) => one.secret && secretKey(one.secret) === secretKey(secret));
+    const user = hosts.find((host) => host.secret && secretKey(host.secret) === secretKey(secret));
     if (user && mode !== 'managed') return [];
     const id = user ? certificateId(user) : { scope: secret.scope, name: secret.name };
     const action: NodeAction = {
@@ -66,9 +66,9 @@ function needsOf({ caddy: { mode, table }, nowMs }: Cached): Need[] {
     };
     return [{ id, action, isCurrent: (version) => version === secret.version }];
   });
-  const issued = hosts.flatMap((one): Need[] => {
-    if (one.tls !== 'internal' || mode !== 'managed') return [];
-    const id = certificateId(one);
+  const issued = hosts.flatMap((host): Need[] => {
+    if (host.tls !== 'internal' || mode !== 'managed') return [];
+    const id = certificateId(host);
     const isCurrent = (version: string): boolean => {
       const notAfterMs = Number.parseInt(version);
       return notAfterMs - nowMs > renewBeforeMs && version === internalVersion(notAfterMs, ca);
@@ -80,7 +80,7 @@ function needsOf({ caddy: { mode, table }, nowMs }: Cached): Need[] {
         action: {
           ...about(id),
           kind: 'issue_route_certificate',
-          host: one.host,
+          host: host.host,
           ca,
           validUntilMs: nowMs + renewBeforeMs,
         },
@@ -183,16 +183,16 @@ export function unusableCertificates(
 ): { host: string; problem: string }[] {
   const { caddy } = snapshot;
   const tags = new Set(pems.flatMap((pem) => pem.tags));
-  const isUsable = (one: SecuredHost): boolean => {
+  const isUsable = (secured: SecuredHost): boolean => {
     // An external Caddy may have certificates of its own for private names.
-    if (caddy.mode !== 'managed') return !one.secret;
-    const cached = cachedCertificate(caddy, one);
-    return tags.has(secretKey(certificateId(one))) && (!cached || isFor(cached, one));
+    if (caddy.mode !== 'managed') return !secured.secret;
+    const cached = cachedCertificate(caddy, secured);
+    return tags.has(secretKey(certificateId(secured))) && (!cached || isFor(cached, secured));
   };
   return loadedHosts(table)
-    .filter((one) => !isUsable(one))
-    .map((one) => ({
-      host: one.host,
-      problem: shortProblem(certificateProblem(snapshot, one)) ?? 'it has not arrived yet',
+    .filter((host) => !isUsable(host))
+    .map((host) => ({
+      host: host.host,
+      problem: shortProblem(certificateProblem(snapshot, host)) ?? 'it has not arrived yet',
     }));
 }

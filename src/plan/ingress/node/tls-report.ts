@@ -58,7 +58,7 @@ export function checkAgainInMs({ expires_at: expiresAt = '', problem }: HostRepo
 
 /** Builds a node's report about certificates. If there are too many hosts, it keeps those with a problem. */
 export function tlsReport(nodeId: string, hosts: readonly HostReport[], isHttpOnly: boolean): TlsReport {
-  const isFine = (one: HostReport): number => Number(one.problem === undefined && one.expires_at !== undefined);
+  const isFine = (report: HostReport): number => Number(report.problem === undefined && report.expires_at !== undefined);
   const kept = hosts.toSorted((a, b) => isFine(a) - isFine(b)).slice(0, mostHosts);
   return { node_id: nodeId, ...(isHttpOnly && { is_http_only: true }), hosts: kept };
 }

@@ -12,7 +12,7 @@ import { restoreSteps } from './steps.ts';
 const image = `sha256:${'a'.repeat(64)}`;
 const reached = (...ids: string[]): NodeState[] => ids.map((id) => ({ node_id: id, workloads: [] }));
 const commandsOf = ({ tables }: RestoringCluster, states?: NodeState[]): string[] =>
-  restoreSteps(tables, states).flatMap(({ commands }) => commands.map((one) => one.replace('photoncloud-ctl ', '')));
+  restoreSteps(tables, states).flatMap(({ commands }) => commands.map((command) => command.replace('photoncloud-ctl ', '')));
 
 /** n0 is lost, with the data of db and web, and the image that it has built for web. */
 function restored(confirmed = false): RestoringCluster {

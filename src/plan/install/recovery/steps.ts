@@ -83,7 +83,7 @@ function slotsToRestore(
   const known = new Set(entriesOf(tables.assignments).map(({ record }) => record.instance_id));
   // An instance that the backup knows on another node is another replica.
   const running = states.flatMap(({ node_id: id, workloads }) =>
-    workloads.filter((one) => id === lostId || !known.has(one.instance_id)),
+    workloads.filter((workload) => id === lostId || !known.has(workload.instance_id)),
   );
   return groupsOn(tables, lostId)
     .filter(({ slots }) => !slots.some((slot) => running.some(({ service }) => service === slot.service)))

@@ -284,7 +284,7 @@ test("on a new node, a restore needs no image, and only a stack's directory may 
   cluster.ends = () => undefined;
   cluster.run();
   const order = cluster.orders().find(({ task }) => task === 'restore') ?? assert.fail(cluster.missing().join());
-  assert.deepEqual([order.images, order.volumes.map((one) => one.must_be_empty)], [[], [undefined, true]]);
+  assert.deepEqual([order.images, order.volumes.map((volume) => volume.must_be_empty)], [[], [undefined, true]]);
 });
 
 test('on a new node, a directory is restored inside one that has no backup', () => {

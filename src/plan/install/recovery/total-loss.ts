@@ -138,8 +138,8 @@ function nodeWrites(
  */
 function pinWrites({ grants, services }: ClusterTables, lost: ReadonlySet<string>, nodeId: string): RecordWrite[] {
   const moved = (text: string): string => {
-    const one = parseConstraint(text);
-    const ids = one?.form === 'label' && one.label === nodeIdLabel && !one.isNegated ? one.values : undefined;
+    const constraint = parseConstraint(text);
+    const ids = constraint?.form === 'label' && constraint.label === nodeIdLabel && !constraint.isNegated ? constraint.values : undefined;
     return ids?.every((id) => id !== nodeId && lost.has(id)) ? `${nodeIdLabel}==${nodeId}` : text;
   };
   const write = (entry: Entry<Grant | Service> | undefined): RecordWrite[] => {
@@ -160,7 +160,7 @@ export function unsavedPaths(tables: ClusterTables): string[] {
     (record.run?.volumes ?? []).map(({ source }) => source),
   );
   return [...new Set(sources)]
-    .filter((one) => isUnsavedPath(tables, one) && !isMachineFile(one) && !harmlessFiles.includes(one))
+    .filter((source) => isUnsavedPath(tables, source) && !isMachineFile(source) && !harmlessFiles.includes(source))
     .sort();
 }
 

@@ -57,11 +57,11 @@ function releaseIn(text = ''): ReleaseInfo | undefined {
 }
 
 /** Compares two versions; negative if the first is older. `2.0.0-rc1` is older than `2.0.0`. */
-export function compareVersions(one: string, other: string): number {
-  const [[first = '', firstEnd], [second = '', secondEnd]] = [one.split(/[-~]/), other.split(/[-~]/)];
+export function compareVersions(a: string, b: string): number {
+  const [[first = '', firstEnd], [second = '', secondEnd]] = [a.split(/[-~]/), b.split(/[-~]/)];
   const compare = (left: string, right: string): number => left.localeCompare(right, 'en', { numeric: true });
   return (
-    compare(first, second) || Number(secondEnd !== undefined) - Number(firstEnd !== undefined) || compare(one, other)
+    compare(first, second) || Number(secondEnd !== undefined) - Number(firstEnd !== undefined) || compare(a, b)
   );
 }
 
@@ -78,7 +78,7 @@ export interface Switch<M, R = ReleaseInfo> {
  */
 function inOrder<M extends Installed>(machines: readonly M[]): { machine: M; from: ReleaseInfo }[] {
   return machines
-    .toSorted((one, other) => one.rank - other.rank || (one.nodeId < other.nodeId ? -1 : 1))
+    .toSorted((machine, other) => machine.rank - other.rank || (machine.nodeId < other.nodeId ? -1 : 1))
     .map((machine) => {
       if (machine.current) return { machine, from: machine.current };
       throw new PhotonError('unsupported', `its programs are not in ${installPaths.current}`, {

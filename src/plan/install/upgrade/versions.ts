@@ -10,12 +10,12 @@ export interface VersionInUse {
 
 /** Returns the versions of live agents and controllers, newest first. */
 export function versionsIn(all: readonly ParsedEntry[]): VersionInUse[] {
-  const reports = all.flatMap((one) => {
-    if (!one.ok || (one.kind !== 'liveness' && one.kind !== 'controller')) return [];
-    const program = `${one.kind === 'liveness' ? 'node' : 'controller'}/${Object.values(one.ids).join('/')}`;
-    return [{ program, version: one.entry.record.version }];
+  const reports = all.flatMap((entry) => {
+    if (!entry.ok || (entry.kind !== 'liveness' && entry.kind !== 'controller')) return [];
+    const program = `${entry.kind === 'liveness' ? 'node' : 'controller'}/${Object.values(entry.ids).join('/')}`;
+    return [{ program, version: entry.entry.record.version }];
   });
   return [...Map.groupBy(reports, ({ version }) => version)]
     .map(([version, some]) => ({ version, programs: some.map(({ program }) => program) }))
-    .sort((one, other) => compareVersions(other.version, one.version));
+    .sort((a, b) => compareVersions(b.version, a.version));
 }

@@ -193,7 +193,7 @@ function take(cluster: ModelCluster, step: Step): void {
   switch (step.do) {
     case 'service': {
       const { after = [], ...service } = step.service;
-      const others = after.filter((one) => one !== step.name);
+      const others = after.filter((name) => name !== step.name);
       cluster.put('service', { name: step.name, ...service, ...(others.length > 0 && { after: others }) });
       return;
     }
@@ -325,7 +325,7 @@ function assertMayStart(cluster: ModelCluster, action: ClusterAction): void {
   for (const name of service.after ?? []) {
     const ready = cluster
       .instances(name)
-      .some((one) => one.state === 'ready' && (one.desired ?? 'running') === 'running');
+      .some((instance) => instance.state === 'ready' && (instance.desired ?? 'running') === 'running');
     assert.ok(
       ready && cluster.store.has(cluster.key('service', name)),
       `${action.key} is started before ${name} is ready`,
@@ -364,7 +364,7 @@ function countsOf(cluster: ModelCluster, service: string, failing: ReadonlySet<s
       instance.state === 'ready' && (instance.desired ?? 'running') === 'running' && !isDead(cluster, instance),
   ).length;
   const draining = all.filter(
-    (one) => one.state !== 'gone' && !isDead(cluster, one) && (one.desired ?? 'running') !== 'running',
+    (instance) => instance.state !== 'gone' && !isDead(cluster, instance) && (instance.desired ?? 'running') !== 'running',
   ).length;
   return { existing, draining, ready };
 }
@@ -524,11 +524,11 @@ test('without a promotion, a new revision stays within its canaries and replaces
       });
       cluster.settle();
       const proven = cluster.status('web')?.revision;
-      const running = () => cluster.instances('web').filter((one) => one.desired === 'running' && one.state !== 'gone');
+      const running = () => cluster.instances('web').filter((instance) => instance.desired === 'running' && instance.state !== 'gone');
       take(cluster, { do: 'canary', name: 'web', image: 'app:2', canary: 1 });
       for (const step of steps) {
         take(cluster, step);
-        for (const [revision, some] of Map.groupBy(running(), (one) => one.revision))
+        for (const [revision, some] of Map.groupBy(running(), (instance) => instance.revision))
           assert.ok(
             revision === proven || new Set(some.map(({ slot }) => slot)).size <= 2,
             `${revision} runs in more slots than canaries`,
@@ -544,7 +544,7 @@ test('without a promotion, a new revision stays within its canaries and replaces
         cluster.tables.invalid.size === 0 &&
         cluster.status('web')?.blocked.every(({ reason }) => reason === 'canary_waiting');
       if (isWaiting)
-        assert.equal(new Set(running().flatMap((one) => (one.revision === proven ? [one.slot] : []))).size, replicas);
+        assert.equal(new Set(running().flatMap((instance) => (instance.revision === proven ? [instance.slot] : []))).size, replicas);
       for (const step of [{ do: 'promote', name: 'web' } as const, ...later]) take(cluster, step);
     }),
     { numRuns: roundsOf(100) },

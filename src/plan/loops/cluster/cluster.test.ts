@@ -184,7 +184,7 @@ test('while a rollout removes or adds the port of a service, its old instances k
     const seen = new Set<string | undefined>();
     const [old] = cluster.assignments('web');
     cluster.settle(200, () =>
-      seen.add(cluster.assignments('web').find((one) => one.instance_id === old?.instance_id)?.health.type),
+      seen.add(cluster.assignments('web').find((assignment) => assignment.instance_id === old?.instance_id)?.health.type),
     );
     assert.deepEqual([...seen], [type, undefined]);
   }
@@ -391,12 +391,12 @@ test('a node with a full disk keeps its instances and gets no new ones', () => {
   const on = (node: string): string[] =>
     cluster
       .instances('web')
-      .filter((one) => one.node_id === node)
-      .map((one) => one.instance_id);
+      .filter((instance) => instance.node_id === node)
+      .map((instance) => instance.instance_id);
   assert.equal(cluster.instances('web').length, 9);
   assert.deepEqual(
     on('a'),
-    existing.filter((one) => one.node_id === 'a').map((one) => one.instance_id),
+    existing.filter((instance) => instance.node_id === 'a').map((instance) => instance.instance_id),
   );
 });
 
@@ -626,7 +626,7 @@ test('an unreadable route table is written again, except for the routes of unrea
   assert.equal(cluster.store.get(key)?.value, 'not JSON');
   assert.deepEqual(upstreams(), binds, 'what the agent serves on leads somewhere');
   assert.equal(cluster.instances('two').length, 1, 'nor does that end which it leads to');
-  const blocked = cluster.plan().blocked.find((one) => one.key === key);
+  const blocked = cluster.plan().blocked.find((obstacle) => obstacle.key === key);
   assert.equal(blocked?.reason, 'invalid_record');
   cluster.putText(cluster.key('service', 'one'), service);
   cluster.settle();

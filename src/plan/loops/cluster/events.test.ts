@@ -64,14 +64,14 @@ test('a first deployment reports active nodes, placed instances, and the start a
   const reported = new EventLog();
   reported.cluster.put('service', serviceOf('web', { replicas: 2 }));
   const all = reported.settle();
-  for (const one of [
+  for (const event of [
     'node/node-1 active',
     'service/web created',
     'service/web rollout_started',
     'instance/web-0 placed',
     'instance/web-1 placed',
   ])
-    assert.equal(all.filter((other) => other === one).length, 1, one);
+    assert.equal(all.filter((other) => other === event).length, 1, event);
   assert.equal(all.at(-1), 'service/web rollout_complete');
   assert.match(reported.find('placed').cause ?? '', /a replica is missing/);
   assert.equal(reported.find('placed').service, 'web', "an instance's events are its service's too");
@@ -82,11 +82,11 @@ test('during a rollout each instance is replaced, and its events name the new re
   const reported = atRest(1);
   reported.cluster.put('service', serviceOf('web', { replicas: 1, run: { image: 'app:2' } }));
   const all = reported.settle();
-  for (const one of ['placed', 'draining', 'deleted'])
-    assert.ok(all.includes(`instance/web-0 ${one}`), `${one}: ${all.join()}`);
+  for (const reason of ['placed', 'draining', 'deleted'])
+    assert.ok(all.includes(`instance/web-0 ${reason}`), `${reason}: ${all.join()}`);
   assert.match(reported.find('placed').cause ?? '', /it replaces \S+: the service should run revision \w+/);
   assert.deepEqual(
-    all.filter((one) => one.startsWith('service/web')),
+    all.filter((event) => event.startsWith('service/web')),
     ['service/web rollout_started', 'service/web rollout_complete'],
   );
 });
@@ -99,7 +99,7 @@ test('a rollout reports when it is paused, resumed, failed or rolled back', () =
   assert.deepEqual(reported.settle(), ['service/web rollout_paused']);
   cluster.put('service', service('app:2', {}));
   assert.deepEqual(
-    reported.settle().filter((one) => one.startsWith('service')),
+    reported.settle().filter((event) => event.startsWith('service')),
     ['service/web rollout_resumed', 'service/web rollout_complete'],
   );
   cluster.becomesReady = () => false;
@@ -134,7 +134,7 @@ test('a node reports when it is lost, failed, restored, drained and active again
   cluster.die('node-2');
   const lost = reported.settle();
   assert.ok(
-    lost.includes('node/node-2 lost') && lost.some((one) => /^instance\/web-\d node_lost$/.test(one)),
+    lost.includes('node/node-2 lost') && lost.some((event) => /^instance\/web-\d node_lost$/.test(event)),
     lost.join(),
   );
   cluster.pass(31);
@@ -144,14 +144,14 @@ test('a node reports when it is lost, failed, restored, drained and active again
   cluster.live('node-2');
   const back = reported.settle();
   assert.deepEqual(
-    back.filter((one) => one.startsWith('node')),
+    back.filter((event) => event.startsWith('node')),
     ['node/node-2 back'],
   );
   const intent = (wish: 'draining' | 'active'): string[] => {
     const node = cluster.node('node-2');
     assert.ok(node);
     cluster.put('node', { ...node, intent: wish });
-    return reported.settle().filter((one) => one.startsWith('node'));
+    return reported.settle().filter((event) => event.startsWith('node'));
   };
   assert.deepEqual(intent('draining'), ['node/node-2 draining', 'node/node-2 drained']);
   assert.deepEqual(intent('active'), ['node/node-2 active']);

@@ -183,7 +183,7 @@ function instanceNotes({ action }: Done, tell: Tell): EventNote[] {
 function assignmentNotes(action: ClusterAction, tell: Tell): EventNote[] {
   const record = action.writes
     .map((write) => write.record as unknown as ServiceInstance | undefined)
-    .find((one) => one?.instance_id !== undefined);
+    .find((instance) => instance?.instance_id !== undefined);
   return record ? [noteOf(record, tell(record), action.reason)] : [];
 }
 

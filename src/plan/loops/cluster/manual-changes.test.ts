@@ -39,7 +39,7 @@ function forget(cluster: ModelCluster): void {
 
 /** Instances that serve, whatever their records say: their assignment is running, and they have been ready. */
 function serving(cluster: ModelCluster, service: string, everReady: ReadonlySet<string>): number {
-  return cluster.assignments(service).filter((one) => one.desired === 'running' && everReady.has(one.instance_id))
+  return cluster.assignments(service).filter((assignment) => assignment.desired === 'running' && everReady.has(assignment.instance_id))
     .length;
 }
 
@@ -64,7 +64,7 @@ test('if all records of a service are deleted by hand, they are restored, then r
     ['0 ready', '1 ready', '2 ready'],
   );
   assert.ok(after.every((i) => !before.some((old) => old.instance_id === i.instance_id)));
-  assert.ok(cluster.assignments('web').every((one) => one.restored_at === undefined));
+  assert.ok(cluster.assignments('web').every((assignment) => assignment.restored_at === undefined));
 });
 
 test("a controller without knowledge of deleted records waits for the agents' reports, and ends nothing meanwhile", () => {
@@ -77,7 +77,7 @@ test("a controller without knowledge of deleted records waits for the agents' re
     cluster.instances('web').map(({ instance_id: id, state, desired }) => [id, state, desired]),
     ids.map((id) => [id, 'starting', 'running']),
   );
-  assert.ok(cluster.assignments('web').every((one) => one.desired === 'running' && one.restored_at !== undefined));
+  assert.ok(cluster.assignments('web').every((assignment) => assignment.desired === 'running' && assignment.restored_at !== undefined));
   const [blocked] = cluster.status('web')?.blocked ?? [];
   assert.equal(blocked?.reason, 'unheard');
   cluster.asleep.clear();
@@ -93,7 +93,7 @@ test('an instance that never became ready is drained at once if its records are 
   cluster.put('instance', { ...first, state: 'unhealthy', reason: 'probe_failed: refused' });
   deleteRecords(cluster);
   for (let pass = 0; pass < 2; pass++) for (const action of cluster.plan().actions) cluster.apply(action);
-  assert.equal(cluster.assignments('web').find((one) => one.instance_id === first.instance_id)?.desired, 'draining');
+  assert.equal(cluster.assignments('web').find((assignment) => assignment.instance_id === first.instance_id)?.desired, 'draining');
 });
 
 test('an instance that its service no longer needs is drained if its record is deleted by hand', () => {
@@ -101,7 +101,7 @@ test('an instance that its service no longer needs is drained if its record is d
   const [first] = deleteRecords(cluster, 'web', (at) => at === 0);
   cluster.delete(cluster.key('service', 'web'));
   for (const action of cluster.plan().actions) cluster.apply(action);
-  assert.equal(cluster.assignments('web').find((one) => one.instance_id === first)?.desired, 'draining');
+  assert.equal(cluster.assignments('web').find((assignment) => assignment.instance_id === first)?.desired, 'draining');
   cluster.settle();
   assert.deepEqual(cluster.assignments('web'), []);
 });
@@ -123,7 +123,7 @@ test('if an instance with a volume is deleted by hand, its successor starts on t
   const home = cluster.instances('web')[0]?.node_id;
   deleteRecords(cluster);
   cluster.settle(200, () =>
-    assert.ok(cluster.assignments('web').filter((one) => one.desired === 'running').length <= 1),
+    assert.ok(cluster.assignments('web').filter((assignment) => assignment.desired === 'running').length <= 1),
   );
   assert.equal(cluster.instances('web')[0]?.node_id, home);
 });
@@ -202,7 +202,7 @@ test('after any manual deletion, also during a rollout, at most max_unavailable 
         }
         cluster.settle(400, (action) => check(`${action.kind} ${action.reason}`));
         assert.equal(cluster.instances('web').filter(({ state }) => state === 'ready').length, replicas);
-        assert.ok(cluster.assignments('web').every((one) => one.restored_at === undefined));
+        assert.ok(cluster.assignments('web').every((assignment) => assignment.restored_at === undefined));
       },
     ),
     { numRuns: roundsOf(200) },

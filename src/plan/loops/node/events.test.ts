@@ -129,7 +129,7 @@ function reported(
 ): { notes: string[]; lastPass: LastPass; all: EventNote[] } {
   const work = localInstancesOf(snapshot);
   const printed = '1\n2\n3\n\n4\r\n5\n\u001b[31mred\u001b[0m\n';
-  const crashes = newCrashes(before, work).flatMap((one) => crashNote(one, snapshot, printed));
+  const crashes = newCrashes(before, work).flatMap((instance) => crashNote(instance, snapshot, printed));
   const all = valid([...eventsOfPass(before, snapshot, work), ...crashes]);
   return {
     all,
@@ -158,11 +158,11 @@ test('the loss and the return of the store are reported once each', () => {
 });
 
 test('each crash is reported with the time of the next start', () => {
-  const one = assignment('web-0');
+  const assigned = assignment('web-0');
   const crashed = (startedAt: number, change: object = {}): NodeSnapshot =>
     later(
       {
-        ...running(one),
+        ...running(assigned),
         engines: {
           docker: { known: true, value: [unit('web-0', { state: 'exited', exitCode: 3, startedAt, ...change })] },
           process: undefined,
@@ -170,7 +170,7 @@ test('each crash is reported with the time of the next start', () => {
       },
       0,
     );
-  const first = reported(undefined, running(one));
+  const first = reported(undefined, running(assigned));
   const snapshot = crashed(5);
   const down = reported(first.lastPass, snapshot);
   assert.deepEqual(down.notes, ['instance/web-0 crashed']);
@@ -203,9 +203,9 @@ test('the stop of a new database is reported as no crash, and without a next sta
 });
 
 test('each child that is killed for its memory is reported once, and a later exit has its own code', () => {
-  const one = assignment('web-0');
+  const assigned = assignment('web-0');
   const withDocker = (docker: NodeSnapshot['engines']['docker']): NodeSnapshot =>
-    later({ ...running(one), engines: { docker, process: undefined } }, 0);
+    later({ ...running(assigned), engines: { docker, process: undefined } }, 0);
   const seen = (change: object): NodeSnapshot =>
     withDocker({ known: true, value: [unit('web-0', { startedAt: 5, ...change })] });
   const killed = ['instance/web-0 process_killed'];

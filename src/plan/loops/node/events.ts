@@ -163,9 +163,9 @@ export function lastPassOf(
   const called = new Map<string, string>();
   for (const [name, { unit, over }] of snapshot.hooks) if (over) called.set(name, unit);
   const kills = new Map<string, Kills>();
-  for (const one of work) {
-    const found = killsOf(one) ?? before?.kills.get(one.name);
-    if (found) kills.set(one.name, found);
+  for (const instance of work) {
+    const found = killsOf(instance) ?? before?.kills.get(instance.name);
+    if (found) kills.set(instance.name, found);
   }
   const followed = (before?.followed ?? false) || snapshot.trustLevel === 'trusted';
   return { trustLevel: snapshot.trustLevel, followed, crashes, called, kills };
@@ -180,23 +180,23 @@ export function eventsOfPass(
   const node = { kind: 'node' as const, id: snapshot.nodeId };
   const notes: EventNote[] = [];
   if (snapshot.trustLevel === 'trusted' && !before?.followed) {
-    const adopted = work.filter((one) => one.unit.known && one.unit.value?.state === 'running').length;
+    const adopted = work.filter((instance) => instance.unit.known && instance.unit.value?.state === 'running').length;
     notes.push({ ...node, ...explain('agent_started', { adopted }) });
   } else if (before?.followed && before.trustLevel === 'trusted' && snapshot.trustLevel !== 'trusted') {
     notes.push({ ...node, ...explain('store_lost', { problem: snapshot.distrustReason ?? 'the reason is unknown' }) });
   } else if (before?.followed && before.trustLevel !== 'trusted' && snapshot.trustLevel === 'trusted') {
     notes.push({ ...node, ...explain('store_back') });
   }
-  for (const one of work) {
-    if (hasNewKill(before?.kills.get(one.name), one))
+  for (const instance of work) {
+    if (hasNewKill(before?.kills.get(instance.name), instance))
       notes.push({
-        ...subjectOf(one),
-        ...explain('process_killed', { limit: one.assignment.resources?.memory_bytes }),
+        ...subjectOf(instance),
+        ...explain('process_killed', { limit: instance.assignment.resources?.memory_bytes }),
       });
-    const problem = hookProblem(snapshot, one.name);
+    const problem = hookProblem(snapshot, instance.name);
     // The previous agent has reported the calls that ended before this agent started.
-    if (problem && before && before.called.get(one.name) !== snapshot.hooks.get(one.name)?.unit)
-      notes.push({ ...subjectOf(one), ...explainReason(problem) });
+    if (problem && before && before.called.get(instance.name) !== snapshot.hooks.get(instance.name)?.unit)
+      notes.push({ ...subjectOf(instance), ...explainReason(problem) });
   }
   return notes;
 }
@@ -204,7 +204,7 @@ export function eventsOfPass(
 /** Returns the instances that crashed since the previous snapshot. */
 export function newCrashes(before: LastPass | undefined, work: readonly LocalInstance[]): LocalInstance[] {
   return work.filter(
-    (one) => one.memory.crash && !isLeaving(one) && before?.crashes.get(one.name) !== one.memory.crash.unit,
+    (instance) => instance.memory.crash && !isLeaving(instance) && before?.crashes.get(instance.name) !== instance.memory.crash.unit,
   );
 }
 
@@ -257,7 +257,7 @@ export function rebootEvents(
 ): EventNote[] {
   if (!previous || previous.boot_id === bootId) return [];
   const how = previous.is_running ? 'unexpected' : undefined;
-  const subjects = new Map(work.map((one) => [one.assignment.service, subjectOf(one)]));
+  const subjects = new Map(work.map((instance) => [instance.assignment.service, subjectOf(instance)]));
   return [
     { kind: 'node', id: node, ...explain('rebooted', { how }) },
     ...[...subjects.values()].map((subject) => ({ ...subject, ...explain('node_rebooted', { node, how }) })),

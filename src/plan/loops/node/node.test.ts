@@ -334,7 +334,7 @@ test('the sidecar of a tcp service gets the end of a drain once, despite clock d
   const written = (snapshot: NodeSnapshot): Extract<NodeAction, { kind: 'write_mesh_config' }> | undefined =>
     planNode(snapshot).actions.find((action) => action.kind === 'write_mesh_config');
   const drainIn = (snapshot: NodeSnapshot) =>
-    written(snapshot)?.config.instance?.map((one) => [one.draining, one.drain_until]);
+    written(snapshot)?.config.instance?.map((instance) => [instance.draining, instance.drain_until]);
   const until = (ms: number) => [[true, new Date(ms).toISOString()]];
 
   const begun = drain('tcp');
@@ -368,7 +368,7 @@ test('an app gets its environment, port and sandbox', () => {
       }),
     ],
   });
-  const action = planNode(state).actions.find((one) => one.kind === 'create_unit');
+  const action = planNode(state).actions.find((action) => action.kind === 'create_unit');
   assert.equal(action?.kind === 'create_unit' && action.spec.env['PORT'], String(state.assignments[0]?.app?.port));
   assert.equal(action?.kind === 'create_unit' && action.spec.env['HOST'], state.assignments[0]?.app?.addr);
   assert.equal(action?.kind === 'create_unit' && action.spec.env['PHOTONCLOUD_MESH'], 'http://127.0.0.11:19000');
@@ -382,7 +382,7 @@ test('a container gets the fields of its service, and the sandbox of Docker unle
       assignments: [assignment('a', { run, ...more })],
       networks: { known: true, value: [network()] },
     });
-    const action = planNode(state).actions.find((one) => one.kind === 'create_unit');
+    const action = planNode(state).actions.find((action) => action.kind === 'create_unit');
     return action?.kind === 'create_unit' ? action.spec : undefined;
   };
   const run: Run = {
@@ -573,8 +573,8 @@ const arbitraryUnit = fc
     const made = unit(id, { id: `u-${service}-${id}`, state }, service);
     return old ? { ...made, labels: { ...made.labels, revision: 'f'.repeat(16) } } : made;
   });
-const byName = (one: Assignment): string => `${one.service}/${one.instance_id}`;
-const arbitraryUnits = fc.uniqueArray(arbitraryUnit, { selector: (one) => one.id, maxLength: 6 });
+const byName = (assignment: Assignment): string => `${assignment.service}/${assignment.instance_id}`;
+const arbitraryUnits = fc.uniqueArray(arbitraryUnit, { selector: (unit) => unit.id, maxLength: 6 });
 
 function engine(units: Unit[], known: boolean): Observed<readonly Unit[]> {
   return known ? { known: true, value: units } : { known: false, reason: 'it does not respond' };
@@ -602,7 +602,7 @@ const arbitraryState = (trustLevel: fc.Arbitrary<TrustLevel>, known: fc.Arbitrar
     .map((made): NodeSnapshot => {
       const base = nodeState({ assignments: made.assignments });
       const names = new Set(made.assignments.map(byName));
-      const docker = made.docker.filter((one) => !made.process.some((other) => other.id === one.id));
+      const docker = made.docker.filter((unit) => !made.process.some((other) => other.id === unit.id));
       const memory = new Map<string, InstanceMemory>();
       for (const service of services) {
         for (const id of ids) {
@@ -615,8 +615,8 @@ const arbitraryState = (trustLevel: fc.Arbitrary<TrustLevel>, known: fc.Arbitrar
       return {
         ...base,
         trustLevel: made.trustLevel,
-        assignments: made.assignments.filter((one) => !(made.broken as string[]).includes(byName(one))),
-        leaving: made.leaving.filter((one) => !names.has(byName(one))),
+        assignments: made.assignments.filter((assignment) => !(made.broken as string[]).includes(byName(assignment))),
+        leaving: made.leaving.filter((assignment) => !names.has(byName(assignment))),
         broken: new Set(made.broken),
         engines: { docker: engine(docker, made.dockerKnown), process: engine(made.process, made.processKnown) },
         networks: made.networksKnown
@@ -637,8 +637,8 @@ const anyState = arbitraryState(fc.constantFrom<TrustLevel>('trusted', 'frozen',
 test('law: the same snapshot in any order gives the same plan', () => {
   const turned = <T>(list: readonly T[]): T[] => [...list].reverse();
   const turnedMap = <V>(map: ReadonlyMap<string, V>): Map<string, V> => new Map(turned([...map]));
-  const observed = (one: Observed<readonly Unit[]> | undefined) =>
-    one?.known ? { known: true as const, value: turned(one.value) } : one;
+  const observed = (units: Observed<readonly Unit[]> | undefined) =>
+    units?.known ? { known: true as const, value: turned(units.value) } : units;
   fc.assert(
     fc.property(anyState, (state) => {
       const other: NodeSnapshot = {
@@ -695,10 +695,10 @@ test('law: a running instance that is assigned is never stopped', () => {
       for (const action of planNode(state).actions) {
         if (action.kind !== 'stop_unit') continue;
         const assigned = state.assignments.find(
-          (one) => one.instance_id === action.instance && one.service === action.service,
+          (assignment) => assignment.instance_id === action.instance && assignment.service === action.service,
         );
         const engineOf = state.engines[action.driver];
-        const found = engineOf?.known ? engineOf.value.find((one) => one.id === action.unit) : undefined;
+        const found = engineOf?.known ? engineOf.value.find((unit) => unit.id === action.unit) : undefined;
         const sameDriver = (assigned?.run?.driver ?? 'docker') === action.driver && assigned?.managed === true;
         if (assigned?.desired === 'running' && sameDriver) assert.notEqual(found?.labels.revision, assigned.revision);
       }
@@ -721,16 +721,16 @@ test('law: repeated plans become empty after a limited number of passes, with ex
       for (const driver of ['docker', 'process'] as const) {
         const found = state.engines[driver];
         const assigned = start.assignments.filter(
-          (one) => one.managed && one.desired === 'running' && (one.run?.driver ?? 'docker') === driver,
+          (assignment) => assignment.managed && assignment.desired === 'running' && (assignment.run?.driver ?? 'docker') === driver,
         );
         const there = (found?.known ? found.value : []).filter(
-          (one) => !start.broken.has(`${one.labels.service}/${one.labels.instance}`),
+          (unit) => !start.broken.has(`${unit.labels.service}/${unit.labels.instance}`),
         );
         assert.deepEqual(
-          there.map((one) => `${one.labels.service}/${one.labels.instance}`).sort(),
+          there.map((unit) => `${unit.labels.service}/${unit.labels.instance}`).sort(),
           assigned.map(byName).sort(),
         );
-        assert.ok(there.every((one) => one.state === 'running'));
+        assert.ok(there.every((unit) => unit.state === 'running'));
       }
     }),
     { numRuns: roundsOf(300) },

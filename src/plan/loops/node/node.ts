@@ -77,13 +77,13 @@ function planAmongOthers(snapshot: NodeSnapshot, all: readonly LocalInstance[], 
 /** Returns the milliseconds until the node needs another plan; undefined if time alone changes nothing. */
 export function planAgainInMs(snapshot: NodeSnapshot, work: readonly LocalInstance[]): number | undefined {
   const due = work
-    .flatMap((one) => [
-      dueInMs(one, snapshot.monotonicMs),
-      outageDueInMs(snapshot, one.assignment),
-      settlesInMs(one, snapshot.nowMs),
-      databaseDueInMs(one, snapshot.nowMs),
+    .flatMap((instance) => [
+      dueInMs(instance, snapshot.monotonicMs),
+      outageDueInMs(snapshot, instance.assignment),
+      settlesInMs(instance, snapshot.nowMs),
+      databaseDueInMs(instance, snapshot.nowMs),
     ])
-    .concat(work.map((one) => mainPortDueInMs(one, snapshot.nowMs) || undefined))
+    .concat(work.map((instance) => mainPortDueInMs(instance, snapshot.nowMs) || undefined))
     .concat(routesDueInMs(snapshot))
     .filter((ms) => ms !== undefined);
   for (const wait of snapshot.waits.values()) if (wait.remainingMs > 0) due.push(wait.remainingMs);

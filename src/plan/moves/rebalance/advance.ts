@@ -112,7 +112,7 @@ function begin(pass: Pass, step: RebalanceStep): RebalanceStep {
   const settled = new Map(running.map(({ name }) => [name, settledService(context, name)]));
   const wait = context.nodes.massLoss
     ? 'many nodes are lost'
-    : [...settled.values()].find((one) => typeof one === 'string');
+    : [...settled.values()].find((result) => typeof result === 'string');
   if (wait !== undefined) {
     const waiting = enter(pass, step, 'waiting', wait);
     return nowMs < deadlineOf(context, waiting) ? waiting : enter(pass, step, 'failed', wait);

@@ -149,7 +149,7 @@ test('if a successor never becomes ready, the previous instance stays, and its s
 });
 
 test('a cancel, or a cordon of the target, ends the successor and keeps the previous instance', () => {
-  for (const disturb of [(one: Grown) => one.cancel(), (one: Grown) => one.change('b', { intent: 'cordoned' })]) {
+  for (const disturb of [(cluster: Grown) => cluster.cancel(), (cluster: Grown) => cluster.change('b', { intent: 'cordoned' })]) {
     const cluster = new Grown('a b', web);
     const before = cluster.instances('web');
     cluster.becomesReady = () => false;
@@ -298,10 +298,10 @@ test('a rebalance does all its steps within the budgets, no slot returns to a no
       assert.deepEqual(cluster.preview({ withData }).steps, []);
       for (const { name, placement, resources, run } of services) {
         const counts = [...cluster.tables.nodes.keys()].map(
-          (id) => cluster.instances(name).filter((one) => one.node_id === id).length,
+          (id) => cluster.instances(name).filter((instance) => instance.node_id === id).length,
         );
         const isFree =
-          !services.some((one) => one.placement?.preferences) &&
+          !services.some((service) => service.placement?.preferences) &&
           Object.keys({ ...placement, ...resources }).length === 0 &&
           (withData || !run?.volumes);
         if (isFree) assert.ok(Math.max(...counts) - Math.min(...counts) <= 1, `${name}: ${counts.join(' ')}`);

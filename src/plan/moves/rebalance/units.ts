@@ -118,7 +118,7 @@ export function dataUnitOf(
   if (obstacle) return `${obstacle.problem}; ${obstacle.advice}`;
   const members: Member[] = [];
   for (const { service, slot } of group.slots) {
-    if (!group.assignments.some((one) => one.service === service && one.slot === slot)) continue;
+    if (!group.assignments.some((assignment) => assignment.service === service && assignment.slot === slot)) continue;
     const of = find(service);
     if (typeof of === 'string') return of;
     const view = of.views.get(slot);
@@ -127,7 +127,7 @@ export function dataUnitOf(
     for (const { request } of slotUnitOf(context, of, slot).members) {
       // The others of the group arrive with it.
       const affinities = request.affinities.filter(
-        (other) => !group.slots.some((one) => one.service === other.service),
+        (other) => !group.slots.some((slot) => slot.service === other.service),
       );
       members.push({ of, request: { ...request, affinities } });
     }
@@ -175,7 +175,7 @@ function harmsNeighbours(
     // A stack's deployer has no say about the services of others.
     if (stack !== undefined && !members.some(({ request }) => services.get(request.service)?.record.stack === stack))
       return false;
-    const isBroken = ownAffinities({ placement }).some((one) => isMet(one, byService) && !isMet(one, after));
+    const isBroken = ownAffinities({ placement }).some((affinity) => isMet(affinity, byService) && !isMet(affinity, after));
     return isBroken || scoreOf(placement, node, after) < scoreOf(placement, node, byService);
   });
 }
@@ -194,14 +194,14 @@ function alternativesOf({ context, moves, placers }: Survey, unit: Unit, degree:
   const unmarked = { ...fleet, uses: fleet.uses.map((use) => ({ ...use, node: { ...use.node, marked_volumes: [] } })) };
   const searches = members.map(({ of, request }) => {
     const placer = new Placer(unmarked, request, of.nodes);
-    const leaving = members.filter((one) => one.of === of).length;
+    const leaving = members.filter((member) => member.of === of).length;
     const accepted = placer.alternativesTo(node, leaving, request, 'as-good');
     return {
       accepted: new Set(accepted),
       found: degree === 'better' ? placer.alternativesTo(node, leaving, request, degree) : accepted,
     };
   });
-  const found = [...new Set(searches.flatMap((one) => one.found))].filter((use) =>
+  const found = [...new Set(searches.flatMap((search) => search.found))].filter((use) =>
     searches.every(({ accepted }) => accepted.has(use)),
   );
   const lackOn = found.length > 0 ? targetCheck(context, group, moves) : undefined;

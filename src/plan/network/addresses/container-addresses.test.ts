@@ -75,15 +75,15 @@ test('a container without a sidecar uses the DNS servers of the machine, because
 });
 
 test('a port is published for a fixed port, without a sidecar, and if this machine does not have the bridge', () => {
-  const one = assignment('a');
-  const { addr, port } = one.app ?? assert.fail('it has a port');
+  const assigned = assignment('a');
+  const { addr, port } = assigned.app ?? assert.fail('it has a port');
   const { bridge: _, ...remote } = network();
   const spec = (changed: Assignment, networks: UnitNetwork[] = [network()]): UnitSpec =>
     specIn(planNode(stateOf([changed], [], { networks: { known: true, value: networks } })).actions);
   const published = { addr, port, containerPort: 80 };
-  assert.deepEqual(spec({ ...one, run: { image: 'app:1', host_port: port } }).publish, published);
-  assert.deepEqual(spec({ ...one, mesh: { mode: 'none' } }).publish, published);
-  const elsewhere = spec(one, [remote]);
+  assert.deepEqual(spec({ ...assigned, run: { image: 'app:1', host_port: port } }).publish, published);
+  assert.deepEqual(spec({ ...assigned, mesh: { mode: 'none' } }).publish, published);
+  const elsewhere = spec(assigned, [remote]);
   assert.deepEqual([elsewhere.publish, elsewhere.address], [published, undefined]);
 });
 
@@ -108,8 +108,8 @@ test('each extra port is reached at the address of the container, and published 
 
 test('a process gets its extra ports in variables, and they are checked before it starts', () => {
   const extra = [{ port: 9443, protocol: 'http', app_port: 20_443, mesh_port: 25_001 } as const];
-  const one = assignment('a', { run: { driver: 'process', command: ['/app'] }, extra_ports: extra });
-  const { env, publish, publishExtra } = specIn(planNode(stateOf([one])).actions);
+  const assigned = assignment('a', { run: { driver: 'process', command: ['/app'] }, extra_ports: extra });
+  const { env, publish, publishExtra } = specIn(planNode(stateOf([assigned])).actions);
   assert.deepEqual([env['PORT'], env['PORT_9443']], [String(publish?.port), '20443']);
   assert.deepEqual(publishExtra, [{ addr: '127.0.0.11', port: 20_443, containerPort: 9443 }]);
 });
@@ -242,13 +242,13 @@ test('a task whose address is in use gets another container, as it never ran; ot
 });
 
 test('a container is reached at its address; without one, at its published port', () => {
-  const one = assignment('a');
+  const assigned = assignment('a');
   const at = (change: Partial<Unit>) => {
-    const [work] = localInstancesOf(stateOf([one], [unit('a', change)]));
+    const [work] = localInstancesOf(stateOf([assigned], [unit('a', change)]));
     return appEndpoint(work ?? assert.fail('it is listed'));
   };
   assert.deepEqual(at({ address: '10.210.0.7' }), { addr: '10.210.0.7', port: 80, container: 'own' });
-  assert.deepEqual(at({ state: 'exited' }), { addr: one.app?.addr, port: one.app?.port, container: 'published' });
+  assert.deepEqual(at({ state: 'exited' }), { addr: assigned.app?.addr, port: assigned.app?.port, container: 'published' });
 });
 
 test('a new container never gets the address of one whose assignment is unreadable', () => {

@@ -29,20 +29,20 @@ export function containerAddresses(snapshot: Seen, work: readonly LocalInstance[
     taken.add(address);
   };
   const planned: LocalInstance[] = [];
-  for (const one of containers) {
-    if (!one.unit.known) take(one.name, one.memory.address ?? configuredAddress(snapshot, one.assignment));
-    else if (one.unit.value && !isRefused(snapshot, one.name, one.unit.value)) take(one.name, one.unit.value.address);
-    else planned.push(one);
+  for (const instance of containers) {
+    if (!instance.unit.known) take(instance.name, instance.memory.address ?? configuredAddress(snapshot, instance.assignment));
+    else if (instance.unit.value && !isRefused(snapshot, instance.name, instance.unit.value)) take(instance.name, instance.unit.value.address);
+    else planned.push(instance);
   }
   const open: { name: string; network: UnitNetwork; refused: string | undefined }[] = [];
-  for (const one of planned) {
-    const { address } = one.memory;
-    const network = containerNetworkOf(snapshot, one.assignment);
-    const refused = refusedAddress(snapshot, one.name);
+  for (const instance of planned) {
+    const { address } = instance.memory;
+    const network = containerNetworkOf(snapshot, instance.assignment);
+    const refused = refusedAddress(snapshot, instance.name);
     const stays =
       address !== undefined && address !== refused && !taken.has(address) && (!network || isHostOf(network, address));
-    if (stays) take(one.name, address);
-    else if (network?.bridge !== undefined && !isLeaving(one)) open.push({ name: one.name, network, refused });
+    if (stays) take(instance.name, address);
+    else if (network?.bridge !== undefined && !isLeaving(instance)) open.push({ name: instance.name, network, refused });
   }
   for (const { name, network, refused } of open) take(name, freeAddress(network, name, taken, refused));
   return found;

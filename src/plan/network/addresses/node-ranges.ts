@@ -44,9 +44,9 @@ export function planRanges(tables: ClusterTables): ClusterAction[] {
   const free = [...usable].filter((address) => !taken.has(address));
   for (const { createRevision, record } of byAge(nodes.values())) {
     const entries = owned.get(record.node_id) ?? [];
-    const kept = entries.find((one) => usable.has(one.record.address));
+    const kept = entries.find((entry) => usable.has(entry.record.address));
     const address = kept || broken.some(({ modRevision }) => modRevision > createRevision) ? undefined : free.shift();
-    const writes = entries.filter((one) => one !== kept).map(remove);
+    const writes = entries.filter((entry) => entry !== kept).map(remove);
     if (address !== undefined) {
       const created = { address, range: `${address}/${nodeRangePrefix}`, node_id: record.node_id };
       writes.unshift({ key: keyOf(clusterId, 'container-range', address), record: created, expect: 0 });
@@ -68,7 +68,7 @@ function usableRanges(meta: ClusterMeta): Set<string> {
   const bases = Array.from({ length: size / nodeRangeSize }, (_, at) => first + at * nodeRangeSize);
   return new Set(
     bases
-      .filter((base) => !reserved.some((one) => overlaps(one, { base, prefix: nodeRangePrefix })))
+      .filter((base) => !reserved.some((subnet) => overlaps(subnet, { base, prefix: nodeRangePrefix })))
       .map(addressOfNumber),
   );
 }

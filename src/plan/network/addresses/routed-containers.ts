@@ -40,11 +40,11 @@ export function containerRangesOf({ direct, networks, nodeId, pool, records }: R
     .sort((a, b) => (`${a.node} ${a.range}` < `${b.node} ${b.range}` ? -1 : 1));
   const inUse = all.filter(({ range }) => networkIn(range, networks));
   const isDirect = ({ node, range }: NodeRange): boolean =>
-    direct?.some((one) => one.node === node && one.range === range) === true;
+    direct?.some((candidate) => candidate.node === node && candidate.range === range) === true;
   const inOwn = direct && own !== undefined ? networks.filter((network) => networkIn(own, [network])) : [];
   return {
     ...(own !== undefined && { own }),
-    others: all.filter((one) => !inUse.includes(one)).map((one) => ({ ...one, isDirect: isDirect(one) })),
+    others: all.filter((nodeRange) => !inUse.includes(nodeRange)).map((nodeRange) => ({ ...nodeRange, isDirect: isDirect(nodeRange) })),
     hasWireguard: direct !== undefined,
     ...(inUse.length > 0 && { inUse }),
     ...(inOwn.length > 0 && { inOwn: inOwn.map(subnetText) }),
@@ -77,7 +77,7 @@ export function routingProblems({
   const { inUse = [], own } = packetFilter.ranges;
   const outside = (packetFilter.lastNetworks ?? []).filter(
     ({ gateway, service }) =>
-      (own === undefined || !isInRange(own, gateway)) && assignments.some((one) => one.service === service),
+      (own === undefined || !isInRange(own, gateway)) && assignments.some((assignment) => assignment.service === service),
   );
   const services = [...new Set(outside.map(({ service }) => service))].sort().slice(0, mostNames);
   return [

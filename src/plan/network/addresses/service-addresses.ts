@@ -69,9 +69,9 @@ export function assignmentsOf({ assignments, leaving }: NodeSnapshot, service: s
 export function localAddress(snapshot: NodeSnapshot, service: string): string | undefined {
   const assignments = assignmentsOf(snapshot, service);
   const onBridge = (all: readonly Assignment[]): boolean =>
-    all.some((one) => one.service === service && appAbilitiesOf(one)?.hasOwnNetwork);
+    all.some((assignment) => assignment.service === service && appAbilitiesOf(assignment)?.hasOwnNetwork);
   const gateway = onBridge(assignments) ? networkOf(snapshot, service)?.gateway : undefined;
-  if (gateway !== undefined || onBridge(snapshot.assignments.filter((one) => one.desired === 'running')))
+  if (gateway !== undefined || onBridge(snapshot.assignments.filter((assignment) => assignment.desired === 'running')))
     return gateway;
   return assignments.find(({ app, mesh }) => app && mesh.mode === 'agent')?.app?.addr ?? snapshot.appAddr;
 }

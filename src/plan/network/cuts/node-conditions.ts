@@ -20,7 +20,7 @@ const [mostNodes, mostCalls] = [16, 64];
 /** Returns one reason for each node that calls do not reach. */
 export function unreachableNodes(snapshot: Seen): Reason<'node_unreachable'>[] {
   const ofSidecars = [...snapshot.mesh.served].flatMap(([source, { unreached = [] }]) =>
-    unreached.map((one) => ({ source, ...one })),
+    unreached.map((call) => ({ source, ...call })),
   );
   const byNode = Map.groupBy([...ofSidecars, ...failingInKernel(snapshot)], ({ node }) => node);
   return [...byNode]

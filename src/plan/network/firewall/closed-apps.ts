@@ -10,7 +10,7 @@ import { cgroupNameOf, tableOf } from './table-names.ts';
 function ownCgroupOf(snapshot: NodeSnapshot, { assignment: { run, service } }: LocalInstance): string | undefined {
   const { assignments, clusterId, nodeId, packetFilter } = snapshot;
   if (run?.network !== 'host' || !packetFilter?.cgroups?.known) return undefined;
-  if (assignments.filter((one) => one.service === service).length > 1) return undefined;
+  if (assignments.filter((assignment) => assignment.service === service).length > 1) return undefined;
   return packetFilter.cgroups.value.get(cgroupNameOf(tableOf(clusterId, nodeId), service))?.path;
 }
 

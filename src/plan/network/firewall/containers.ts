@@ -35,21 +35,21 @@ export function containerPortsOf({
 
 /** Returns the containers of a service on this node, also those that have only their address yet. */
 export function containersHere(snapshot: NodeSnapshot, { networks, work }: ServiceHere): Container[] {
-  return work.flatMap((one) => {
+  return work.flatMap((instance) => {
     const {
       assignment,
       memory: { address },
-    } = one;
+    } = instance;
     const isBridged = needsMesh(snapshot, assignment) && appAbilitiesOf(assignment)?.hasOwnNetwork;
     if (!isBridged || address === undefined || !networkAt(networks, address)) return [];
-    return [{ id: assignment.instance_id, node: snapshot.nodeId, address, ports: containerPortsOf(one) }];
+    return [{ id: assignment.instance_id, node: snapshot.nodeId, address, ports: containerPortsOf(instance) }];
   });
 }
 
 /** Returns the containers of a service on the nodes to which WireGuard has a direct path. */
 export function containersElsewhere({ local, ranges }: PacketFilterSnapshot, service: string): Container[] {
   return (local?.services.get(service)?.instances ?? []).flatMap(({ address, id, node, ports }) => {
-    const other = ranges?.others.find((one) => one.node === node);
+    const other = ranges?.others.find((nodeRange) => nodeRange.node === node);
     return address !== undefined && other?.isDirect && isInRange(other.range, address)
       ? [{ id, node, address, ports }]
       : [];
@@ -76,13 +76,13 @@ export function namedContainers(
   if (hasUnreadable || nodes.size === 0 || (prefersNear && nodes.size > 1)) return undefined;
   if (blockedNodes.some((node) => node === snapshot.nodeId || nodes.has(node))) return undefined;
   const reached = [...containersHere(snapshot, here), ...containersElsewhere(packetFilter, service)];
-  const isChosen = ({ id }: Container): boolean => chosen.some((one) => one.id === id);
-  const containers = reached.filter((one) => isChosen(one) && one.ports);
+  const isChosen = ({ id }: Container): boolean => chosen.some((instance) => instance.id === id);
+  const containers = reached.filter((container) => isChosen(container) && container.ports);
   const inStack = containers.filter(({ ports }) => ports?.isEveryPort).length;
   if (containers.length < chosen.length || chosen.some(isLost) || (inStack > 0 && inStack < containers.length))
     return undefined;
   const started = containers.filter(
-    ({ id }) => !here.work.some((one) => one.assignment.instance_id === id && isDown(one)),
+    ({ id }) => !here.work.some((instance) => instance.assignment.instance_id === id && isDown(instance)),
   );
   return inStack > 0 || (ready.length > 0 && started.length > 0) ? started : undefined;
 }

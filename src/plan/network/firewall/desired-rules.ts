@@ -125,9 +125,9 @@ function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[])
  */
 function portsForBuilds({ assignments, caddy, ownPorts }: NodeSnapshot): number[] {
   const ofRoutes = caddy.table && caddy.mode !== 'off' ? caddyAddressesOf(caddy.table, caddy).map(portOf) : [];
-  const ofApps = assignments.flatMap((one) => [
-    ...claimedPortsOf(one),
-    ...(one.mesh.streams ?? []).map(({ listen }) => listen),
+  const ofApps = assignments.flatMap((assignment) => [
+    ...claimedPortsOf(assignment),
+    ...(assignment.mesh.streams ?? []).map(({ listen }) => listen),
   ]);
   const ports = [53, ...ofRoutes.filter(Number.isInteger), ...ofApps.filter((port) => !ownPorts?.has(port))];
   return [...new Set(ports)].sort((a, b) => a - b);
@@ -155,7 +155,7 @@ function hostServicesOf(
   table: readonly NodePort[],
 ): HostService[] {
   const onHost = [...snapshot.assignments, ...snapshot.leaving].filter(
-    (one) => one.run?.network === 'host' && needsMesh(snapshot, one),
+    (assignment) => assignment.run?.network === 'host' && needsMesh(snapshot, assignment),
   );
   const byCgroup = Map.groupBy(onHost, ({ service }) =>
     cgroupNameOf(tableOf(snapshot.clusterId, snapshot.nodeId), service),

@@ -13,8 +13,8 @@ export function fixedAddressesIn(records: readonly ServiceAddress[]): FixedAddre
   const inUse = records.filter(({ port, released_at: released }) => port === undefined && released === undefined);
   const found = inUse.flatMap(({ fixed_addresses: fixed = {}, service, stack }) =>
     Object.entries(fixed).map(([network, address]) => {
-      const members = inUse.filter((one) => one.stack === stack && joinedNetworksOf(one).includes(network));
-      return { address, service, members: members.map((one) => one.service).sort() };
+      const members = inUse.filter((address) => address.stack === stack && joinedNetworksOf(address).includes(network));
+      return { address, service, members: members.map((member) => member.service).sort() };
     }),
   );
   return found.sort((a, b) => (`${a.service} ${a.address}` < `${b.service} ${b.address}` ? -1 : 1));
@@ -33,7 +33,7 @@ export function withFixedAddresses(
   for (const { address, members, service } of fixedAddresses) {
     const [bridges, virtual, sources] = [members.flatMap(bridgesOf), addresses.get(service), sourcesOf(service)];
     if (bridges.length === 0 || virtual === undefined) continue;
-    const route = rules.routes.find((one) => one.address === virtual);
+    const route = rules.routes.find((route) => route.address === virtual);
     const callers = route?.callers.filter((bridge) => bridges.includes(bridge)) ?? [];
     if (route && callers.length > 0) routes.push({ ...route, address, callers });
     const ports = [...addresses].flatMap(([name, to]) => {

@@ -90,7 +90,7 @@ function node(
 }
 
 const rulesOf = (snapshot: NodeSnapshot): FirewallRules =>
-  planFilter(snapshot).actions.find((one) => one.kind === 'write_packet_filter')?.rules ??
+  planFilter(snapshot).actions.find((action) => action.kind === 'write_packet_filter')?.rules ??
   assert.fail('no rules are written');
 
 function wayOf(snapshot: NodeSnapshot): string {
@@ -166,7 +166,7 @@ test('test packets go from a running caller, take turns, and continue while call
   const many = running(['web-0', 'web-1', 'web-2', 'web-3']);
   const inStacks = {
     ...many,
-    assignments: many.assignments.map((one) => ({ ...one, stack: one.instance_id === 'web-3' ? 'b' : 'a' })),
+    assignments: many.assignments.map((assignment) => ({ ...assignment, stack: assignment.instance_id === 'web-3' ? 'b' : 'a' })),
   };
   assert.equal(probeOf(inStacks, 1)?.pid, 13, 'the second turn is that of another stack');
   const apart = running(['web-0'], { local: local([elsewhere()]), ranges: ranges(), blockedNodes: ['other'] });
@@ -204,11 +204,11 @@ test('without the store the rules stay, but lead to no container that has ended'
 
 test('the kernel allows no caller that the sidecars refuse, and none for which a policy is strict', () => {
   const callers = (policies: Partial<MTLSPolicy>[], change: Partial<CallRules> = {}, previous: string[] = []) => {
-    const whole = policies.map((one, at) => ({
+    const whole = policies.map((policy, at) => ({
       policy_id: `p${at}`,
       source_service: 'web',
       target_service: 'db',
-      ...one,
+      ...policy,
     }));
     const rules = {
       environment: 'prod',
@@ -217,7 +217,7 @@ test('the kernel allows no caller that the sidecars refuse, and none for which a
       hasUnknown: false,
       ...change,
     } as const;
-    const all = whole.map((one): MTLSPolicy => ({ ...one, environment: rules.environment }));
+    const all = whole.map((policy): MTLSPolicy => ({ ...policy, environment: rules.environment }));
     const found = callersAfter(
       new Map([['db', previous]]),
       { here: ['db', 'web'], elsewhere: ['cron'] },
@@ -281,8 +281,8 @@ test("a name leads to another node only over a direct path, from and to addresse
 
 test('a call from another node ends with its permission, and a restarted agent keeps the table until it knows the instances', () => {
   const withCaller = { ...local([here('db-0')]), services: new Map([['web', called([elsewhere({ id: 'web-1' })])]]) };
-  const [allowing, denying] = [withCaller, { ...withCaller, callers: new Map() }].map((one) =>
-    rulesOf(node({}, { local: one, ranges: ranges() })),
+  const [allowing, denying] = [withCaller, { ...withCaller, callers: new Map() }].map((local) =>
+    rulesOf(node({}, { local, ranges: ranges() })),
   );
   assert.ok(allowing && denying && endsCalls(allowing, rulesOf(node())));
   const work = localInstancesOf(
@@ -342,7 +342,7 @@ test('only the own stack notices a fixed address', () => {
       { address: '10.211.0.8', service: 'web', stack, networks: ['shared'] },
     ]);
     const { fixedSources, redirects, routes } = rulesOf(node({}, { fixedAddresses })).localCalls ?? assert.fail();
-    return [routes.find((one) => one.address === '8.8.8.8')?.callers, redirects[0]?.callers, fixedSources[0]?.targets];
+    return [routes.find((route) => route.address === '8.8.8.8')?.callers, redirects[0]?.callers, fixedSources[0]?.targets];
   };
   assert.deepEqual(rulesWith('shop'), [['br-web'], ['br-db', 'br-web'], ['br-db', 'br-web']]);
   assert.deepEqual(rulesWith('blog'), [undefined, ['br-db'], ['br-db']]);
@@ -388,8 +388,8 @@ test('a drain counts the open TCP connections of both listings, and one while th
     connections,
     ['tcp', 'tcp', 'udp'].map((protocol) => ({ protocol, ...call })),
   );
-  const [before, after] = [node(), withDb({ desired: 'draining' })].map((one) =>
-    node({}, {}, { written: { rules: rulesOf(one) } }),
+  const [before, after] = [node(), withDb({ desired: 'draining' })].map((snapshot) =>
+    node({}, {}, { written: { rules: rulesOf(snapshot) } }),
   );
   assert.ok(before && after);
   const work = { memory: { address } };

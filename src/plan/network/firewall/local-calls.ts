@@ -171,7 +171,7 @@ function everyPort(containers: readonly Container[], sidecarPorts: readonly numb
 /** Returns the ways outside of stacks: an extra port leads to itself, any other port to the main one. */
 function mappedPorts(containers: readonly Container[], declared: readonly ContainerPorts[]): Ways {
   const extra = Map.groupBy(
-    declared.flatMap((one) => one.extra),
+    declared.flatMap((port) => port.extra),
     ({ port }) => port,
   );
   const at = (port: number): Destination[] =>

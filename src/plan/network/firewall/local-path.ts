@@ -75,7 +75,7 @@ export function localProbesOf(
   });
   const elsewhere = [...packetFilter.local.services].flatMap(([service, { instances }]) =>
     containersElsewhere(packetFilter, service)
-      .filter(({ id }) => instances.some((one) => one.id === id && one.phase === 'ready'))
+      .filter(({ id }) => instances.some((instance) => instance.id === id && instance.phase === 'ready'))
       .map(({ address, node }) => ({
         node,
         service,
@@ -84,7 +84,7 @@ export function localProbesOf(
       })),
   );
   const probes = new Map<string, LocalProbe>();
-  for (const [node, targets] of Map.groupBy([...here, ...elsewhere], (one) => one.node)) {
+  for (const [node, targets] of Map.groupBy([...here, ...elsewhere], (target) => target.node)) {
     const callers = running.filter(({ bridge }) => targets.some(({ allows }) => allows(bridge)));
     const stacks = [...Map.groupBy(callers, ({ service, stack }) => stack ?? service).values()];
     const round = Math.floor(turnOf(node) / stacks.length);

@@ -16,7 +16,7 @@ export interface CallRules extends Pick<AccessQuery, 'environment' | 'meshAccess
 
 /** Returns the services whose containers have a bridge and a sidecar, in order. */
 export function bridgedServices(assignments: readonly Assignment[]): string[] {
-  const bridged = assignments.filter((one) => one.mesh.mode === 'agent' && appAbilitiesOf(one)?.hasOwnNetwork);
+  const bridged = assignments.filter((assignment) => assignment.mesh.mode === 'agent' && appAbilitiesOf(assignment)?.hasOwnNetwork);
   return [...new Set(bridged.map(({ service }) => service))].sort();
 }
 

@@ -67,7 +67,7 @@ function node(
 
 /** Returns the rules that the plan writes; undefined if it writes none. */
 function planned(snapshot: NodeSnapshot): FirewallRules | undefined {
-  return planFilter(snapshot).actions.find((one) => one.kind === 'write_packet_filter')?.rules;
+  return planFilter(snapshot).actions.find((action) => action.kind === 'write_packet_filter')?.rules;
 }
 
 /** Returns them as nftables gets them. */
@@ -77,7 +77,7 @@ function rulesIn(snapshot: NodeSnapshot): string | undefined {
 }
 
 const configIn = (snapshot: NodeSnapshot): SidecarConfig | undefined =>
-  planNode(snapshot).actions.find((one) => one.kind === 'write_mesh_config')?.config;
+  planNode(snapshot).actions.find((action) => action.kind === 'write_mesh_config')?.config;
 
 const process = (id: string, service: string, user?: string): Assignment =>
   assignment(id, { service, run: { driver: 'process', command: ['/app'], ...(user !== undefined && { user }) } });
@@ -191,8 +191,8 @@ test('the sidecars reach all apps as their own user, which identifies no service
 });
 
 test('the port of a process is private; its control port too, even if the service shares its user', () => {
-  const ports = (one: Assignment): string =>
-    /set private_ports \{.*\}/.exec(rulesIn(node({}, {}, { assignments: [one] })) ?? '')?.[0] ?? '';
+  const ports = (assignment: Assignment): string =>
+    /set private_ports \{.*\}/.exec(rulesIn(node({}, {}, { assignments: [assignment] })) ?? '')?.[0] ?? '';
   const tool = process('tool-0', 'tool', 'app');
   assert.ok(ports(tool).includes(`127.0.0.11 . ${tool.app?.port}`));
   assert.ok(ports(tool).includes('127.0.0.11 . 19000'));
@@ -208,8 +208,8 @@ const withPortsInUse = (snapshot: NodeSnapshot): NodeSnapshot => ({ ...snapshot,
 test('a port that is in use before its app or its sidecar has it gets no rule, no configuration and no unit, also for a task', () => {
   const tool = assignment('tool-0', { service: 'tool', run: { driver: 'process', command: ['/usr/bin/app'] } });
   const withBind = { ...tool, mesh: { ...tool.mesh, upstreams: [{ service: 'db', bind: 5432 }] } };
-  for (const one of [withBind, { ...withBind, job: { run_id: 'r', index: 0, attempt: 1 } }]) {
-    const free = applied(node({}, {}, { assignments: [one] }), {
+  for (const fields of [withBind, { ...withBind, job: { run_id: 'r', index: 0, attempt: 1 } }]) {
+    const free = applied(node({}, {}, { assignments: [fields] }), {
       kind: 'issue_certificate',
       key: '',
       service: 'tool',
@@ -269,7 +269,7 @@ test("the ports of routes are for Caddy's user, and the admin API of an external
     mesh: { mode: 'agent', upstreams: [{ service: 'db', bind: 2019 }] },
   };
   assert.deepEqual(
-    elementsOf('port_users', rules(external, claiming)).filter((one) => one.endsWith(' 2019')),
+    elementsOf('port_users', rules(external, claiming)).filter((element) => element.endsWith(' 2019')),
     ['900 . 127.0.0.1 . 2019'],
   );
 });
@@ -302,7 +302,7 @@ test('a sidecar gets a private port after its rules, which stay until the sideca
     const rules = rulesIn(
       state(both, [20_005], { files: new Map([['ingress', onDisk]]), served: new Map([['ingress', served]]) }),
     );
-    return elementsOf('private_ports', rules).some((one) => one.endsWith(' 20009'));
+    return elementsOf('private_ports', rules).some((element) => element.endsWith(' 20009'));
   };
   assert.deepEqual([isPrivate(file, file), isPrivate(shorter, file), isPrivate(shorter, shorter)], [true, true, false]);
   const changed = { ...shorter, digest: 'other', isIntact: false };
@@ -358,8 +358,8 @@ test('the sidecar gets the port of a process only if the process has started the
     } as const;
     const waits = new Map(code ? [['instance/tool/tool-0', { remainingMs: 1, code, message: 'no', failures: 1 }]] : []);
     const { actions } = planNode(nodeState({ assignments: [process('tool-0', 'tool')], engines, mesh, waits }));
-    return actions.flatMap((one) =>
-      one.kind === 'write_mesh_config' ? [one.config.instance?.[0]?.id === 'tool-0'] : [],
+    return actions.flatMap((action) =>
+      action.kind === 'write_mesh_config' ? [action.config.instance?.[0]?.id === 'tool-0'] : [],
     )[0];
   };
   assert.deepEqual([isListed(), isListed('created'), isListed('exited', 'port_taken')], [false, false, false]);
@@ -445,8 +445,8 @@ test('a service is known by the user that the agent gives it, once its processes
 });
 
 test('only sidecars answer at control ports and upstreams, also those of containers', () => {
-  const sidecarPorts = (one: Assignment): string | undefined =>
-    /set sidecar_ports \{.*elements = \{ (.*) \}; \}/.exec(rulesIn(node({}, {}, { assignments: [one] })) ?? '')?.[1];
+  const sidecarPorts = (assignment: Assignment): string | undefined =>
+    /set sidecar_ports \{.*elements = \{ (.*) \}; \}/.exec(rulesIn(node({}, {}, { assignments: [assignment] })) ?? '')?.[1];
   const { mesh } = assignment('web-0');
   const upstreams = [{ service: 'db', bind: 5432 }];
   const { gateway } = network();
@@ -670,7 +670,7 @@ test("a bridge reaches a cloud's metadata only while all its containers ask for 
 
 test('a build waits for a bridge of its own and for its rules, and the bridge ends with the last build', () => {
   const kinds = (snapshot: NodeSnapshot) =>
-    planNode(snapshot).actions.flatMap((one) => (one.key === `network/${buildsService}` ? one.kind : []));
+    planNode(snapshot).actions.flatMap((action) => (action.key === `network/${buildsService}` ? action.kind : []));
   const without = node({}, {}, { hasBuilds: true });
   assert.deepEqual([kinds(without), buildNetworkOf(without)], [['ensure_network'], undefined]);
   const networks = { known: true, value: [network(buildsService)] } as const;

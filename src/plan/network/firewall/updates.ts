@@ -68,7 +68,7 @@ function workingFilter({ packetFilter, waits }: NodeSnapshot): FilterView | unde
 
 /** Returns the rule that this agent has written for a bridge. */
 function writtenRuleOf(snapshot: NodeSnapshot, bridge: string | undefined): BridgeRule | undefined {
-  return writtenRulesOf(snapshot)?.bridges.find((one) => one.bridge === bridge);
+  return writtenRulesOf(snapshot)?.bridges.find((candidate) => candidate.bridge === bridge);
 }
 
 /**

@@ -228,23 +228,23 @@ class AnyHistory {
   /** Addresses of names that were needed all the time in this range, and the keys of the records that need them. */
   readonly #held = new Map<string, { address: string; by: ReadonlySet<string> }>();
 
-  run(one: Step): void {
+  run(step: Step): void {
     const { cluster } = this.names;
     const { tables } = cluster;
-    if (one.do === 'service') {
-      const { name: own, upstream } = one;
+    if (step.do === 'service') {
+      const { name: own, upstream } = step;
       if (!this.#broken.has(cluster.key('service', own)))
         this.names.service(own, upstream === null || upstream === own ? [] : [upstream]);
-    } else if (one.do === 'delete' && tables.services.has(one.name)) this.names.remove('service', one.name);
-    else if (one.do === 'policy' && !this.#broken.has(cluster.key('policy', `to-${one.name}`)))
-      this.names.policy(one.name);
-    else if (one.do === 'open' && tables.policies.has(`to-${one.name}`)) this.names.remove('policy', one.name);
-    else if (one.do === 'wait') cluster.pass(one.hours * hourS);
-    else if (one.do === 'range') {
-      this.#range = one.range;
-      this.names.range(one.range);
-    } else if (one.do === 'break') this.#break(one.at);
-    else if (one.do === 'repair') {
+    } else if (step.do === 'delete' && tables.services.has(step.name)) this.names.remove('service', step.name);
+    else if (step.do === 'policy' && !this.#broken.has(cluster.key('policy', `to-${step.name}`)))
+      this.names.policy(step.name);
+    else if (step.do === 'open' && tables.policies.has(`to-${step.name}`)) this.names.remove('policy', step.name);
+    else if (step.do === 'wait') cluster.pass(step.hours * hourS);
+    else if (step.do === 'range') {
+      this.#range = step.range;
+      this.names.range(step.range);
+    } else if (step.do === 'break') this.#break(step.at);
+    else if (step.do === 'repair') {
       for (const [key, text] of this.#broken) cluster.putText(key, text);
       // If a name got a second address meanwhile, and both were unreadable, it keeps either.
       const repaired = [...this.#broken.values()].map((text) => (JSON.parse(text) as Partial<ServiceAddress>).service);
@@ -328,7 +328,7 @@ test('in any history, a name keeps its address, and no other name gets it within
   fc.assert(
     fc.property(fc.array(step, { minLength: 5, maxLength: 60 }), (steps) => {
       const history = new AnyHistory();
-      for (const one of steps) history.run(one);
+      for (const step of steps) history.run(step);
     }),
     { numRuns: 300 },
   );

@@ -280,8 +280,8 @@ function addListeningPorts({ addresses, instances, meta, services }: ClusterTabl
   let free = addressCapacityOf(serviceRangeOf(meta?.record)) / 2 - counted.length;
   for (const [service, { createRevision, record }] of [...services].sort(([a], [b]) => (a < b ? -1 : 1))) {
     if (!hasEveryPort(record)) continue;
-    const own = new Set(owned.get(service)?.map((one) => calledName(one.record)));
-    const ports = [...(instances.get(service)?.values() ?? [])].flatMap((one) => one.record.listening_ports ?? []);
+    const own = new Set(owned.get(service)?.map((entry) => calledName(entry.record)));
+    const ports = [...(instances.get(service)?.values() ?? [])].flatMap((instance) => instance.record.listening_ports ?? []);
     for (const port of ports.sort((a, b) => a - b)) {
       const name = calledName({ service, port });
       const isNew = !own.has(name);

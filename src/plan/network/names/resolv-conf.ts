@@ -53,7 +53,7 @@ export function resolvConfOf(server: string, machine: string): string {
   // A container on the host network has no server of Docker, and asks those of the machine.
   const servers = [server, ...(server === dockerDns ? linesOf('nameserver', machine).flat() : [])];
   const lines = [
-    ...servers.map((one) => `nameserver ${one}`),
+    ...servers.map((server) => `nameserver ${server}`),
     ...(['', '.'].includes(search.join(' ')) ? [] : [`search ${search.join(' ')}`]),
   ];
   return `${[...lines, `options ${options.join(' ')}`].join('\n')}\n`;

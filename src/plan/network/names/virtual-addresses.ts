@@ -83,7 +83,7 @@ export function decideAddresses(facts: AddressFacts): AddressDecisions {
     if (isReleased && hasUnreadable(name)) decisions.unaddressed.set(name, 'unreadable');
     else if (isReleased && !takeShare(name)) decisions.unaddressed.set(name, 'share');
     else if (renewed) decisions.renewals.push({ entry: kept, record: renewed });
-    for (const entry of entries.filter((one) => one !== kept)) {
+    for (const entry of entries.filter((entry) => entry !== kept)) {
       const step = retirementOf(facts, entry);
       if (step) decisions[step].push(entry);
       else reserved.push(entry);

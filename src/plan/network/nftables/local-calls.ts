@@ -104,7 +104,7 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
     chain(
       'redirects',
       'nat hook prerouting priority -104',
-      redirects.flatMap((one) => redirectRules(one, bridges)),
+      redirects.flatMap((redirect) => redirectRules(redirect, bridges)),
     ),
   ];
   return `table inet ${table} {\n${body.join('\n')}\n}\n`;

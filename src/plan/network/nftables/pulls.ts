@@ -14,7 +14,7 @@ export function pullTableOf(table: string): string {
 
 function acceptRules({ address, port }: LocalPort): string[] {
   const addresses = address === undefined ? ['127.0.0.0/8', '::1'] : [address];
-  return addresses.map((one) => `${toPort({ address: one, port })} accept`);
+  return addresses.map((address) => `${toPort({ address, port })} accept`);
 }
 
 /** Renders a script that replaces the table. `cgroup`: Docker's, below /sys/fs/cgroup. */

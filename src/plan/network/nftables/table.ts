@@ -57,7 +57,7 @@ export function tableScript(table: string, rules: FirewallRules): string {
 
 function namesPortsOf({ bridges, callers, hostServices = [], namesPort }: FirewallRules): number[] {
   const all = [...bridges, ...callers, ...hostServices.flatMap(({ caller }) => caller ?? []), { namesPort }];
-  return [...new Set(all.flatMap((one) => one.namesPort ?? []))].sort((a, b) => a - b);
+  return [...new Set(all.flatMap((rule) => rule.namesPort ?? []))].sort((a, b) => a - b);
 }
 
 function bridgeSets(bridges: readonly BridgeRule[]): string[] {
@@ -80,7 +80,7 @@ function bridgeSets(bridges: readonly BridgeRule[]): string[] {
     ['gateways6', 'ipv6_addr', each((_name, { ipv6 }) => ipv6?.gateway ?? [])],
     ['own_gateway6', 'ifname . ipv6_addr', each((name, { ipv6 }) => (ipv6 ? `${name} . ${ipv6.gateway}` : []))],
   ];
-  return sets.map((one) => set(...one));
+  return sets.map((definition) => set(...definition));
 }
 
 /** Renders the sets `NAME` for IPv4 and `NAME6` for IPv6. With `uidOf`, each element begins with that user. */
@@ -137,7 +137,7 @@ function setsOf(rules: FirewallRules): string[] {
 function portMaps(ports: readonly ExtraPort[]): { name: string; protocol: string; ports: ExtraPort[] }[] {
   const tcp = { name: 'extra_ports', protocol: 'tcp', ports: ports.filter(({ isUdp }) => !isUdp) };
   const udp = { name: 'udp_ports', protocol: 'udp', ports: ports.filter(({ isUdp }) => isUdp) };
-  return [tcp, udp].filter((one) => one.ports.length > 0);
+  return [tcp, udp].filter((map) => map.ports.length > 0);
 }
 
 function extraPortsMap({ name, ports }: { name: string; ports: readonly ExtraPort[] }): string {
@@ -526,7 +526,7 @@ function nameChains(rules: FirewallRules, range: string): string[] {
   const ofService = ({ address, from, namesPort: port }: (typeof byCgroup)[number]): string[] =>
     towards(port, `${from} `, { udp: `dnat ip to ${address}`, tcp: `dnat ip to ${dnsQueueOf(address)}` });
   const ofContainers = namesPortsOf(rules).flatMap((port) => {
-    const names = bridges.filter((one) => one.namesPort === port).map(({ bridge }) => quoted(bridge));
+    const names = bridges.filter((bridge) => bridge.namesPort === port).map(({ bridge }) => quoted(bridge));
     return names.length === 0 ? [] : towards(port, `iifname ${list(names)} `, ofBridge);
   });
   const sources = callers.map(({ uid, address }) => `${uid} : ${address}`).join(', ');

@@ -32,7 +32,7 @@ export function wireguardRules(state: WireguardState): string {
     set(
       'ranges',
       'ipv4_addr',
-      routedRanges(state).map((one) => one.range),
+      routedRanges(state).map((range) => range.range),
       ' flags interval;',
     ),
     set('error_senders', 'ipv4_addr . ipv4_addr', errorSendersOf(state), ' flags interval;'),

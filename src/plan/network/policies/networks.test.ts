@@ -5,7 +5,7 @@ import { networksInAddresses } from './networks.ts';
 
 function networksWith(...addresses: Partial<ServiceAddress>[]): readonly string[] | undefined {
   return networksInAddresses(
-    addresses.map((one, at) => ({ address: `10.211.0.${at}`, service: 'shop-db', ...one })),
+    addresses.map((address, at) => ({ address: `10.211.0.${at}`, service: 'shop-db', ...address })),
   ).get('shop-db');
 }
 

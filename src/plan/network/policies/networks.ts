@@ -23,7 +23,7 @@ export function networksInAddresses(addresses: Iterable<ServiceAddress>): Joined
 
 /** Returns the networks that services ask for. An absent or invalid record is undefined. */
 export function networksInServices(services: Iterable<Service | undefined>): JoinedNetworks {
-  return new Map([...services].flatMap((one) => (one?.stack === undefined ? [] : [[one.name, joinedNetworksOf(one)]])));
+  return new Map([...services].flatMap((service) => (service?.stack === undefined ? [] : [[service.name, joinedNetworksOf(service)]])));
 }
 
 /** Returns `networksOf` for a query about access. */

@@ -18,9 +18,9 @@ export const silentMs = 2 * reportEveryMs;
 /** Returns the latest sighting of each pair of services, the latest first. */
 export function latestCalls(calls: readonly CallView[]): CallView[] {
   const latest = new Map<string, CallView>();
-  for (const one of calls.toSorted((a, b) => b.last_seen - a.last_seen)) {
-    const key = pairOf(one);
-    if (!latest.has(key)) latest.set(key, one);
+  for (const call of calls.toSorted((a, b) => b.last_seen - a.last_seen)) {
+    const key = pairOf(call);
+    if (!latest.has(key)) latest.set(key, call);
   }
   return [...latest.values()].slice(0, mostCalls);
 }
@@ -42,17 +42,17 @@ export function nextReport(
   nowMs: number,
   refusedCalls: readonly RefusedCall[] = [],
 ): SeenCalls | undefined {
-  const byPair = new Map(refusedCalls.map((one) => [`${one.address} ${one.source}`, one]));
+  const byPair = new Map(refusedCalls.map((call) => [`${call.address} ${call.source}`, call]));
   const refused = [...byPair]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .slice(0, mostRefused)
-    .map(([, one]) => one);
-  const reported = (before?.calls ?? []).map((one) => ({ ...one, last_seen: parseTimestamp(one.last_seen) ?? 0 }));
-  const calls = latestCalls([...reported, ...seen]).filter((one) => nowMs - one.last_seen < dayMs);
+    .map(([, call]) => call);
+  const reported = (before?.calls ?? []).map((call) => ({ ...call, last_seen: parseTimestamp(call.last_seen) ?? 0 }));
+  const calls = latestCalls([...reported, ...seen]).filter((call) => nowMs - call.last_seen < dayMs);
   const known = new Set(reported.map(pairOf));
   // Negative if the clock was set back.
   const ageMs = nowMs - (parseTimestamp(before?.updated_at ?? '') ?? Number.NEGATIVE_INFINITY);
-  const isSame = calls.every((one) => known.has(pairOf(one))) && sameJson(refused, before?.refused ?? []);
+  const isSame = calls.every((call) => known.has(pairOf(call))) && sameJson(refused, before?.refused ?? []);
   if (ageMs >= 0 && ageMs < reportEveryMs && isSame) return undefined;
   const now = timestamp(nowMs);
   const isWhole = ageMs < silentMs && calls.length < mostCalls;
@@ -60,7 +60,7 @@ export function nextReport(
     node_id: nodeId,
     since: (isWhole ? before?.since : undefined) ?? now,
     updated_at: now,
-    calls: calls.map((one) => ({ ...one, last_seen: timestamp(one.last_seen) })),
+    calls: calls.map((call) => ({ ...call, last_seen: timestamp(call.last_seen) })),
     ...(refused.length > 0 && { refused }),
   };
 }

@@ -55,7 +55,7 @@ describe('suggested policies', () => {
     node_id,
     since: timestamp(now - 2 * dayMs),
     updated_at: timestamp(now - hour),
-    calls: calls.map((one) => ({ ...one, last_seen: timestamp(one.last_seen) })),
+    calls: calls.map((call) => ({ ...call, last_seen: timestamp(call.last_seen) })),
     ...rest,
   });
   const policy = (id: string, source: string, target: string, access: 'allow' | 'deny'): MTLSPolicy => ({
@@ -98,7 +98,7 @@ describe('suggested policies', () => {
       ]),
     ]);
     assert.deepEqual(suggested(seen), ['front → back n1,n2', 'back → db n1', 'ingress → front n2']);
-    const policies = suggestPolicies(seen).policies.map((one) => one.policy);
+    const policies = suggestPolicies(seen).policies.map((policy) => policy.policy);
     const allowed = (source: string, target: string): boolean =>
       decideAccess({ environment: 'prod', policies, meshAccess: 'deny', networksOf: () => [], target }, source).allowed;
     assert.deepEqual(
@@ -123,7 +123,7 @@ describe('suggested policies', () => {
     const services = new Set(['a', 'a-to-b', 'b', 'b-to-c', 'c', long]);
     const reports = [report('n1', [call('a-to-b', 'c'), call('a', 'b-to-c'), call('a', 'b'), call(long, 'b')])];
     const { policies } = suggestPolicies(facts(reports, { services, policies: [policy('a-to-b', 'x', 'y', 'allow')] }));
-    const ids = policies.map((one) => one.policy.policy_id);
+    const ids = policies.map((policy) => policy.policy.policy_id);
     assert.equal(new Set([...ids, 'a-to-b']).size, 5);
     for (const id of ids) assert.match(id, /^[a-z0-9-]{1,63}$/);
   });

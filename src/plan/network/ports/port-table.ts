@@ -70,9 +70,9 @@ export const addressOf = ({ address, port }: Port): string => hostPort(address, 
 /** Returns the table of the node's ports. Containers on a bridge have their own addresses, and so no rows. */
 export function portTableOf(snapshot: NodeSnapshot): NodePort[] {
   const users = ownUsersOf(snapshot);
-  const assigned = [...snapshot.assignments, ...snapshot.leaving].flatMap((one) => [
-    ...appPortsOf(snapshot, one, users),
-    ...sidecarPortsOf(snapshot, one),
+  const assigned = [...snapshot.assignments, ...snapshot.leaving].flatMap((assignment) => [
+    ...appPortsOf(snapshot, assignment, users),
+    ...sidecarPortsOf(snapshot, assignment),
   ]);
   return [...assigned, ...closingPortsOf(snapshot, assigned), ...caddyPortsOf(snapshot)];
 }
@@ -199,7 +199,7 @@ export function newPortsOf(snapshot: NodeSnapshot): NewPort[] {
     if (program === 'sidecar') return [{ address, port, key: meshKey(assignment.service) }];
     return access === 'private' ? [{ address, port, key: instanceKey(instanceName(assignment)) }] : [];
   });
-  return [...new Map(ports.map((one) => [`${one.key} ${addressOf(one)}`, one])).values()];
+  return [...new Map(ports.map((port) => [`${port.key} ${addressOf(port)}`, port])).values()];
 }
 
 /**
@@ -207,7 +207,7 @@ export function newPortsOf(snapshot: NodeSnapshot): NewPort[] {
  * actions.
  */
 export function addressesInUse({ portsInUse = [] }: Pick<NodeSnapshot, 'portsInUse'>, key: string): string[] {
-  return portsInUse.filter((one) => one.key === key).map(addressOf);
+  return portsInUse.filter((port) => port.key === key).map(addressOf);
 }
 
 /** Returns the addresses of a service's sidecar at which another process listens. */

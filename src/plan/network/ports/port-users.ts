@@ -30,9 +30,9 @@ export function uidOf(snapshot: NodeSnapshot, assignment: Assignment): number | 
  */
 export function ownUsersOf(snapshot: NodeSnapshot): Map<number, string> {
   const services = new Map<number, Set<string>>();
-  for (const one of [...snapshot.assignments, ...snapshot.leaving]) {
-    const uid = uidOf(snapshot, one);
-    if (uid !== undefined) services.set(uid, (services.get(uid) ?? new Set()).add(one.service));
+  for (const assignment of [...snapshot.assignments, ...snapshot.leaving]) {
+    const uid = uidOf(snapshot, assignment);
+    if (uid !== undefined) services.set(uid, (services.get(uid) ?? new Set()).add(assignment.service));
   }
   const { agentUid, sidecarUid } = snapshot.packetFilter ?? {};
   const alone = [...services].filter(([uid, names]) => names.size === 1 && ![0, agentUid, sidecarUid].includes(uid));

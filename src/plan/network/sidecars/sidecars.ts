@@ -60,7 +60,7 @@ const reloadAfterMs = 3000;
 /** Returns the instances that the sidecar must know, by service: running ones, and those that still drain or stop. */
 function meshWork(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Map<string, LocalInstance[]> {
   const known = work.filter(
-    (one) => needsMesh(snapshot, one.assignment) && phaseOf(one, snapshot.monotonicMs) !== 'gone',
+    (instance) => needsMesh(snapshot, instance.assignment) && phaseOf(instance, snapshot.monotonicMs) !== 'gone',
   );
   return Map.groupBy(known, ({ assignment }) => assignment.service);
 }
@@ -95,18 +95,18 @@ function instanceTable(
   if (!app || !mesh.bind || !(listens(work.assignment) || hasEveryPort)) return [];
   if (app.container !== 'own' && lacksPorts(snapshot, work)) return [];
   // Callers close idle HTTP and gRPC connections themselves.
-  const protocols = [protocol, ...extra.map((one) => one.protocol)];
+  const protocols = [protocol, ...extra.map((port) => port.protocol)];
   // With subsets, the ports stay open until the app has exited: it may be the only primary, and its peers take over
   // from it.
   const draining = isEnding(work) && !subsets;
   const until = protocols.includes('tcp') && !subsets ? drainEndsAt(work) : undefined;
   const { addr } = mesh.bind;
-  const ports = extra.flatMap((one) => {
-    const { addr: host, port } = extraEndpoint(app, one);
-    const bind = one.mesh_port;
+  const ports = extra.flatMap((extraPort) => {
+    const { addr: host, port } = extraEndpoint(app, extraPort);
+    const bind = extraPort.mesh_port;
     if (bind === undefined) return [];
     return [
-      { port: one.port, protocol: one.protocol, app_addr: hostPort(host, port), mesh_bind_addr: hostPort(addr, bind) },
+      { port: extraPort.port, protocol: extraPort.protocol, app_addr: hostPort(host, port), mesh_bind_addr: hostPort(addr, bind) },
     ];
   });
   return [
@@ -126,7 +126,7 @@ function instanceTable(
 }
 
 function meshPortsOf({ extra_ports: extra = [], mesh }: Assignment): number[] {
-  return [mesh.bind?.port, ...extra.map((one) => one.mesh_port)].filter((port) => port !== undefined);
+  return [mesh.bind?.port, ...extra.map((port) => port.mesh_port)].filter((port) => port !== undefined);
 }
 
 /**
@@ -165,14 +165,14 @@ function desiredConfigOf(
   const network = list.some((work) => appAbilitiesOf(work.assignment)?.hasOwnNetwork)
     ? networkOf(snapshot, service)
     : undefined;
-  const networks = [network, network && ipv6NetworkOf(snapshot, service)].filter((one) => one !== undefined);
+  const networks = [network, network && ipv6NetworkOf(snapshot, service)].filter((network) => network !== undefined);
   const inUse = addressesInUse(snapshot, meshKey(service));
   const upstream = upstreamTables(list, address, inUse);
   const stream = streamTables(snapshot, service);
   // While the engine does not respond, the container may run: it must not lose its entry.
   if (list.some((work) => !work.unit.known && work.assignment.app && isCalled(work.assignment) && !appEndpoint(work)))
     return undefined;
-  const instance = list.flatMap((one) => instanceTable(snapshot, one, network));
+  const instance = list.flatMap((instance) => instanceTable(snapshot, instance, network));
   const called = list.map((work) => work.assignment).filter(listens);
   // A registration grants a port for one protocol, and a deployer can start an instance with another one.
   const protocol = (called.find(({ managed }) => !managed) ?? called[0])?.protocol;
@@ -244,16 +244,16 @@ export function isMeshPending(
   bundle: readonly string[],
 ): boolean {
   const isOld = (service: string): boolean => {
-    const one = served.get(service);
-    return !one || one.configDigest !== files.get(service)?.digest || !hasBundle(one, bundle);
+    const view = served.get(service);
+    return !view || view.configDigest !== files.get(service)?.digest || !hasBundle(view, bundle);
   };
   const lacksControl = ({ mesh, service }: Assignment): boolean =>
     mesh.control !== undefined && files.get(service)?.config?.service.control_addr === undefined;
-  const isUnserved = (one: Assignment): boolean =>
-    !isServed({ mesh: { served } }, one) ||
-    (instanceIn(files.get(one.service), one.instance_id) !== undefined && !hasMeshPorts(served, one));
-  const isAwaited = (one: Assignment): boolean =>
-    one.desired === 'running' && files.has(one.service) && (lacksControl(one) || isUnserved(one));
+  const isUnserved = (assignment: Assignment): boolean =>
+    !isServed({ mesh: { served } }, assignment) ||
+    (instanceIn(files.get(assignment.service), assignment.instance_id) !== undefined && !hasMeshPorts(served, assignment));
+  const isAwaited = (assignment: Assignment): boolean =>
+    assignment.desired === 'running' && files.has(assignment.service) && (lacksControl(assignment) || isUnserved(assignment));
   const lacksPort = [...served.values()].some(
     ({ closedStreams, taken }) => taken.length > 0 || closedStreams !== undefined,
   );
@@ -269,7 +269,7 @@ export function takenPort(snapshot: Parameters<typeof takenAddresses>[0], assign
   const { bind, control, upstreams = [] } = assignment.mesh;
   const own = meshPortsOf(assignment).find((port) => taken.includes(hostPort(bind?.addr ?? '', port)));
   if (own !== undefined) return reasonOf('port_taken', { address: hostPort(bind?.addr ?? '', own), port: own });
-  const ports = new Set([control, ...upstreams.map((one) => one.bind)]);
+  const ports = new Set([control, ...upstreams.map((upstream) => upstream.bind)]);
   const local = taken.find((address) => ports.has(portOf(address)));
   return local === undefined ? undefined : reasonOf('sidecar_pending', { address: local });
 }
@@ -281,14 +281,14 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
   // If the engine is unreachable, unknown units may still use a bridge: keep all.
   if (snapshot.trustLevel !== 'trusted' || !snapshot.networks.known || !driver || !snapshot.engines[driver]?.known)
     return steps;
-  const onBridges = work.filter((one) => appAbilitiesOf(one.assignment)?.hasOwnNetwork);
+  const onBridges = work.filter((instance) => appAbilitiesOf(instance.assignment)?.hasOwnNetwork);
   const desired = new Set<string>();
-  for (const one of onBridges)
-    if (!isLeaving(one) || phaseOf(one, snapshot.monotonicMs) !== 'gone') desired.add(one.assignment.service);
-  const staying = onBridges.filter((one) => !isLeaving(one)).map((one) => one.assignment);
+  for (const instance of onBridges)
+    if (!isLeaving(instance) || phaseOf(instance, snapshot.monotonicMs) !== 'gone') desired.add(instance.assignment.service);
+  const staying = onBridges.filter((instance) => !isLeaving(instance)).map((instance) => instance.assignment);
   const withIpv6 = new Set(staying.filter(({ run }) => run?.ipv6).map(({ service }) => service));
   const forBuilds = snapshot.hasBuilds ? [buildsService] : [];
-  for (const service of new Set([...staying.map((one) => one.service), ...forBuilds])) {
+  for (const service of new Set([...staying.map((assignment) => assignment.service), ...forBuilds])) {
     const ensure = { kind: 'ensure_network', key: `network/${service}`, service } as const;
     if (!networkOf(snapshot, service))
       steps.actions.push({ ...ensure, hasIpv6: false, reason: 'containers of the service need it' });
@@ -309,7 +309,7 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
     const file = snapshot.mesh.files.get(service);
     if (
       file &&
-      (!file.isIntact || localAddressesIn(file.config).some((one) => one === hostPort(network.gateway, portOf(one))))
+      (!file.isIntact || localAddressesIn(file.config).some((address) => address === hostPort(network.gateway, portOf(address))))
     )
       continue;
     steps.actions.push({
@@ -333,7 +333,7 @@ export function planMesh(snapshot: NodeSnapshot, work: readonly LocalInstance[])
   }
   const broken = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
   const unknown = new Set(
-    work.filter((one) => phaseOf(one, snapshot.monotonicMs) === 'unknown').map((one) => one.assignment.service),
+    work.filter((instance) => phaseOf(instance, snapshot.monotonicMs) === 'unknown').map((instance) => instance.assignment.service),
   );
   const { files, certificates, previousCertificates, keptCertificates } = snapshot.mesh;
   // An incomplete certificate is listed only in `previousCertificates`, but its key is on disk and must be removed too.

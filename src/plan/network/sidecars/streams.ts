@@ -22,7 +22,7 @@ interface Obstacle {
 const mostReasons = 8;
 
 function routesOf({ assignments, broken, leaving }: NodeSnapshot): StreamRoute[] {
-  const unreadable = leaving.filter((one) => broken.has(instanceName(one)));
+  const unreadable = leaving.filter((assignment) => broken.has(instanceName(assignment)));
   return [...assignments, ...unreadable].flatMap(({ mesh, service }) =>
     service === reservedService ? (mesh.streams ?? []) : [],
   );
@@ -47,7 +47,7 @@ function obstacleOf({ grants, ownPorts, policy }: NodeSnapshot, route: StreamRou
  * resolves none.
  */
 function listenAddressesOf({ caddy }: NodeSnapshot): string[] {
-  const hosts = caddy.listen.map((one) => one.slice(0, one.lastIndexOf(':')).replace(/^([a-z0-9]+\/)?\[?|\]$/g, ''));
+  const hosts = caddy.listen.map((address) => address.slice(0, address.lastIndexOf(':')).replace(/^([a-z0-9]+\/)?\[?|\]$/g, ''));
   if (hosts.some((host) => host === '' || (isIp(host) && isUnspecified(host)))) return [];
   return [...new Set(hosts.map((host) => (isIp(host) ? host : '127.0.0.1')))];
 }
@@ -79,7 +79,7 @@ export function servedStreams(
   const isServed = (route: StreamRoute): boolean =>
     loaded
       ? answer?.closedStreams?.[streamName(route)] === undefined &&
-        (loaded.stream ?? []).some((one) => sameJson(one, tableOf(snapshot, route)))
+        (loaded.stream ?? []).some((loadedStream) => sameJson(loadedStream, tableOf(snapshot, route)))
       : answer !== undefined && previous[streamName(route)] === route.service;
   const served = routes
     .filter((route) => !obstacleOf(snapshot, route) && isServed(route))

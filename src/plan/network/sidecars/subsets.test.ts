@@ -77,7 +77,7 @@ test('subsets are part of the revision: running instances do not get them, and l
   assert.notEqual(revisionOf(db), revisionOf(plain));
   const cluster = clusterWith(plain);
   const ways = () =>
-    cluster.assignments(db.name).map((one) => [one.subsets, one.mesh.needs_sidecars, one.mesh.every_port]);
+    cluster.assignments(db.name).map((assignment) => [assignment.subsets, assignment.mesh.needs_sidecars, assignment.mesh.every_port]);
   cluster.put('service', { ...db, update: { paused: true } });
   cluster.settle();
   assert.deepEqual(
@@ -139,7 +139,7 @@ test('new checks that leave the first subset empty for a minute are rolled back,
       cluster.settle();
       return cluster.status(db.name)?.rollout?.state;
     });
-    return [...states, ...new Set(cluster.assignments(db.name).map((one) => one.subsets?.[0]?.path))];
+    return [...states, ...new Set(cluster.assignments(db.name).map((assignment) => assignment.subsets?.[0]?.path))];
   };
   assert.deepEqual(statesAfter(typo), ['progressing', 'rolled_back', '/primary']);
   const stays = ['progressing', 'progressing', '/primry'];

@@ -17,5 +17,5 @@ export function withRunningSubsets({ assignments }: ClusterTables, service: Serv
 export function partsOf({ assignments }: ClusterTables, { name, replicas = 1, subsets }: Service): string[] {
   if (!subsets) return [];
   const running = [...(assignments.get(name)?.values() ?? [])].flatMap(({ record }) => record.slot ?? []);
-  return [...subsets.map((one) => one.name), ...[...Array(replicas).keys(), ...running].map(String)];
+  return [...subsets.map((subset) => subset.name), ...[...Array(replicas).keys(), ...running].map(String)];
 }

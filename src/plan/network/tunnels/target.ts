@@ -28,10 +28,10 @@ export function tunnelTarget(
   // Nothing keeps other programs from the port of an app that does not listen.
   if (isMain && (container === 'own' || listens(work.assignment))) return { host, port: app.port };
   if (port === undefined) return undefined;
-  const extra = work.assignment.extra_ports?.find((one) => one.port === port);
+  const extra = work.assignment.extra_ports?.find((candidate) => candidate.port === port);
   if (extra && listens(work.assignment)) return { host, port: extraEndpoint(app, extra).port };
   if (container !== undefined && container !== 'host') return container === 'own' ? { host, port } : undefined;
-  const found = listeners().find((one) => one.port === port);
+  const found = listeners().find((listener) => listener.port === port);
   return found && { host: wildcards.includes(found.address) ? host : found.address, port };
 }
 
@@ -65,5 +65,5 @@ export function chooseInstance<C extends Candidate>(
   tried: ReadonlySet<string>,
 ): C | undefined {
   const rank = ({ instance_id: id }: C): number => (failed.has(id) ? 2 : id === worked ? 0 : 1);
-  return candidates.filter(({ instance_id: id }) => !tried.has(id)).sort((one, other) => rank(one) - rank(other))[0];
+  return candidates.filter(({ instance_id: id }) => !tried.has(id)).sort((candidate, other) => rank(candidate) - rank(other))[0];
 }

@@ -18,10 +18,10 @@ export interface Peers {
 export function peersIn(all: readonly (ParsedEntry | undefined)[]): Peers {
   return {
     valid: all
-      .flatMap((one) => (one?.ok && one.kind === 'peer' ? [one.entry] : []))
+      .flatMap((entry) => (entry?.ok && entry.kind === 'peer' ? [entry.entry] : []))
       .sort((a, b) => byAddress(a.record, b.record)),
-    unreadable: all.flatMap((one) =>
-      one?.ok === false && one.invalid.kind === 'peer' ? [one.invalid.ids['address'] ?? ''] : [],
+    unreadable: all.flatMap((entry) =>
+      entry?.ok === false && entry.invalid.kind === 'peer' ? [entry.invalid.ids['address'] ?? ''] : [],
     ),
   };
 }
@@ -46,7 +46,7 @@ export function assignAddress(
 ): { record: Peer; expect: number } {
   const own = valid.find(({ record }) => record.type === peer.type && record.name === peer.name);
   // WireGuard knows a peer only by its key, and would give it the packets of both.
-  if (valid.some((one) => one !== own && one.record.public_key === peer.public_key))
+  if (valid.some((entry) => entry !== own && entry.record.public_key === peer.public_key))
     throw new PhotonError('invalid_argument', 'another peer has this WireGuard key', { next: 'Create a new key' });
   if (own) return { record: { address: own.record.address, ...peer }, expect: own.modRevision };
   const taken = new Set(

@@ -29,7 +29,7 @@ function settle(cluster: ModelCluster): string[] {
     for (const action of planContainerMesh(cluster.tables)) cluster.apply(action);
   }
   return [...cluster.tables.peers.values()]
-    .map(({ record: one }) => `${one.name} ${one.address} ${one.public_key[0]} ${one.endpoint}`)
+    .map(({ record: peer }) => `${peer.name} ${peer.address} ${peer.public_key[0]} ${peer.endpoint}`)
     .sort();
 }
 

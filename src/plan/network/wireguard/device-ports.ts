@@ -18,8 +18,8 @@ export interface Served {
 
 /** Returns the ports of routes, and that of a controller on this node. */
 export function openPorts({ address, apis, listen, streams, table }: Served): WireguardState['open'] {
-  const ofCaddy = (table ? caddyAddressesOf(table, { listen }) : []).map((one) =>
-    Number(one.slice(one.lastIndexOf(':') + 1)),
+  const ofCaddy = (table ? caddyAddressesOf(table, { listen }) : []).map((address) =>
+    Number(address.slice(address.lastIndexOf(':') + 1)),
   );
   const ofApi = apis
     .flatMap((api) => URL.parse(api) ?? [])

@@ -32,6 +32,6 @@ export function obstacleOnNodes(caller: CallEnd, callee: CallEnd): string | unde
 }
 
 /** Checks whether each node reports a handshake with the other. */
-export function areConnected(one: Node, other: Node): boolean {
-  return !!one.wireguard?.connected.includes(other.node_id) && !!other.wireguard?.connected.includes(one.node_id);
+export function areConnected(node: Node, other: Node): boolean {
+  return !!node.wireguard?.connected.includes(other.node_id) && !!other.wireguard?.connected.includes(node.node_id);
 }

@@ -67,8 +67,8 @@ export function routedRanges(state: WireguardState): (NodeRange & { key: string 
   const keys = new Map(
     otherPeersOf(state).flatMap(({ name, public_key: key, type }) => (type === 'node' ? [[name, key]] : [])),
   );
-  return (state.containers?.others ?? []).flatMap((one) =>
-    [keys.get(one.node) ?? []].flat().map((key) => ({ ...one, key })),
+  return (state.containers?.others ?? []).flatMap((range) =>
+    [keys.get(range.node) ?? []].flat().map((key) => ({ ...range, key })),
   );
 }
 

@@ -96,7 +96,7 @@ test('whichever direct paths exist, and also with a lost member, each node reach
         (Math.min(a, b) <= 2 || (direct & (2 ** pairs.indexOf([a, b].sort((x, y) => x - y).join(' ')))) !== 0);
       // As WireGuard does, for the destination of a packet and for its source: the peer with the longest prefix.
       const peerOf = (own: number, other: number): number => {
-        const observed = connected(...live.filter((one) => hasPath(own, one)));
+        const observed = connected(...live.filter((node) => hasPath(own, node)));
         const table = [...allowedAddresses(firstWireguardState(range, at(own), all, [at(1), at(2)]), observed, nowMs)];
         const [key] =
           table.find(([, cidrs]) => cidrs.includes(`${at(other)}/32`)) ??
@@ -105,7 +105,7 @@ test('whichever direct paths exist, and also with a lost member, each node reach
         return Number(key?.slice(1));
       };
       for (const from of live)
-        for (const to of live.filter((one) => one !== from)) {
+        for (const to of live.filter((node) => node !== from)) {
           const path = [from, ...new Set([peerOf(from, to), to])];
           const isDelivered = path.slice(1).every((next, step) => {
             const here = path[step] ?? 0;

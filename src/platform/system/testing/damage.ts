@@ -9,7 +9,7 @@ function fileIn(repository: string, folder: string, isLarge = false): string {
   const paths = readdirSync(`${repository}/${folder}`, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map(({ name, parentPath }) => `${parentPath}/${name}`);
-  const path = paths.find((one) => statSync(one).size > largePack === isLarge) ?? assert.fail(`no file in ${folder}`);
+  const path = paths.find((path) => statSync(path).size > largePack === isLarge) ?? assert.fail(`no file in ${folder}`);
   chmodSync(path, 0o600);
   return path;
 }

@@ -111,7 +111,7 @@ class ScriptRun {
   }
 
   #imageOf({ instance_id: id, service }: ServiceInstance): string {
-    return this.#cluster.assignments(service).find((one) => one.instance_id === id)?.run?.image ?? '';
+    return this.#cluster.assignments(service).find((assignment) => assignment.instance_id === id)?.run?.image ?? '';
   }
 
   /** Plans, applies and runs the agents until nothing changes and no retry is due soon. */

@@ -190,7 +190,7 @@ function afterUnitAction(snapshot: NodeSnapshot, action: NodeAction): NodeSnapsh
         networks: { known: true, value: [...networks, (action.hasIpv6 ? ipv6Network : network)(action.service)] },
       };
     case 'remove_network':
-      return { ...snapshot, networks: { known: true, value: networks.filter((one) => one.name !== action.network) } };
+      return { ...snapshot, networks: { known: true, value: networks.filter((network) => network.name !== action.network) } };
     case 'ensure_image':
       return { ...snapshot, images: new Set([...snapshot.images, imageKey(action.image, action.stack)]) };
     case 'create_unit': {
@@ -206,10 +206,10 @@ function afterUnitAction(snapshot: NodeSnapshot, action: NodeAction): NodeSnapsh
       ]);
     }
     case 'start_unit': {
-      const started = (one: Unit): boolean =>
-        one.labels.instance === action.instance && one.labels.service === action.service;
+      const started = (unit: Unit): boolean =>
+        unit.labels.instance === action.instance && unit.labels.service === action.service;
       return withUnits(snapshot, action.driver, (units) =>
-        units.map((one) => (started(one) ? { ...one, state: 'running' } : one)),
+        units.map((unit) => (started(unit) ? { ...unit, state: 'running' } : unit)),
       );
     }
     case 'pre_stop':
@@ -219,10 +219,10 @@ function afterUnitAction(snapshot: NodeSnapshot, action: NodeAction): NodeSnapsh
       };
     case 'stop_unit':
       return withUnits(snapshot, action.driver, (units) =>
-        units.map((one) => (one.id === action.unit ? { ...one, state: 'exited' } : one)),
+        units.map((unit) => (unit.id === action.unit ? { ...unit, state: 'exited' } : unit)),
       );
     case 'remove_unit':
-      return withUnits(snapshot, action.driver, (units) => units.filter((one) => one.id !== action.unit));
+      return withUnits(snapshot, action.driver, (units) => units.filter((unit) => unit.id !== action.unit));
     default:
       throw new TypeError(`${action.kind} is no action on units`);
   }
@@ -317,11 +317,11 @@ export function later(snapshot: NodeSnapshot, byMs: number): NodeSnapshot {
 
 /** Returns a node on which these assignments run, with passing probes and sidecars that serve them. */
 export function running(...assignments: Assignment[]): NodeSnapshot {
-  const units = assignments.map((one) => unit(one.instance_id, {}, one.service));
-  const services = new Set(assignments.map((one) => one.service));
+  const units = assignments.map((assignment) => unit(assignment.instance_id, {}, assignment.service));
+  const services = new Set(assignments.map((assignment) => assignment.service));
   const memory = new Map<string, InstanceMemory>();
-  for (const one of assignments) {
-    memory.set(instanceName(one), { probe: { ...firstProbeState('x', true, 0), probes: 1 } });
+  for (const assignment of assignments) {
+    memory.set(instanceName(assignment), { probe: { ...firstProbeState('x', true, 0), probes: 1 } });
   }
   return nodeState({
     assignments,

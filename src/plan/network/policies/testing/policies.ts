@@ -28,7 +28,7 @@ const policies = fc
       },
       { requiredKeys: ['policy_id', 'environment', 'source_service', 'target_service'] },
     ),
-    { selector: (one) => one.policy_id, maxLength: 8 },
+    { selector: (policy) => policy.policy_id, maxLength: 8 },
   )
   .map((found) => found.map(({ secured, ...rest }) => ({ ...rest, ...secured })));
 
@@ -44,7 +44,7 @@ export const accessQueries: fc.Arbitrary<AccessQuery & { source: string }> = fc.
 
 /** Returns the policy with this field that decides for a pair. */
 export function firstPolicy(query: AnonymousQuery, source: string, field: 'mode' | 'access'): MTLSPolicy | undefined {
-  const mine = query.policies.filter((one) => one.environment === query.environment && one[field] !== undefined);
+  const mine = query.policies.filter((policy) => policy.environment === query.environment && policy[field] !== undefined);
   const pairs = [
     [source, query.target],
     ['*', query.target],
@@ -52,19 +52,19 @@ export function firstPolicy(query: AnonymousQuery, source: string, field: 'mode'
     ['*', '*'],
   ];
   const groups = pairs.map(([from, to]) =>
-    mine.filter((one) => one.source_service === from && one.target_service === to),
+    mine.filter((policy) => policy.source_service === from && policy.target_service === to),
   );
-  const instant = (one: MTLSPolicy): number => (one.updated_at ? new Date(one.updated_at).getTime() : -1);
-  const group = groups.find((one) => one.length > 0) ?? [];
+  const instant = (policy: MTLSPolicy): number => (policy.updated_at ? new Date(policy.updated_at).getTime() : -1);
+  const group = groups.find((group) => group.length > 0) ?? [];
   return group.toSorted((x, y) => instant(y) - instant(x) || (x.policy_id < y.policy_id ? -1 : 1))[0];
 }
 
 /** Checks whether a service may call the target. */
 export function mayCall(query: AccessQuery, source: string): boolean {
-  const isPair = (one: MTLSPolicy): boolean =>
-    one.environment === query.environment && one.source_service === source && one.target_service === query.target;
+  const isPair = (policy: MTLSPolicy): boolean =>
+    policy.environment === query.environment && policy.source_service === source && policy.target_service === query.target;
   const isNeighbour = query.networksOf(source).some((network) => query.networksOf(query.target).includes(network));
-  if (isNeighbour && !query.policies.some((one) => isPair(one) && one.access !== undefined)) return true;
+  if (isNeighbour && !query.policies.some((policy) => isPair(policy) && policy.access !== undefined)) return true;
   return (
     (firstPolicy(query, source, 'access')?.access ?? (query.policies.some(isPair) ? 'allow' : query.meshAccess)) ===
     'allow'

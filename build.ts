@@ -287,7 +287,8 @@ const withoutReflection: Plugin = {
   setup(build) {
     build.onLoad({ filter: /\/proto-loader\/build\/src\/index\.js$/ }, async ({ path }) => {
       const source = await readFile(path, 'utf8');
-      const [loaded, described] = [/require\("protobufjs\/ext\/descriptor"\)/, /\w+\.toDescriptor\('proto3'\)/g];
+      const loaded = /require\("protobufjs\/ext\/descriptor"\)/;
+const described = /\w+\.toDescriptor\('proto3'\)/g;
       if (!loaded.test(source) || source.match(described)?.length !== 3)
         throw new Error(`${path} describes its messages in a way that build.ts does not know; adapt withoutReflection`);
       const contents = source.replace(loaded, 'undefined').replace(described, '{file:[],$type:{toObject:()=>({})}}');

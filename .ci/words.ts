@@ -11,7 +11,8 @@ const [inAll = new Map(), forUsers = new Map()] = readFileSync(list, 'utf8')
   .slice(1)
   .map(adviceOf);
 const advice = new Map([...inAll, ...forUsers]);
-const [pattern, usersPattern] = [patternOf(inAll), patternOf(forUsers)];
+const pattern = patternOf(inAll);
+const usersPattern = patternOf(forUsers);
 
 const inNames = new Set(
   /^Not in identifiers or JSON keys: (.+)\.$/m.exec(readFileSync(list, 'utf8'))?.[1]?.split(', '),

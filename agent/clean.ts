@@ -34,7 +34,8 @@ export async function clean(
   { volumes }: { volumes: boolean },
   say: (line: string) => void,
 ): Promise<void> {
-  const [clock, log] = [systemClock, silentLog];
+  const clock = systemClock;
+const log = silentLog;
   const files = new StateFiles(diskFiles, log, () => clock.now());
   const starter = new LocalStarter({ dataDir: config.data_dir, clock, files });
   await starter.endForgotten();
@@ -46,7 +47,8 @@ export async function clean(
     await starter.remove(spec.name);
   }
   for (const result of results) if (result.status === 'rejected') throw result.reason;
-  const [memory, { secrets, secretsKey }] = [openMemoryFiles(config.data_dir), pathsOf(config.data_dir)];
+  const memory = openMemoryFiles(config.data_dir);
+const { secrets, secretsKey } = pathsOf(config.data_dir);
   await Promise.all([memory.remove(memory.root), files.remove(secrets), files.remove(secretsKey)]);
   if (config.mesh.enabled && config.mesh.packet_filter)
     await removeRules(tableOf(config.cluster.cluster_id, config.node.node_id));

@@ -69,11 +69,9 @@ test('after a store outage, the agent reports when the store was lost and restor
     bed.host.crashUnit('web-0', 1);
     await bed.clock.advance(10_000);
     run.client.setPartition('none');
-    const [lost, back, crashed] = [
-      await reported(bed, 'store_lost'),
-      await reported(bed, 'store_back'),
-      await reported(bed, 'crashed'),
-    ];
+    const lost = await reported(bed, 'store_lost');
+const back = await reported(bed, 'store_back');
+const crashed = await reported(bed, 'crashed');
     assert.ok(Date.parse(lost.last_at) - wentMs < 60_000, lost.last_at);
     assert.ok(
       lost.last_at < crashed.last_at && crashed.last_at < back.last_at,

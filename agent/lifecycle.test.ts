@@ -56,7 +56,8 @@ test('neither a heartbeat nor the wait for connections makes the agent observe i
     await bed.desire('web-0', 'draining');
     await bed.clock.advance(10_000);
     const lists = (): number => bed.host.gate.counts.get('engine.list') ?? 0;
-    const [listsBefore, revision] = [lists(), bed.store.revision];
+    const listsBefore = lists();
+const revision = bed.store.revision;
     await bed.clock.advance(240_000);
     // A full pass is due every 24 to 30 s.
     assert.ok(lists() - listsBefore <= 10, `${lists() - listsBefore} looks at the engine`);
@@ -285,7 +286,10 @@ for (const where of ['on a clone of the machine', 'on the same machine'])
       const copied = host.files.all().filter((path) => path.startsWith('/data/node-1/'));
       for (const path of copied)
         host.files.damage(path.replace('/node-1/', '/copy/'), { text: host.files.read(path) ?? '' });
-      if (where !== 'on the same machine') [host.address, host.bootId] = ['10.0.0.2', 'boot-of-the-clone'];
+      if (where !== 'on the same machine') {
+host.address = '10.0.0.2';
+host.bootId = 'boot-of-the-clone';
+}
       for (let attempt = 1; attempt <= 3; attempt++) {
         const copy = bed.run('node-1', { data_dir: '/data/copy' });
         await bed.clock.until(() => copy.ended() !== undefined, 30_000, `refusal ${attempt}`);

@@ -167,8 +167,10 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const drivers = openDrivers({ config, clock: systemClock, log, files, starter });
   const engines = enginesOf(drivers);
   const own = await openOwnStore(config, credentials, asking, { log, files });
-  const [policy, facts] = [await openPolicy(config), await machineFacts()];
-  const [usage, queue] = [usageMeterOf(config, facts, drivers), new BuildQueue(systemClock)];
+  const policy = await openPolicy(config);
+const facts = await machineFacts();
+  const usage = usageMeterOf(config, facts, drivers);
+const queue = new BuildQueue(systemClock);
   const api =
     asking &&
     (await openApi(config, {

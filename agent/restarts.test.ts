@@ -394,7 +394,8 @@ for (const [kind, step] of Object.entries(steps) as [NodeActionKind, Step][]) {
   test(`if the agent dies right after ${kind}, the next agent reaches the desired state`, () =>
     withBed(async (bed) => {
       await bed.cluster('node-1');
-      let [armed, kills] = [false, 0];
+      let armed = false;
+let kills = 0;
       const begin = (): void => void bed.run('node-1', step.config, mortal);
       // Restarts the agent once after a second, like systemd.
       const mortal = (life: Life): Log => ({

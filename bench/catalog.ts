@@ -28,7 +28,8 @@ const contents = run(['cat-file', `--batch=${mark}`], paths.map((path) => `HEAD:
 if (contents.length !== paths.length + 1) throw new Error('the repository lacks some of its files');
 const texts = paths.map((path, at) => [path, contents[at + 1]?.slice(0, -1) ?? ''] as const);
 
-const [git, url] = [new MemoryGit(), 'https://git.example.org/templates'];
+const git = new MemoryGit();
+const url = 'https://git.example.org/templates';
 git.push(url, Object.fromEntries(texts));
 const cluster = opContext();
 const openSecrets = memorySecrets(cluster, (image) => ({ digest: `${image}@sha256:${'0'.repeat(64)}` }));

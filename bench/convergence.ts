@@ -139,7 +139,8 @@ async function ours(cluster: Cluster, size: number, timeline: Timeline): Promise
   const store = openEtcd({ endpoints: cluster.etcd.endpoints });
   const prefix = prefixOf(cluster.clusterId, 'instance', 'bench');
   const { revision } = await store.list(prefix);
-  const [placed, ready] = [new Map<string, number>(), new Map<string, number>()];
+  const placed = new Map<string, number>();
+const ready = new Map<string, number>();
   let writtenAt = 0;
   const { promise, resolve } = Promise.withResolvers<void>();
   const onEnd = (end: { message: string }): void => resolve(Promise.reject(new Error(end.message)));
@@ -172,7 +173,8 @@ async function ours(cluster: Cluster, size: number, timeline: Timeline): Promise
     health: { type: 'http', path: '/healthz', interval_s: 1 },
     drain_s: 0,
   };
-  const [begin, beganAt] = [performance.now(), Date.now()];
+  const begin = performance.now();
+const beganAt = Date.now();
   const out = await cluster.ctl(['apply', '-f', '-'], JSON.stringify(service));
   if (out.code !== 0) throw new Error(out.stderr);
   const timer = setTimeout(

@@ -78,7 +78,8 @@ export async function databaseFailover(): Promise<Figure[]> {
         "SELECT count(*), count(*) FILTER (WHERE sync_state = 'sync') FROM pg_stat_replication WHERE state = 'streaming'";
       await waitFor('the standbys', async () => (await sql([primary], standbys)) === '2|1\n');
       await sql([primary], 'CREATE TABLE writes (id int)');
-      const [from, byHand] = [shop.writer.acknowledged.length, [] as number[]];
+      const from = shop.writer.acknowledged.length;
+const byHand = [] as number[];
       const note = (): number => byHand.push(performance.now());
       const writing = setInterval(
         () => void sql(machines, 'INSERT INTO writes VALUES (1)').then(note, () => undefined),

@@ -19,7 +19,8 @@ const data = moving.directoryOf('db');
 export async function move(): Promise<Figure[]> {
   const cluster = await installCluster({ name: 'bench-move', machines: [{}, {}] });
   try {
-    const [one, two] = [cluster.first, cluster.machine(2)];
+    const one = cluster.first;
+const two = cluster.machine(2);
     await Promise.all([addDatabaseImages(cluster.machines, ['postgres']), trustSsh(one, [two]), trustSsh(two, [one])]);
     await moving.startOn(cluster, one, moving.postgresOf('db'));
     await moving.fillPostgres(one, await moving.containerOf(one, 'db'), scale);

@@ -18,7 +18,8 @@ interface Times {
 export async function replicas(): Promise<Figure[]> {
   const cluster = await installCluster({ name: 'bench-replicas', machines: [{ roles: 'ingress' }, { joins: false }] });
   try {
-    const [peer, lack] = [cluster.machine(2), swarmLack()];
+    const peer = cluster.machine(2);
+const lack = swarmLack();
     if (!lack) await startSwarm(peer);
 
     const ours: Times[] = [];

@@ -35,7 +35,8 @@ function begin() {
 test('a new run spec is written once, before all its assignments, in one pass', async () => {
   const { actions, applier, stored } = begin();
   await applier.apply(actions, fence);
-  const [specs, assignments] = [await stored('run-spec'), await stored('assignment')];
+  const specs = await stored('run-spec');
+const assignments = await stored('assignment');
   assert.deepEqual([specs.map(({ version }) => version), assignments.length], [[1], 100]);
   assert.ok(
     assignments.every(

@@ -66,7 +66,8 @@ async function leading(run: Run, replicas: number) {
 
 test('the leader copies many reports in one transaction, and acts on them in the same pass', async () => {
   const { clock, controller, hand, instances, passes } = await leading({ image: 'app:1' }, 5);
-  const [before, at] = [passes.length, timestamp(clock.now())];
+  const before = passes.length;
+const at = timestamp(clock.now());
   const reports = (await instances()).map(({ value }) => {
     const { instance_id: id } = JSON.parse(value) as ServiceInstance;
     return {

@@ -39,7 +39,8 @@ export async function copyReports(ports: CopyPorts, fence: Guard, all: boolean):
   for (const [id, meter] of copied) if (meter.bytes(nowMs) === 0) copied.delete(id);
   const mustWait = (id: string): boolean => (copied.get(id)?.bytes(nowMs) ?? 0) > shareBytes.states;
   const reporters = view.takeReporters(all);
-  const [waiting, nodeIds] = [reporters.filter(mustWait), reporters.filter((id) => !mustWait(id))];
+  const waiting = reporters.filter(mustWait);
+const nodeIds = reporters.filter((id) => !mustWait(id));
   view.noteReporters(waiting);
   const facts = addresses.facts();
   const { actions, connect } = guard.limit('reports', () => planReports(view.tables, nodeIds, facts));

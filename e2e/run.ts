@@ -76,7 +76,8 @@ function enforceLimit(child: ChildProcess, { isBackground, limitMs }: Group): ()
   const { pid } = child;
   if (pid === undefined) return () => undefined;
   let timeout: Kill['timeout'];
-  let [usedMs, previous] = [0, sampleOf(pid)];
+  let usedMs = 0;
+let previous = sampleOf(pid);
   const timer = setInterval(() => {
     if (isBackground) {
       const current = sampleOf(pid);

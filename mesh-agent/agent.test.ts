@@ -645,7 +645,8 @@ describe('other ways to call', () => {
   });
 
   it('plaintext HTTP/2 passes unchanged, also to a service with protocol http', async () => {
-    const [port, bind] = [await freePort(), await freePort()];
+    const port = await freePort();
+const bind = await freePort();
     const h2 = createHttp2Server((_req, res) => void res.end('over h2'));
     await new Promise<void>((resolve) => h2.listen(port, '127.0.0.1', resolve));
     mesh.onClose(() => void h2.close());
@@ -675,7 +676,8 @@ describe('other ways to call', () => {
     await mesh.instance('echo', 'echo-0', echoMesh);
     await mesh.placeIdentity('echo');
     await mesh.place({ name: 'echo', protocol: 'tcp', instances: [{ id: 'echo-0', app: echoPort, mesh: echoMesh }] });
-    const [http, tcp] = [await freePort(), await freePort()];
+    const http = await freePort();
+const tcp = await freePort();
     await mesh.place({
       name: 'apigateway',
       control,

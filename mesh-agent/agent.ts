@@ -278,7 +278,8 @@ export class MeshAgent implements Serving {
    * configuration until it is stopped.
    */
   async leave(withinMs: number): Promise<void> {
-    [this.#isLeaving, this.#isHeld] = [true, false];
+    this.#isLeaving = true;
+this.#isHeld = false;
     await this.#reloading.catch(() => undefined);
     await Promise.all([this.#names?.leave(), ...[...this.#services.values()].map((service) => service.leave(withinMs))]);
   }

@@ -45,7 +45,8 @@ async function serve(server: Language, brief: boolean): Promise<void> {
   const app = await peers.serve(server, brief ? briefMs : 0);
   if (!brief) ports.set(server, app);
   for (const withPeer of [false, true]) {
-    const [name, port] = [serviceOf(server, withPeer, brief), await freePort()];
+    const name = serviceOf(server, withPeer, brief);
+const port = await freePort();
     services.push(name);
     await mesh.service(name, {
       protocol: 'grpc',

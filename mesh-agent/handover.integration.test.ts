@@ -26,7 +26,8 @@ let control: number;
 let upstream: number;
 let names: number;
 /** Source address of the calling container, and the address of the called service. */
-const [container, webAddress] = ['127.9.1.2', '127.211.0.10'];
+const container = '127.9.1.2';
+const webAddress = '127.211.0.10';
 
 /** By service: writes its configuration. */
 const place = new Map<string, () => Promise<void>>();
@@ -41,7 +42,9 @@ async function serve(name: string, protocol: 'http' | 'tcp', app: number): Promi
 }
 
 before(async () => {
-  [control, upstream, names] = [await freePort(), await freePort(), await freePort()];
+  control = await freePort();
+upstream = await freePort();
+names = await freePort();
   [mesh, etcd] = await Promise.all([Mesh.create(), startStore()]);
   [mesh.endpoint = ''] = etcd.endpoints;
   const web = createServer((req, res) => void req.resume().on('end', () => res.end('ok')));
@@ -112,7 +115,8 @@ function post2(): Promise<string> {
   if (!session || session.closed) session = connectHttp2(`http://127.0.0.1:${control}`).on('error', () => undefined);
   const call = session.request({ ':method': 'POST', ':path': '/', ':authority': 'web2' });
   return new Promise((resolve, reject) => {
-    let [status, text] = [0, ''];
+    let status = 0;
+let text = '';
     call.on('response', (fields) => (status = fields[':status'] ?? 0));
     call.setEncoding('utf8').on('data', (part: string) => (text += part));
     call.on('end', () => (`${status} ${text}` === '200 ok' ? resolve(text) : reject(new Error(`${status} ${text}`))));

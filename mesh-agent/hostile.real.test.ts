@@ -41,7 +41,10 @@ before(async () => {
   [mesh.endpoint = ''] = etcd.endpoints;
   const web = createServer((req, res) => void req.resume().on('end', () => res.end('ok')));
   const tcp = createTcpServer((socket) => void socket.on('error', () => undefined).pipe(socket));
-  const [webPort, tcpPort, webMesh, tcpMesh] = [await freePort(), await freePort(), await freePort(), await freePort()];
+  const webPort = await freePort();
+const tcpPort = await freePort();
+const webMesh = await freePort();
+const tcpMesh = await freePort();
   await once(web.listen(webPort, '127.0.0.1'), 'listening');
   await once(tcp.listen(tcpPort, '127.0.0.1'), 'listening');
   mesh.onClose(() => {
@@ -79,7 +82,9 @@ after(async () => {
 });
 
 async function placeCaller(name: Caller): Promise<CallerPorts> {
-  const [control, upstream, echo] = [await freePort(), await freePort(), await freePort()];
+  const control = await freePort();
+const upstream = await freePort();
+const echo = await freePort();
   const upstreams = [
     { service: 'web', port: upstream },
     { service: 'echo', port: echo },

@@ -22,7 +22,8 @@ const part = Buffer.alloc(256 * 1024, 7);
 /** The buffers of a few dozen connections, and uncollected garbage. */
 const mostMore = 150 * 1024 * 1024;
 /** A reader is slow at first, and then reads everything. */
-const [slowBytesPerS, slowMs] = [50_000, 1500];
+const slowBytesPerS = 50_000;
+const slowMs = 1500;
 
 let mesh: Mesh;
 let etcd: RunningEtcd;

@@ -125,7 +125,9 @@ const database = (port: number): string[] => [
 
 before(async () => {
   [mesh, scratch] = await Promise.all([Mesh.create(), createScratch('programs')]);
-  [control, upstreams.redis, upstreams.postgres] = [await freePort(), await freePort(), await freePort()];
+  control = await freePort();
+upstreams.redis = await freePort();
+upstreams.postgres = await freePort();
   await mesh.policy('all', '*', '*', 'strict', true);
   await Promise.all([startApps(), startRedis(), startPostgres()]);
   await mesh.placeIdentity('front');

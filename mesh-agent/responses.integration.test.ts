@@ -50,7 +50,8 @@ interface Row {
   seen: [clean: string, fin: string, reset: string, timeout: string, slowReader: string, slowWriter: string];
 }
 
-const [whole, cut] = ['whole', 'ECONNRESET'];
+const whole = 'whole';
+const cut = 'ECONNRESET';
 const late = '504 timeout';
 const http1 = { client: 'http1', app: 'http1' } as const;
 const http2 = { client: 'http2', app: 'http2' } as const;
@@ -115,7 +116,8 @@ before(async () => {
   for (const [at, [name, { app, isLocal, traffic = {} }]] of Object.entries(rows).entries()) {
     const service = serviceOf(at);
     const { port, close } = await apps[app]();
-    const [meshPort, upstream] = [await freePort(), await freePort()];
+    const meshPort = await freePort();
+const upstream = await freePort();
     const far = await Wire.to(port);
     const near = await Wire.to(app === 'tcp' ? upstream : control);
     wires.set(name, { near, far });
@@ -194,7 +196,8 @@ describe('a truncated request is not complete for the app', () => {
       if (name === 'raw TCP' && how === 'FIN') continue;
       it(`${name}: ${how}`, async () => {
         const app = rows[name]?.app ?? assert.fail();
-        const [begun, cutOff] = [once(seen, `${app} begun`), once(seen, `${app} cut`)];
+        const begun = once(seen, `${app} begun`);
+const cutOff = once(seen, `${app} cut`);
         const asked = ask(name, { near: { requests: { kind: 'hold', afterBytes: request.length / 2 } } });
         await begun;
         if (how === 'FIN') wires.get(name)?.near.endRequests();

@@ -64,7 +64,9 @@ async function place(): Promise<void> {
 
 /** As an agent does it: ready when the sidecar accepts calls for the instance. */
 async function add(): Promise<void> {
-  const [id, app, port] = [`back-${started++}`, await freePort(), await freePort()];
+  const id = `back-${started++}`;
+const app = await freePort();
+const port = await freePort();
   const server = createServer((req, res) => void req.pipe(res));
   await new Promise<void>((resolve) => server.listen(app, '127.0.0.1', resolve));
   instances.push({ id, app, mesh: port, draining: false, server });

@@ -17,7 +17,8 @@ let control: number;
 
 before(async () => {
   [mesh, etcd] = await Promise.all([Mesh.create(), startStore()]);
-  const [appPort, meshPort] = [await freePort(), await freePort()];
+  const appPort = await freePort();
+const meshPort = await freePort();
   control = await freePort();
   const app = createServer((_req, res) => void res.end('ok'));
   await new Promise<void>((resolve) => app.listen(appPort, '127.0.0.1', resolve));

@@ -414,7 +414,8 @@ test('an image needs a policy without registries and signatures, a record in the
 });
 
 test('a built image is kept and sent only for its stack, and a node that is no builder builds nothing', async (t) => {
-  const [id, own] = [`sha256:${'1'.repeat(64)}`, await listed()];
+  const id = `sha256:${'1'.repeat(64)}`;
+const own = await listed();
   t.mock.method(images, 'keep', async (asked: string, stack?: string) => asked === id && stack === 'shop');
   const keep = (stack?: string) => first(own, 1, imagePath({ id, stack }));
   const ask = async (stack: string, question: object): Promise<string[]> => {

@@ -73,10 +73,8 @@ export class PostStarts implements Part {
     // Commands may have ended since the snapshot.
     const current = { ...snapshot, postStarts: this.#results };
     for (const instance of work) {
-      const [due, driver] = [
-        this.#attempts.has(instance.name) ? undefined : duePostStart(current, instance),
-        driverOf(instance.assignment),
-      ];
+      const due = this.#attempts.has(instance.name) ? undefined : duePostStart(current, instance);
+const driver = driverOf(instance.assignment);
       const engine = driver && this.#options.engines[driver];
       if (due && engine) contain('post_start', undefined, () => this.#run(instance.name, engine, due.unit, due.specs))();
     }

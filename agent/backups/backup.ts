@@ -363,7 +363,8 @@ export async function volumesToSave(
 
 async function save(at: Attempt, additions: Addition[]): Promise<number> {
   const { run, session } = at;
-  const [own, excluded] = [additions.flatMap((addition) => addition.tags ?? []), additions.flatMap((addition) => addition.excluded ?? [])];
+  const own = additions.flatMap((addition) => addition.tags ?? []);
+const excluded = additions.flatMap((addition) => addition.excluded ?? []);
   const snapshots = await session.restic.snapshots();
   if (run.order.step === 'final') own.push(...sqliteTagsOf(snapshots));
   const shown = (await volumesToSave(at, run.order, snapshots)).map((volume) => shownOf(at, volume));

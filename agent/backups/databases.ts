@@ -54,7 +54,8 @@ export async function findDatabases(
   signal: AbortSignal,
   wasSqlite: (file: SqliteFile) => boolean = () => false,
 ): Promise<Databases> {
-  const [used, stopped]: [DatabaseFiles[], DatabaseFiles[]] = [[], []];
+  const used: DatabaseFiles[] = [];
+const stopped: DatabaseFiles[] = [];
   const found: Record<FileRole, SqliteFile[]> = { mongo: [], sqlite: [], broken: [], doubtful: [] };
   let pathCharacters = 0;
   const note = <T extends SqliteFile>(list: T[], database: T): void => {
@@ -82,7 +83,8 @@ export async function findDatabases(
     for await (const entry of entriesOf(`${held}/`)) {
       signal.throwIfAborted();
       if (entry.isFile()) await searchFile(held, { source, below }, entry.name);
-      const [path, inVolume] = [`${held}/${entry.name}`, `${below}/${entry.name}`];
+      const path = `${held}/${entry.name}`;
+const inVolume = `${below}/${entry.name}`;
       if (!entry.isDirectory() || inVolume.split('/').length > mostLevels) continue;
       await using handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(() => undefined);
       if (handle) await search(`/proc/self/fd/${handle.fd}`, source, inVolume);

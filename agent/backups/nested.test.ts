@@ -75,7 +75,8 @@ function nodeWith(t: TestContext, backups: Record<string, Files>, parts: string[
     grantOf,
   });
   t.mock.method(copies, 'unused', async () => undefined);
-  const [scratch, pullImage] = [new Scratch(copies, marks, undefined), t.mock.fn(async () => undefined)];
+  const scratch = new Scratch(copies, marks, undefined);
+const pullImage = t.mock.fn(async () => undefined);
   const tools: Partial<BackupContext> = { clock, copies, marks, scratch, pullImage, ordersOf: () => orders };
   const runs = orders.map((order): OrderRun => ({ order, signal: t.signal, report: () => undefined }));
   return {

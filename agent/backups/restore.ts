@@ -555,7 +555,8 @@ async function withScratch<T>(
   volume: OrderVolume,
   use: (from: string, withOwn: (move: (to: string) => Promise<void>) => Promise<void>) => Promise<T>,
 ): Promise<T | undefined> {
-  const [{ marks, named }, { source }] = [context, volume];
+  const { marks, named } = context;
+const { source } = volume;
   const name = scratchNameOf(context, order, volume);
   if (!marks.get(name)) return undefined;
   if (source.startsWith('/'))

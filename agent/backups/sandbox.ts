@@ -170,7 +170,8 @@ function show(path: string, options: string): string[] {
 function placeVolume({ held, isReadOnly, path, real }: OpenVolume, at: number): string[] {
   const fail = (problem: string): string =>
     `{ ${commandLine(['printf', '%s\\n', `${path} ${problem}`])} >&2; exit 1; }`;
-  const [aside, target] = [`/.setup/${at}`, commandLine([root + path])];
+  const aside = `/.setup/${at}`;
+const target = commandLine([root + path]);
   return [
     mount(isReadOnly ? readOnly : 'bind,nosuid,nodev', real, aside),
     `[ ${root}${aside} -ef ${commandLine([held])} ] || ${fail('was replaced during the start')}`,

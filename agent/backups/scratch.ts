@@ -108,7 +108,8 @@ export async function whileSpaceLasts<T>(
   { clock, directories, what }: { clock: Clock; directories: readonly string[]; what: string },
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const [full, ended] = [new AbortController(), new AbortController()];
+  const full = new AbortController();
+const ended = new AbortController();
   const watch = async (): Promise<void> => {
     while (!(await roomOf(directories)).includes(0)) await clock.sleep(checkSpaceEveryMs, ended.signal);
     throw new PhotonError(

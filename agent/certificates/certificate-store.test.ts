@@ -19,7 +19,8 @@ const identity = { clusterId: 'demo', kind: 'node', name: 'node-1' } as const;
 test('a certificate that is not valid yet never replaces a valid one, but is used if there is no other', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'photoncloud-certificates-'));
   const { root, issuing } = createAuthorities({ clusterId: 'demo', now: Date.now() - dayMs });
-  let [nowMs, aheadMs] = [Date.now(), 0];
+  let nowMs = Date.now();
+let aheadMs = 0;
   const signer: Signer = {
     roots: () => Promise.resolve(root.certPem),
     reportRefusals: () => Promise.resolve(),
@@ -38,7 +39,8 @@ test('a certificate that is not valid yet never replaces a valid one, but is use
   try {
     await certificates.issue(signer);
     const first = certificates.current()?.fingerprint;
-    [nowMs, aheadMs] = [nowMs + 70 * dayMs, 365 * dayMs];
+    nowMs = nowMs + 70 * dayMs;
+aheadMs = 365 * dayMs;
     await assert.rejects(certificates.issue(signer), /not valid before .*the agent keeps the current one/);
     assert.deepEqual([certificates.current()?.fingerprint, certificates.previous()], [first, []]);
     nowMs += 30 * dayMs;

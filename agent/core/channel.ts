@@ -38,7 +38,8 @@ export async function answerChannel(
   upgrade: IncomingMessage,
   answer: (text: string, send: Send, signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
-  const [channel, gone] = [await grantChannel(upgrade), new AbortController()];
+  const channel = await grantChannel(upgrade);
+const gone = new AbortController();
   channel.once('close', () => gone.abort());
   const end = (message: GitEnd): void => channel.send(JSON.stringify(message));
   const send: Send = async (chunks) => {

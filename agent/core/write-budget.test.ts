@@ -14,7 +14,8 @@ const put = (store: Store, key: string, guards: Guard[] = []) => store.transact(
 test('an agent that writes as fast as it can for hours, and restarts, stays within its share; without its budget it would not', async () => {
   const isEverOver = async (budgeted: typeof withWriteBudget): Promise<boolean> => {
     const clock = new SimulatedClock();
-    const [client, usages] = [new MemoryStore(clock).client('a'), new ShareUsages()];
+    const client = new MemoryStore(clock).client('a');
+const usages = new ShareUsages();
     let store: Store = client;
     for (let minute = 0; minute < 180; minute++) {
       if (minute % 60 === 0) store = budgeted(client, clock);

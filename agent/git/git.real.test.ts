@@ -41,7 +41,8 @@ let api: AgentApi;
 let context: AgentsContext;
 let repositories: Repositories;
 const policy: NodePolicy = {};
-const [limits, reserved] = [{ ...gitLimits }, { ...reservedSpace }];
+const limits = { ...gitLimits };
+const reserved = { ...reservedSpace };
 const compose = 'services:\n  web:\n    image: localhost/web:1\n';
 
 const putNode = (roles: string[]) =>
@@ -63,7 +64,8 @@ async function unpacked(archive: AsyncIterable<Uint8Array>): Promise<string> {
 }
 
 before(async () => {
-  [net, scratch] = [await createNet(), await createScratch('git')];
+  net = await createNet();
+scratch = await createScratch('git');
   git = await startGitServer(net.gateway);
   process.env['GIT_SSL_CAINFO'] = git.caFile;
   const base = { ...opContext(), clock: systemClock, random: systemRandom, log: silentLog };
@@ -195,11 +197,10 @@ test('a damaged copy of a commit is no fault of the commit, and is fetched again
 });
 
 test('neither four slow servers nor a reader that has stopped block a poll or a fetch', async () => {
-  const [slow, { commit, repository }] = [
-    await git.push('slow', { a: '1' }),
-    await pushed('busy', { large: Buffer.alloc(2 ** 26) }),
-  ];
-  const [left, waiting] = [new AbortController(), [] as unknown[]];
+  const slow = await git.push('slow', { a: '1' });
+const { commit, repository } = await pushed('busy', { large: Buffer.alloc(2 ** 26) });
+  const left = new AbortController();
+const waiting = [] as unknown[];
   const leaving = { ...context, signal: left.signal };
   git.intercept = ({ url }) => url?.startsWith('/slow') === true && waiting.push(url) > 0;
   gitLimits.turnMs = 100;
@@ -232,7 +233,9 @@ test('a refused token, a missing repository, a server that is down and an unknow
 });
 
 test('over SSH, a deploy key works until it is revoked, and only with the pinned host key', async () => {
-  const [commit, key, other] = [await git.push('keyed', { a: '1' }), await git.newKey(), await git.newKey()];
+  const commit = await git.push('keyed', { a: '1' });
+const key = await git.newKey();
+const other = await git.newKey();
   const { fingerprint, host_key } = await at({ url: git.sshUrl('keyed') }).scanHostKey();
   assert.equal(host_key, git.hostKey);
   assert.equal(fingerprint, (await runProgram('ssh-keygen', ['-l', '-f', '-'], { input: host_key })).split(' ')[1]);

@@ -123,7 +123,8 @@ export function startGit({ args = [], directory, script, server, signal }: GitRu
     stdio: ['pipe', 'pipe', 'pipe'],
   });
   const [input, stdout, stderr] = child.stdio as unknown as [Writable, Readable, Readable];
-  const [late, stop] = [AbortSignal.timeout(gitLimits.ms), (): void => void child.kill('SIGKILL')];
+  const late = AbortSignal.timeout(gitLimits.ms);
+const stop = (): void => void child.kill('SIGKILL');
   let said = '';
   for (const source of [signal, late]) source.addEventListener('abort', stop);
   input.on('error', () => undefined);

@@ -27,7 +27,8 @@ after(() => rmSync(top, { recursive: true }));
 /** `app` is what a workload may write to; `host` has a secret that it must not get. */
 function machine(): { app: string; host: string } {
   const own = mkdtempSync(join(top, 'case-'));
-  const [app, host] = [join(own, 'app'), join(own, 'host')];
+  const app = join(own, 'app');
+const host = join(own, 'host');
   for (const directory of [app, host, join(app, 'cache')]) mkdirSync(directory, { mode: 0o755 });
   writeFileSync(join(host, 'env'), 'KEY=host\n', { mode: 0o600 });
   writeFileSync(join(app, 'cache/env'), 'KEY=app\n', { mode: 0o600 });
@@ -110,7 +111,8 @@ test('only a path whose directories all belong to the system is fixed', async ()
 
 test('the ceiling holds behind links, and may name a link itself', async () => {
   const { app } = machine();
-  const [named, real] = [join(app, 'current'), join(app, 'cache')];
+  const named = join(app, 'current');
+const real = join(app, 'cache');
   mkdirSync(named, { mode: 0o755 });
   symlinkSync('cache', join(app, 'link'));
   await assert.rejects(found(join(app, 'link'), [`write:${named}`]), {

@@ -99,12 +99,17 @@ async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Pr
     if (point !== undefined) throw mountMissing(asked, point);
   };
   const root = await step('/', '/');
-  let [at, names, links, isFixed, isClosed] = [root, namesOf(asked.path), 0, true, true];
+  let at = root;
+let names = namesOf(asked.path);
+let links = 0;
+let isFixed = true;
+let isClosed = true;
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
     const directory = directoryOf(at);
     isFixed &&= isSystemDirectory(directory);
     isClosed &&= directory.isClosed;
-    const [held, real] = [`${at.held}/${name}`, join(at.real, name)];
+    const held = `${at.held}/${name}`;
+const real = join(at.real, name);
     const whole = join(real, ...names);
     const next = await step(held, real).catch(async (error: NodeJS.ErrnoException) => {
       await checkMount(whole);
@@ -117,7 +122,8 @@ async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Pr
       const isHonest = mayFollow(directory, target, asked.kind === 'read') || (await isDeviceLink(next.real, target));
       if (!isHonest) throw untrustedLink(asked, next.real, join(target, ...names));
       if (++links > mostLinks) throw new Error('too many symbolic links');
-      [at, names] = [root, [...namesOf(target), ...names]];
+      at = root;
+names = [...namesOf(target), ...names];
     } else at = next;
   }
   await checkMount(at.real);

@@ -11,7 +11,8 @@ import { archiveOf } from './archive.ts';
 const digestOf = (part: Buffer): string => `sha256:${createHash('sha256').update(part).digest('hex')}`;
 const configOf = (...layers: Buffer[]): Buffer =>
   Buffer.from(JSON.stringify({ rootfs: { diff_ids: layers.map(digestOf) } }));
-const [small, large] = [Buffer.from('abc'), Buffer.alloc(1024, 'x')];
+const small = Buffer.from('abc');
+const large = Buffer.alloc(1024, 'x');
 
 /** The parts arrive in pieces of five bytes. `written` has the archive, even after a failure. */
 async function write(
@@ -33,7 +34,8 @@ async function write(
 }
 
 test("the archive has the announced parts under the agent's names and tag, and nothing that follows them", async () => {
-  const [config, written] = [configOf(small, large), [] as Buffer[]];
+  const config = configOf(small, large);
+const written = [] as Buffer[];
   await write([config, small, large, Buffer.from('more')], written, { sizes: [config.length, 3, 1024] });
   const tar = (...args: string[]): string =>
     execFileSync('tar', args, { input: Buffer.concat(written), encoding: 'utf8' });

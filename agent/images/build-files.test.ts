@@ -12,7 +12,8 @@ const mebibyte = 1024 ** 2;
 
 /** Returns the files of a builder with a limit of 1 MiB, on a disk of 10 GiB that loses `disk.lost` MiB. */
 function open(t: TestContext) {
-  const [root, disk] = [mkdtempSync(join(tmpdir(), 'builds-')), { lost: 0 }];
+  const root = mkdtempSync(join(tmpdir(), 'builds-'));
+const disk = { lost: 0 };
   t.mock.method(fs.promises, 'chown', async () => undefined);
   t.mock.method(fs.promises, 'statfs', async () => ({ bavail: 10_240 - disk.lost, bsize: mebibyte, files: 0 }));
   syncBuiltinESMExports();

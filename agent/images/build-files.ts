@@ -68,7 +68,8 @@ export class BuildFiles {
    * other users.
    */
   async claim(stack: string, url: string): Promise<void> {
-    const [path, hash] = [join(this.#root, stack, 'repository'), sha256Hex(url)];
+    const path = join(this.#root, stack, 'repository');
+const hash = sha256Hex(url);
     if ((await readFile(path, 'utf8').catch(() => undefined)) === hash) return;
     await this.forget(stack);
     await mkdir(join(this.#root, stack, 'records'), { recursive: true, mode: 0o700 });

@@ -63,7 +63,8 @@ test('a build that has failed twice reports its last lines until a later attempt
 test('a build waits for its bridge and for the previous build, which ends at its time limit', async (t) => {
   const { begin, clock, node } = setUp(t, [undefined, 0, undefined]);
   node.hasNetwork = false;
-  const [slow, next] = [begin('slow'), begin('next')];
+  const slow = begin('slow');
+const next = begin('next');
   await clock.advance(10_000);
   assert.deepEqual(node.started, []);
   node.hasNetwork = true;

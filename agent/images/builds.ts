@@ -59,7 +59,8 @@ export class Builds implements OrderHandler {
     show(`gets ${order.app.run.image}`);
     for (const image of imagesOfOrder(order)) await pullImage(run, image);
     const place = { clusterId: config.cluster.cluster_id, nodeId: order.node_id, network };
-    let [printed, id] = ['', ''];
+    let printed = '';
+let id = '';
     show('runs the script');
     const output = async (bytes: Buffer): Promise<void> => {
       printed = (printed + bytes.toString()).slice(-keptCharacters);

@@ -111,7 +111,8 @@ export class PushedImages {
     const { disk, log, report, store } = this.#options;
     const { id, name, sizes, stack } = request;
     if (!store) throw new PhotonError('policy_refused', 'this node runs no containers');
-    const [present, space] = [await this.#list(), await disk()];
+    const present = await this.#list();
+const space = await disk();
     const owners = [
       ...present.map((image) => this.#follower?.cleaner.ownerOf(image)),
       ...[...this.#arriving].map((request) => request.stack),

@@ -41,7 +41,8 @@ import { type StackBuildOptions, StackBuilds } from './stack-builds.ts';
 
 const never = new AbortController().signal;
 /** It has room for one bridge. */
-const [pool, gateway] = ['10.224.0.0/28', '10.224.0.1'];
+const pool = '10.224.0.0/28';
+const gateway = '10.224.0.1';
 /** It needs a password. */
 const registry = `${gateway}:5000`;
 const limits = { cpuMillicores: 1000, memoryBytes: 512 * 1024 ** 2, processes: 300, diskBytes: 20 * 1024 ** 3 };
@@ -273,7 +274,8 @@ RUN wget -O- http://${buildNameOf('n')}:1 2>&1 | grep '(10.224.'
 test('a running build has its limits and no user of the machine; a newer commit cancels it', async () => {
   const step = 'mount -t tmpfs x /bin || unshare -U true || echo all-refused; echo step-$((6 * 7)); sleep 900';
   const request = commitOf({ Dockerfile: `${shell}RUN ${step}\n` });
-  const [first, joined] = [builds.build('shop', request), builds.build('shop', request)];
+  const first = builds.build('shop', request);
+const joined = builds.build('shop', request);
   const cancelled = assert.rejects(first, { code: 'conflict', message: 'the build was cancelled' });
   assert.equal(joined, first);
   const followed = logOf('shop', { follow: true });

@@ -18,11 +18,13 @@ import { type StackBuildOptions, StackBuilds } from './stack-builds.ts';
 const kills = new Kills({ clock: new SimulatedClock(), log: silentLog });
 
 test('a build continues while it has a caller, and is cancelled five minutes after the last one has left', async (t) => {
-  const [clock, directory] = [new SimulatedClock(), mkdtempSync(join(tmpdir(), 'builds-'))];
+  const clock = new SimulatedClock();
+const directory = mkdtempSync(join(tmpdir(), 'builds-'));
   t.after(() => rmSync(directory, { recursive: true }));
   const options = { clock, log: silentLog, kills, directory, limits: {}, builder: {}, queue: new BuildQueue(clock) };
   const builds = new StackBuilds(options as unknown as StackBuildOptions);
-  const [started, state] = [new EventEmitter(), { isHeld: true }];
+  const started = new EventEmitter();
+const state = { isHeld: true };
   // Without its bridge, the build waits.
   builds.useOrders({
     buildNetwork: () => void started.emit('asked'),

@@ -65,7 +65,8 @@ const pollMs = 200;
 const abandonedMs = 300_000;
 /** In characters: the answer for all images of a commit has a limit. */
 const longestVolumes = 16_000;
-const [longestLine, lineOverhead] = [2000, 128];
+const longestLine = 2000;
+const lineOverhead = 128;
 /** In characters. */
 const largestLog = 2 * 1024 ** 2;
 /** A shorter value, such as `true`, would hide ordinary words. */
@@ -230,7 +231,8 @@ export class StackBuilds {
   }
 
   async #run(job: Job): Promise<BuiltImages> {
-    const [{ request, stack }, key] = [job, keyOf(job.request)];
+    const { request, stack } = job;
+const key = keyOf(job.request);
     // This job is not registered yet.
     await this.#cancel(stack);
     await this.#files.claim(stack, request.remote.url);
@@ -251,7 +253,8 @@ export class StackBuilds {
         ? new PhotonError('conflict', 'the build was cancelled')
         : asPhotonError(thrown);
       job.print(message);
-      [record.isFailed, job.isRefused] = [code === 'process_failed', isFaultOfBuilder(code)];
+      record.isFailed = code === 'process_failed';
+job.isRefused = isFaultOfBuilder(code);
       throw new PhotonError(code, job.shown(message), { next });
     } finally {
       if (!job.isRefused)

@@ -129,7 +129,8 @@ test('a node whose policy limits images takes none from other nodes', async (t) 
 
 test('a built image is private to its stack on each node, until a person sends its content', async (t) => {
   const addNode = setUp(t);
-  const [builder, user] = [await addNode('builder', { sends: layer }), await addNode('user')];
+  const builder = await addNode('builder', { sends: layer });
+const user = await addNode('user');
   const access = ({ cleaner, pushed }: typeof user) => [
     cleaner.isOpenTo('shop', id),
     cleaner.isOpenTo('blog', id),

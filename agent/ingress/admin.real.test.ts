@@ -31,7 +31,8 @@ test('route changes under load lose hardly any connections', async () => {
       routes: [{ handle: [{ handler: 'static_response', body }] }],
     });
   await change('first');
-  let [answered, lost] = [0, 0];
+  let answered = 0;
+let lost = 0;
   const over = new AbortController();
   const callers = Array.from({ length: 8 }, async () => {
     while (!over.signal.aborted) {

@@ -11,7 +11,9 @@ import { keepalivedScript } from './keepalived-files.ts';
 test('the state is that of the last notification, even if an earlier one ends later', async (t) => {
   const scratch = await createScratch('keepalived-script');
   t.after(() => scratch.close());
-  const [script, address, device] = [join(scratch.dir, 'steps.sh'), '10.0.0.100', 'eth0'];
+  const script = join(scratch.dir, 'steps.sh');
+const address = '10.0.0.100';
+const device = 'eth0';
   const absent = { command: undefined, controllerPort: undefined, sidecarPort: undefined };
   const config = {
     ...absent,

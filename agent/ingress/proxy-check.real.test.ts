@@ -15,7 +15,9 @@ import { desiredServer } from '#plan/ingress/node/caddy.ts';
 import { keepalivedScript } from '#agent/ingress/keepalived-files.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';
 
-const [address, device, ip] = ['10.0.0.100', 'eth0', '10.0.0.1'];
+const address = '10.0.0.100';
+const device = 'eth0';
+const ip = '10.0.0.1';
 
 /** Returns a function that runs a check as keepalived does, and resolves with whether it has passed. */
 async function checksOf(t: TestContext, caddyPort: number, sidecarPort: number) {
@@ -31,7 +33,8 @@ async function checksOf(t: TestContext, caddyPort: number, sidecarPort: number) 
 
 /** Starts Caddy with a route to the port of a sidecar. */
 async function startIngress(t: TestContext, command: string, sidecarPort: number) {
-  const [caddy, caddyPort] = [await startCaddy(command), await freePort()];
+  const caddy = await startCaddy(command);
+const caddyPort = await freePort();
   t.after(() => caddy.stop());
   const listen = [`127.0.0.1:${caddyPort}`];
   const route = { id: 'r', host: 'web.example', path: '/', service: 'web', created_revision: 1 };
@@ -64,7 +67,8 @@ const serveOthers = "const sink = fs.openSync('/dev/null', 'w'); setInterval(() 
 function testCaddy(command: () => string): void {
   for (const protocol of ['http', 'tcp'] as const)
     test(`an app of protocol ${protocol} that hangs with all connections of the ingress fails no check`, async (t) => {
-      const [mesh, port] = [await Mesh.create(), await freePort()];
+      const mesh = await Mesh.create();
+const port = await freePort();
       t.after(() => mesh.close());
       let connections = 0;
       const app = createServer((socket) => {

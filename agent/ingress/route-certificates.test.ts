@@ -9,7 +9,8 @@ import { writePem } from '#pki/x509/pem.ts';
 import { readRouteCertificate } from './route-certificates.ts';
 
 const now = Date.now();
-const [ca, other] = [readRouteCa(createRouteCa('demo', now)), readRouteCa(createRouteCa('demo', now))];
+const ca = readRouteCa(createRouteCa('demo', now));
+const other = readRouteCa(createRouteCa('demo', now));
 const { privateKey, privateKeyPem } = generateKey();
 const leaf = issueForRoute(ca, { host: 'shop.org', publicKey: privateKey, now });
 

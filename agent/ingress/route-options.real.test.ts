@@ -167,7 +167,8 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
   test('the app gets the forwarded headers of a trusted proxy, and of no other client', async () => {
     await serve([{ hsts: { max_age_s: 60, include_subdomains: true } }], proxies);
     const sent = { 'x-forwarded-proto': 'https', 'x-forwarded-for': '203.0.113.7' };
-    const [proxied, direct] = [await ask('/', sent, { from: proxy }), await ask('/', sent)];
+    const proxied = await ask('/', sent, { from: proxy });
+const direct = await ask('/', sent);
     assert.partialDeepStrictEqual(seenIn(proxied).headers, {
       'x-forwarded-proto': 'https',
       'x-forwarded-for': `203.0.113.7, ${proxy}`,

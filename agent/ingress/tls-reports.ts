@@ -69,7 +69,8 @@ export class TlsReports implements Part {
 
   async #observe(before: TlsReport | undefined): Promise<TlsReport | undefined> {
     const { clock, nodeId, processes } = this.#options;
-    const [snapshot, dueAtMs] = [this.#snapshot, this.#dueAtMs];
+    const snapshot = this.#snapshot;
+const dueAtMs = this.#dueAtMs;
     if (!snapshot) return undefined;
     const { caddy } = snapshot;
     if (!caddy.table?.https || caddy.behindSinceMs !== undefined || !caddy.running.known) return undefined;

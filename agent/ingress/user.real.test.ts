@@ -19,7 +19,8 @@ const uid = 65_900;
 test('Caddy runs as a user of its own, with its previous files and a port below 1024', async (t) => {
   const dataDir = await ownDirectory('run', 'caddy');
   chmodSync(dataDir, 0o700);
-  const [paths, log] = [pathsOf(dataDir), new TestLog()];
+  const paths = pathsOf(dataDir);
+const log = new TestLog();
   const config = configOf('node-1', {
     data_dir: dataDir,
     caddy: { ...configOf('node-1').caddy, user: `${uid}:${uid}` },

@@ -24,7 +24,8 @@ export interface FoundParts {
   networkPool?: string | undefined;
 }
 
-const [dockerSocket, podmanSocket] = [containerEngines.docker.socket, containerEngines.podman.socket];
+const dockerSocket = containerEngines.docker.socket;
+const podmanSocket = containerEngines.podman.socket;
 
 export async function findParts(): Promise<FoundParts> {
   const [docker, podman] = await Promise.all(

@@ -174,7 +174,8 @@ async function refuseIgnoredFlags(
   interfaces: JoinInterfaces,
   { apis, fingerprint, ip }: JoinOptions,
 ): Promise<void> {
-  const [clusterId, nodeId] = [config.cluster.cluster_id, config.node.node_id];
+  const clusterId = config.cluster.cluster_id;
+const nodeId = config.node.node_id;
   const found = await Promise.any(apis.map((api) => findRoot(api, [fingerprint], askMs))).catch(() => undefined);
   if ((found?.clusterId ?? clusterId) !== clusterId)
     throw new PhotonError(
@@ -209,7 +210,8 @@ async function recordedIp(
   { clock, files }: JoinInterfaces,
   api: readonly string[],
 ): Promise<string | undefined> {
-  const [clusterId, nodeId] = [config.cluster.cluster_id, config.node.node_id];
+  const clusterId = config.cluster.cluster_id;
+const nodeId = config.node.node_id;
   const asking = {
     clusterId,
     nodeId,

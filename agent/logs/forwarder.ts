@@ -187,7 +187,8 @@ class Forwarder {
   }
 
   conditions(): ConditionView[] {
-    const [failure, loss] = [this.#failure, this.#recentLoss()];
+    const failure = this.#failure;
+const loss = this.#recentLoss();
     const delay = failure === undefined ? delayOf(this.#options.clock.now() - this.#oldestUnsentMs()) : undefined;
     return [
       ...(failure === undefined
@@ -241,7 +242,8 @@ class Forwarder {
     if (source.state === state && (source.reader || state !== 'running')) return;
     // Following a stopped container would keep Docker busy. A removal ends a follower by itself.
     if (state !== 'removed') source.reader?.abort();
-    [source.state, source.isDue] = [state, true];
+    source.state = state;
+source.isDue = true;
     if (!source.reader) void this.#readWhileDue(source);
   }
 
@@ -326,7 +328,9 @@ class Forwarder {
     do {
       const batch = (this.#sending = this.#batch);
       this.#taken.resolve();
-      [this.#batch, this.#bytes, this.#taken] = [new Map(), 0, Promise.withResolvers()];
+      this.#batch = new Map();
+this.#bytes = 0;
+this.#taken = Promise.withResolvers();
       if (!(await this.#deliver([...batch].map(([source, { values }]) => ({ stream: labelsOf(source), values })))))
         return;
       for (const [source, { end }] of batch) source.sent = end;
@@ -341,7 +345,8 @@ class Forwarder {
     const { clock, log, random } = this.#options;
     const { signal } = this.#stop;
     for (let failures = 1; !signal.aborted; failures++) {
-      const [counts, service] = [this.#recentDiscards(), streams[0]?.stream['service']];
+      const counts = this.#recentDiscards();
+const service = streams[0]?.stream['service'];
       const discards = counts.get(service) ?? 0;
       const { problem, refused, step } = await this.#attempt(streams, discards, failures === reportedAfterFailures);
       if (step === 'discard' && refused === 'all') counts.set(service, discards + 1);

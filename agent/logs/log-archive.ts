@@ -133,7 +133,8 @@ export class LogArchive {
   ): Promise<void> {
     const output = await read({ follow: false }, signal);
     if (!output) return;
-    const [slices, incomplete] = [this.#slices, `${pathOf(endedMs)}.tmp`];
+    const slices = this.#slices;
+const incomplete = `${pathOf(endedMs)}.tmp`;
     let startedMs = endedMs;
     const lineOf = (item: LogItem): string => {
       if ('time' in item) startedMs = Math.min(startedMs, parseTimestamp(item.time) ?? 0);
@@ -163,7 +164,8 @@ export class LogArchive {
     const matches = (item: LogItem): boolean => !('time' in item) || (parseTimestamp(item.time) ?? 0) >= sinceMs;
     let first = 0;
     if (after !== undefined || tail !== undefined) {
-      let [count, earlier] = [0, 0];
+      let count = 0;
+let earlier = 0;
       let known: number | undefined;
       for await (const items of this.#read(files, signal))
         for (const item of items) {

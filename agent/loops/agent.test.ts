@@ -90,7 +90,8 @@ test('an agent of root gives each service of processes a user; those that run ke
     await bed.assign('tool-0', { service: 'tool', run });
     await bed.untilState('web-1', 'ready');
     await bed.clock.until(() => uidOf('tool-0') !== undefined, 60_000, 'the tool');
-    const [web, tool] = [uidOf('web-1'), uidOf('tool-0')];
+    const web = uidOf('web-1');
+const tool = uidOf('tool-0');
     assert.ok(web !== undefined && web >= 66_000 && tool !== undefined && tool !== web);
     second.life.end();
     bed.run();
@@ -706,7 +707,8 @@ test('when another program removes all rules of the firewall, the agent restores
     await bed.untilState('web-0', 'ready');
     await bed.clock.advance(5000);
     const writes = (): number => gate.counts.get('filter.write') ?? 0;
-    const [before, rules] = [writes(), [...packetFilter.tables]];
+    const before = writes();
+const rules = [...packetFilter.tables];
     packetFilter.flush();
     await bed.clock.advance(100);
     assert.deepEqual([...packetFilter.tables], rules);

@@ -164,7 +164,8 @@ function unitHandlers(context: ApplyContext) {
     },
     remove_network: ({ network }) => provided(storeOf(interfaces.engines, 'networks'), 'networks').remove(network),
     ensure_image: async ({ driver, image, instance, service, stack }, signal) => {
-      const [store, asked] = [provided(engine(driver).images, 'images'), { image, service, instance_id: instance }];
+      const store = provided(engine(driver).images, 'images');
+const asked = { image, service, instance_id: instance };
       const digest = await context.downloads.follow(`${service}/${instance}`, (onProgress) =>
         ensureImage(context, store, asked, signal, (id) => cleaner.isOpenTo(stack, id), onProgress),
       );

@@ -176,7 +176,8 @@ export class NodeReports implements Part {
     const coming = assigned.filter((name) => !expected.includes(name));
     // A service must not wait for such a copy, nor be advised to start on it.
     const stale = marks.list().flatMap(({ source, state }) => (state === 'leaving' ? [] : [source]));
-    const [last, basis] = [this.#volumes, [epoch, [...new Set(coming)].sort(), stale]];
+    const last = this.#volumes;
+const basis = [epoch, [...new Set(coming)].sort(), stale];
     if (last && sameJson(last.basis, basis) && clock.monotonic() - last.atMs < volumesEveryMs) return last.listed;
     const listed = await new Promise<Listed>((resolve) => {
       const keepLast = (): void => resolve(last?.listed ?? {});

@@ -205,7 +205,8 @@ export class SnapshotMaker {
   async #portsInUse(snapshot: NodeSnapshot): Promise<NewPort[]> {
     const { packetFilter } = this.#context.interfaces;
     if (!packetFilter) return [];
-    const [free, inUse] = [new Map<string, boolean>(), [] as NewPort[]];
+    const free = new Map<string, boolean>();
+const inUse = [] as NewPort[];
     for (const port of newPortsOf(snapshot)) {
       const name = `${port.key} ${port.address} ${port.port}`;
       // A running action may have taken the port since the snapshot was made, or need it now.

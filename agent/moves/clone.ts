@@ -14,7 +14,8 @@ export function cloneHandler(copies: Copies, marks: Marks): OrderHandler {
     run: async ({ order: { order_id: order, step, volumes }, signal }) => {
       for (const volume of volumes) {
         const { from = '', service, source } = volume;
-        const [mark, original] = [{ source, state: 'incoming', order } as const, { source: from, service }];
+        const mark = { source, state: 'incoming', order } as const;
+const original = { source: from, service };
         if (marks.has(mark)) await (step === 'commit' ? marks.remove(source) : copies.remove(source));
         if (step !== 'prepare') continue;
         if (marks.get(from)?.state !== 'outdated' || !(await copies.hasData(original)))

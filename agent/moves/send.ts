@@ -98,7 +98,9 @@ interface Scan extends Ended {
 /** Returns the regular files that changed after a time. */
 async function scan(copy: OpenCopy, sinceMs: number, signal: AbortSignal): Promise<Scan> {
   const files: ChangedFile[] = [];
-  let [rest, hasLinks, hasHoles] = ['', false, false];
+  let rest = '';
+let hasLinks = false;
+let hasHoles = false;
   const onOutput = (text: string): void => {
     const lines = (rest + text).split('\0');
     rest = lines.pop() ?? '';
@@ -247,7 +249,9 @@ class Transfer {
       peerBoot: peer.boot,
     });
     this.#progress = { pass: this.#progress.pass + 1, bytes: 0, total_bytes: state.missingBytes };
-    [this.#passBeganMs, this.#compareMs, this.#unwritten] = [clock.monotonic(), 0, undefined];
+    this.#passBeganMs = clock.monotonic();
+this.#compareMs = 0;
+this.#unwritten = undefined;
     let difference: string | undefined;
     for (const volume of volumes) {
       const isFound = await copies.withDirectory(volume, async (copy) => {

@@ -6,7 +6,8 @@ import type { AgentConfig } from '#agent/config/config.ts';
 import { machineAddresses } from './machine-info.ts';
 import { type Bed, cluster, configOf, withBed } from '#agent/testing/testbed.ts';
 
-const [previous, next] = ['10.0.0.1', '10.0.0.7'];
+const previous = '10.0.0.1';
+const next = '10.0.0.7';
 
 async function startAt(bed: Bed, node: Partial<AgentConfig['node']> = {}): Promise<void> {
   await bed.cluster('node-1');

@@ -18,7 +18,8 @@ export async function readOs(root = '/', kernel = release()): Promise<OsFacts> {
   // Some systems keep the image beside its modules. Modules alone may be left from a removed kernel.
   for (const name of await list('lib/modules'))
     if ((await list(`lib/modules/${name}`)).includes('vmlinuz')) installed.push(name);
-  const [{ system }, newer] = [await readPlatform(root), newerKernel(kernel, installed)];
+  const { system } = await readPlatform(root);
+const newer = newerKernel(kernel, installed);
   const isFlagged = (await list('run')).includes('reboot-required');
   return {
     ...(system !== undefined && { system }),

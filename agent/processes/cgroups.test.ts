@@ -57,7 +57,8 @@ describe('cgroups', () => {
       'memory/photoncloud/app/memory.memsw.limit_in_bytes': '1',
     });
     const cgroups = new Cgroups(root);
-    const [cpu, memory] = [join(root, 'cpu,cpuacct/photoncloud/app'), join(root, 'memory/photoncloud/app')];
+    const cpu = join(root, 'cpu,cpuacct/photoncloud/app');
+const memory = join(root, 'memory/photoncloud/app');
     assert.deepEqual(cgroups.prepare('app', limits), [join(cpu, 'cgroup.procs'), join(memory, 'cgroup.procs')]);
     assert.equal(text(join(cpu, 'cpu.cfs_period_us')), '100000');
     assert.equal(text(join(cpu, 'cpu.cfs_quota_us')), '25000');

@@ -290,6 +290,7 @@ function layoutOf(root: string): Layout | undefined {
     const directory = name === undefined ? undefined : join(root, name);
     return directory !== undefined && existsSync(join(directory, 'cgroup.procs')) ? directory : undefined;
   };
-  const [cpu, memory] = [of('cpu'), of('memory')];
+  const cpu = of('cpu');
+const memory = of('memory');
   return cpu === undefined && memory === undefined ? undefined : { version: 1, cpu, memory };
 }

@@ -200,7 +200,8 @@ export class LogFiles {
 
   /** Rotates a log by copying and emptying it: the process keeps the file open, so it can't be renamed. */
   async #shorten(name: string, extent: Extent): Promise<void> {
-    const [path, previous] = [this.#path(name, 'log'), this.#path(name, 'log.1')];
+    const path = this.#path(name, 'log');
+const previous = this.#path(name, 'log.1');
     let size: number;
     try {
       // `copyFile` would keep the mode, which the process can make setuid.

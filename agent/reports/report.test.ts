@@ -209,7 +209,8 @@ test('in a new session, the node confirms its reports only after all of them are
   assert.equal((await bed.hand.get(nodeKey)).kv, undefined);
   await bed.clock.until(async () => (await bed.state()) === 'ready');
   await bed.clock.advance(100);
-  const [{ kv: report }, { kv: first }] = [await bed.hand.get(reportKey), await bed.hand.get(nodeKey)];
+  const { kv: report } = await bed.hand.get(reportKey);
+const { kv: first } = await bed.hand.get(nodeKey);
   assert.ok(report && first && first.modRevision > report.modRevision);
   bed.reporter.forget();
   await bed.offer(healthy);

@@ -28,7 +28,8 @@ export class InstanceFiles {
   /** Returns the written secrets by `service/instance`. `full`: also notices changes by other programs. */
   async view(full: boolean): Promise<ReadonlyMap<string, WrittenSecrets>> {
     if (this.#known && !full) return this.#known;
-    const [found, changes] = [new Map<string, WrittenSecrets>(), this.#changes];
+    const found = new Map<string, WrittenSecrets>();
+const changes = this.#changes;
     for (const name of (await this.#memory.list()).map((entry) => entry.replace('_', '/')))
       found.set(name, await this.#read(name));
     if (changes === this.#changes) this.#known = found;

@@ -277,7 +277,8 @@ export class DesiredStateReader {
       .filter((route) => streamAccessOf(route).length > 0);
     const placed = [...keys].map((key) => key.slice(prefix.length).split('/', 1)[0] ?? '');
     const grants = this.#grants(mirror, new Set([...placed, ...routed.map(({ service }) => service)]));
-    const [table, ranges] = [this.#table(mirror, conditions), this.#ranges(mirror)];
+    const table = this.#table(mirror, conditions);
+const ranges = this.#ranges(mirror);
     return { environment: meta.environment, appAddr: appAddrOf(node), assignments, broken, grants, table, ranges };
   }
 

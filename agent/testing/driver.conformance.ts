@@ -235,7 +235,8 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
     if (row.isContainer)
       it('deletes a volume that it has created, unless a container uses it, and none of another node', async () => {
         const test = make();
-        const [engine, other] = [on(test), on(test, 'node-2')];
+        const engine = on(test);
+const other = on(test, 'node-2');
         const volumes = engine.volumes ?? assert.fail();
         const spec = await test.spec('node-1', 'data-1');
         const id = await created(test, engine, {

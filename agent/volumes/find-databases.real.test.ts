@@ -69,7 +69,8 @@ for (const [name, start] of Object.entries(servers))
   });
 
 test('a database on a tmpfs is in memory, and one with the file of a Galera member is a standby', async (t) => {
-  const [disk, memory] = [await scratchFor(t), await mkdtemp('/dev/shm/find-databases-')];
+  const disk = await scratchFor(t);
+const memory = await mkdtemp('/dev/shm/find-databases-');
   t.after(() => rm(memory, { recursive: true }));
   const kindIn = async (root: string) =>
     (await viewOf(postgres(`${root}/data`))).inUse.map(({ isInMemory, isStandby }) => ({ isInMemory, isStandby }));
@@ -80,7 +81,8 @@ test('a database on a tmpfs is in memory, and one with the file of a Galera memb
 });
 
 test('an older database counts only beside one that the app has just created, and not behind a symlink', async (t) => {
-  const [root, outside] = [await scratchFor(t), await scratchFor(t)];
+  const root = await scratchFor(t);
+const outside = await scratchFor(t);
   await viewOf(`mkdir ${root}/18; ${postgres(`${root}/18/docker`)}`);
   // The start of a process is known to a second.
   await shell(`cp -a ${root}/18/docker ${outside}/data; ln -s ${outside} ${root}/link; sleep 2`);

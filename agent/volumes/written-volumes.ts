@@ -38,7 +38,8 @@ export class WrittenVolumes {
 
   async #check(watched: readonly LocalInstance[]): Promise<void> {
     const { clock, log, onFound, store } = this.#options;
-    [this.#isRunning, this.#isBehind] = [true, false];
+    this.#isRunning = true;
+this.#isBehind = false;
     const startMs = clock.monotonic();
     const before = JSON.stringify([[...this.#checked], [...this.found]]);
     const states = new Map(watched.map((instance) => [instance.name, phaseKey(instance)]));

@@ -15,7 +15,8 @@ export async function withNomad<T>(socketPath: string, use: (nomad?: Nomad) => P
   if (spawnSync('nomad', ['version']).status !== 0) return use();
   const scratch = await createScratch('nomad');
   try {
-    const [host, ports] = ['127.0.0.1', { http: await freePort(), rpc: await freePort(), serf: await freePort() }];
+    const host = '127.0.0.1';
+const ports = { http: await freePort(), rpc: await freePort(), serf: await freePort() };
     const server = { enabled: true, bootstrap_expect: 1 };
     const config = {
       data_dir: scratch.dir,

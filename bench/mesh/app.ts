@@ -65,7 +65,8 @@ http {
 }
 
 export async function startGrpcApp(scratch: Scratch): Promise<App> {
-  const [port, countersPort] = [await freePort(), await freePort()];
+  const port = await freePort();
+const countersPort = await freePort();
   const args = [join(import.meta.dirname, 'grpc-app.ts'), String(port), String(countersPort)];
   const app = startProgram(scratch, {
     name: 'grpc-app',

@@ -48,7 +48,8 @@ async function checkWrk(wrk: ChildProcess, proxy: string): Promise<void> {
 
 function startH2load({ name, listeners: [{ port, host }] }: Proxy, { connections, reply, calls }: Load): Generator {
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-calls-'));
-  const [log, body] = [join(dir, 'log'), join(dir, 'question')];
+  const log = join(dir, 'log');
+const body = join(dir, 'question');
   writeFileSync(body, question);
   const headers = Object.entries(callFields).flatMap(([name, value]) => ['-H', `${name}: ${value}`]);
   const amount = ['-n1000000000', `-c${connections}`, `-m${calls}`];

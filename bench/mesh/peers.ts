@@ -202,7 +202,8 @@ export async function startPeer(
   identities: Identities,
   app: App,
 ): Promise<Proxy> {
-  const [near, far] = [await freePort(), await freePort()];
+  const near = await freePort();
+const far = await freePort();
   const start = (side: Hop['side'], from: number, to: number): Program => {
     const dir = join(scratch.dir, `${name}-${side}`);
     mkdirSync(dir);

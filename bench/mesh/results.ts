@@ -83,7 +83,9 @@ interface Target {
   atLeast?: number;
 }
 
-const [tcp, http, grpc] = ['photoncloud-tcp', 'photoncloud-http', 'photoncloud-grpc'];
+const tcp = 'photoncloud-tcp';
+const http = 'photoncloud-http';
+const grpc = 'photoncloud-grpc';
 
 const targets: readonly Target[] = [
   { name: 'small-32 cpu', of: tcp, than: 'haproxy-tcp', atMost: 1.5 },

@@ -76,7 +76,8 @@ async function startPeers(peer: Machine): Promise<void> {
 
 function comparisonsOf(cluster: InstalledCluster, peer: Machine): Comparison[] {
   const { first } = cluster;
-  const [plain, secure] = ['http://web.example', 'https://web.internal'];
+  const plain = 'http://web.example';
+const secure = 'https://web.internal';
   const through = (name: string, origin: string, machine: Machine, port: number): Path => ({
     name,
     origin,

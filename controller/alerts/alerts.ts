@@ -129,7 +129,8 @@ export class Alerts {
 
   async #sendAlerts(progress: Progress, channel: AlertChannel, problems: readonly ClusterProblem[]): Promise<void> {
     const { clock, log, random } = this.#options;
-    const [nowMs, monotonicMs] = [clock.now(), clock.monotonic()];
+    const nowMs = clock.now();
+const monotonicMs = clock.monotonic();
     Object.assign(progress, planAlert({ ...progress, channel, problems, nowMs, monotonicMs, id: random.hex(16) }));
     if (!(await this.#save(progress))) return;
     const alert = nextAlert(

@@ -48,7 +48,9 @@ export async function sendAlert(delivery: Delivery): Promise<string | undefined>
 async function mail(url: URL, delivery: Delivery): Promise<string | undefined> {
   const { createTransport } = await import('nodemailer');
   const host = urlToHttpOptions(url).hostname ?? '';
-  const [secure, isLocal, hasLogin] = [url.protocol === 'smtps:', isLocalHost(host), url.username !== ''];
+  const secure = url.protocol === 'smtps:';
+const isLocal = isLocalHost(host);
+const hasLogin = url.username !== '';
   const socket = connect(Number(url.port || (secure ? 465 : 587)), host);
   const failed = Promise.withResolvers<never>();
   socket.on('error', failed.reject);

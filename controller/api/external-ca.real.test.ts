@@ -54,7 +54,9 @@ const put = (at: string, record: unknown) =>
 
 before(async () => {
   pki = new CompanyPki();
-  const [caDir, now, caKey] = [join(pki.dir, 'ca'), Date.now(), generateKey().privateKey];
+  const caDir = join(pki.dir, 'ca');
+const now = Date.now();
+const caKey = generateKey().privateKey;
   // These constraints forbid `localhost`, which the API would otherwise name.
   const extensions = [
     ...caExtensions(0),
@@ -162,7 +164,8 @@ async function routeOf(host: string): Promise<{ cert: string; key: string }> {
 }
 
 test("the PKI's clients accept the certificate of a route, and the cluster's programs do not", async () => {
-  const [inside, outside] = ['shop.corp.example', 'wiki.internal'];
+  const inside = 'shop.corp.example';
+const outside = 'wiki.internal';
   assert.equal(await refusalOf(await routeOf(inside), pki.root.certPem, inside), undefined);
   assert.match((await refusalOf(await routeOf(inside), ca.root.certPem, inside)) ?? '', /excluded subtree/);
   const { certPem } = issueServerCertificate(ca.issuing, { dns: [inside], ips: [], publicKey, now: Date.now() });
@@ -174,7 +177,9 @@ test("the PKI's clients accept the certificate of a route, and the cluster's pro
 });
 
 test("the PKI's clients accept no route as the API, the dashboard or the store", async () => {
-  const [ofApi, ofDashboard, ofStore] = ['api.a.corp.example', 'dashboard.b.corp.example', 'etcd.c.corp.example'];
+  const ofApi = 'api.a.corp.example';
+const ofDashboard = 'dashboard.b.corp.example';
+const ofStore = 'etcd.c.corp.example';
   const urls = { api: [`https://${ofApi}:8443`], endpoints: [`https://${ofStore}:2379`] };
   const other = { controller_id: 'other', ...urls, master_key_ids: [], node_addresses: [], ca_ids: [], version: '1' };
   await put(keyOf(clusterId, 'controller', 'other'), other);
@@ -196,7 +201,8 @@ test("the PKI's clients accept no route as the API, the dashboard or the store",
 });
 
 test("after the PKI's certificate has expired, only its own clients refuse the cluster", async () => {
-  const [caKey, now] = [generateKey().privateKey, Date.now()];
+  const caKey = generateKey().privateKey;
+const now = Date.now();
   const files = pki.answer(requestAuthority(clusterId, caKey), { endDate: inDays(-1) });
   const answer = files.map((file) => new X509Certificate(readFileSync(file)));
   // OpenSSL checks an answer by the real time, so the generation is built without that check.

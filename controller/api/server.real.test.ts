@@ -111,7 +111,8 @@ describe('the API for machines', () => {
     const id = randomBytes(5).toString('hex');
     const secret = randomBytes(32).toString('base64url');
     const hash = createHash('sha256').update(secret).digest('hex');
-    const [from, to] = [timestamp(Date.now()), timestamp(Date.now() + 3_600_000)];
+    const from = timestamp(Date.now());
+const to = timestamp(Date.now() + 3_600_000);
     await put(keyOf(clusterId, 'join-token', id), {
       token_id: id,
       hash_sha256: hash,
@@ -422,7 +423,8 @@ describe('the API for machines', () => {
     test('tokens and machines that expired long ago are removed, others stay', async () => {
       const later = { ...systemClock, now: () => Date.now() + 8 * dayMs };
       const swept = (clock: typeof systemClock) => sweep({ store, clock, random: seededRandom(1), log, clusterId });
-      const [keep, old] = [await token({ expires_at: timestamp(Date.now() + 30 * dayMs) }), await token()];
+      const keep = await token({ expires_at: timestamp(Date.now() + 30 * dayMs) });
+const old = await token();
       assert.equal(await swept(systemClock), 0);
       assert.ok((await swept(later)) >= 2);
       const at = (shown: string) => store.get(keyOf(clusterId, 'join-token', shown.split('.')[0] ?? ''));
@@ -565,7 +567,8 @@ describe('the API for machines', () => {
         };
         await put(keyOf(clusterId, 'revoked-certificate', who.fingerprint), { ...record, ...fields });
       };
-      const [lost, barred] = [leaf(authorities, 'node', 'node-1'), leaf(authorities, 'node', 'node-1')];
+      const lost = leaf(authorities, 'node', 'node-1');
+const barred = leaf(authorities, 'node', 'node-1');
       assert.equal((await ask(serviceAsk(), lost)).status, 200);
       await revoke(lost);
       await revoke(barred, { reissue: false });

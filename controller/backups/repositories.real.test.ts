@@ -30,7 +30,8 @@ const publicKey = (name: string): string => readFileSync(`${scratch.dir}/${name}
 
 before(async () => {
   [api, scratch] = await Promise.all([startTestApi(), createScratch('repositories')]);
-  const [{ dir }, port] = [scratch, await freePort()];
+  const { dir } = scratch;
+const port = await freePort();
   // rclone prefers the host key that is not pinned.
   for (const [name, type] of Object.entries({ user: 'ed25519', pinned: 'ed25519', other: 'ecdsa' }))
     await runProgram('ssh-keygen', ['-q', '-t', type, '-N', '', '-f', `${dir}/${name}`]);
@@ -68,7 +69,8 @@ async function node(on = api) {
 }
 
 test('a node adds only files that are named by their content, and only while it has an order for a backup', async () => {
-  const [{ add, dir, endOrder, order, reach, send }, other] = [await node(), await node()];
+  const { add, dir, endOrder, order, reach, send } = await node();
+const other = await node();
   const id = hash('sha256', 'rows');
   assert.deepEqual(
     [await add('index', 'rows'), await add('index', 'rows'), await add('locks', 'lock')],
@@ -144,7 +146,8 @@ test('a target that is down fails the order with its cause, and does not count a
 /** Encrypts as restic: AES-256-CTR and Poly1305-AES. */
 function sealed(masterKey: string, content: object): Buffer {
   const { encrypt, mac } = JSON.parse(masterKey) as { encrypt: string; mac: { k: string; r: string } };
-  const [nonce, bytes] = [randomBytes(16), (text: string) => Buffer.from(text, 'base64')];
+  const nonce = randomBytes(16);
+const bytes = (text: string) => Buffer.from(text, 'base64');
   const number = (from: Iterable<number>): bigint => BigInt(`0x${Buffer.from([...from].reverse()).toString('hex')}`);
   const text = createCipheriv('aes-256-ctr', bytes(encrypt), nonce).update(JSON.stringify(content));
   const factor = number(bytes(mac.r)) & 0x0ffffffc0ffffffc0ffffffc0fffffffn;
@@ -253,7 +256,8 @@ for (const [name, damage] of Object.entries(damages))
 test('a false report of damage changes no file, and a forged index makes no repair delete a good pack', async () => {
   const { add, controller, dir, files, id, password, restic } = await withBackup();
   const filesIn = (folder: string) => readdirSync(`${dir}/${folder}`, { recursive: true, encoding: 'utf8' }).sort();
-  const [all, packs] = [filesIn('.').filter((path) => !path.startsWith('locks')), filesIn('data')];
+  const all = filesIn('.').filter((path) => !path.startsWith('locks'));
+const packs = filesIn('data');
   assert.deepEqual(await controller.maintain({ work: 'repair' }), { damaged: [], isIntact: true });
   assert.deepEqual(
     filesIn('.').filter((path) => !path.startsWith('locks')),
@@ -344,7 +348,8 @@ async function archive() {
 test('the prune of an archive deletes its earlier WAL, and neither later nor unknown snapshots', async () => {
   const { prune, save } = await archive();
   const earlier = await save();
-  const [ofFailedOrder, saved] = [await save(earlier), await save(earlier)];
+  const ofFailedOrder = await save(earlier);
+const saved = await save(earlier);
   const since = new Date().toISOString();
   const later = await save(saved);
   assert.deepEqual(await prune(saved, since), [false, [later, saved, ofFailedOrder]]);
@@ -353,8 +358,10 @@ test('the prune of an archive deletes its earlier WAL, and neither later nor unk
 test('if two clusters continue one archive, each notices the other, and deletes nothing', async () => {
   const { prune, save } = await archive();
   const common = await save();
-  const [original, copy] = [await save(common), await save(common)];
-  const [ofOriginal, ofCopy] = [await save(original), await save(copy)];
+  const original = await save(common);
+const copy = await save(common);
+  const ofOriginal = await save(original);
+const ofCopy = await save(copy);
   for (const saved of [ofOriginal, ofCopy])
     assert.deepEqual(await prune(saved, new Date().toISOString()), [
       true,
@@ -365,7 +372,9 @@ test('if two clusters continue one archive, each notices the other, and deletes 
 test("a prune deletes an unrecorded snapshot whose time is far ahead, but not if the controller's clock is behind", async () => {
   const { controller, repository, save, saveAhead } = await archive();
   await saveCluster(repository);
-  const [ofOriginal, saved, recorded] = [await save(), await save(), await saveAhead()];
+  const ofOriginal = await save();
+const saved = await save();
+const recorded = await saveAhead();
   const since = new Date(Date.now() - 120 * 86_400_000).toISOString();
   for (const known of [{ recorded: [saved, recorded] }, { keep: [saved, recorded] }]) {
     await saveAhead();

@@ -58,7 +58,8 @@ export class Repository {
    */
   async test(): Promise<LoginTest> {
     await this.#restic({}).exists();
-    const [content, path] = [randomBytes(32), `/locks/${randomBytes(32).toString('hex')}`];
+    const content = randomBytes(32);
+const path = `/locks/${randomBytes(32).toString('hex')}`;
     const send = async (request: Omit<RestRequest, 'path'>): Promise<Buffer> => {
       const response = await this.#full({ ...request, path });
       const body = await contentOf(response);

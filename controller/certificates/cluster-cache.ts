@@ -31,7 +31,8 @@ function subscriberOf(mirror: Mirror, prefixes: readonly string[]): (handler: ()
 
 export function openClusterCache(options: ClusterCacheOptions) {
   const { store, clusterId, clock, onAuthorities } = options;
-  const [caKey, metaKey] = [keyOf(clusterId, 'ca'), keyOf(clusterId, 'cluster')];
+  const caKey = keyOf(clusterId, 'ca');
+const metaKey = keyOf(clusterId, 'cluster');
   const ofKeys = [keyOf(clusterId, 'master-keys'), prefixOf(clusterId, 'controller')];
   const revoked = new Map<string, RevokedCertificate>();
   const controllers = new Map<string, Controller>();
@@ -53,7 +54,8 @@ export function openClusterCache(options: ClusterCacheOptions) {
   };
   const takeAll = ({ changes, relisted }: ChangeSet): void => {
     for (const { key, after } of changes) {
-      const [parsed, sources] = [after && parseEntry(clusterId, after), sourcesAt(key).join()];
+      const parsed = after && parseEntry(clusterId, after);
+const sources = sourcesAt(key).join();
       if (parsed) take(parsed);
       else {
         if (key === masterKeys?.key) masterKeys = undefined;

@@ -74,7 +74,8 @@ class Bed {
 
 test("the first controller's CA becomes the cluster's; a controller with another CA does not sign", async () => {
   const bed = new Bed();
-  const [one, other] = [await bed.start(bed.ours), await bed.start(bed.theirs)];
+  const one = await bed.start(bed.ours);
+const other = await bed.start(bed.theirs);
   assert.equal(await one(), bed.ours.issuing.caId);
   await assert.rejects(other(), foreign);
   const value = (await bed.store.get(caKey)).kv?.value ?? '';
@@ -84,7 +85,8 @@ test("the first controller's CA becomes the cluster's; a controller with another
 
 test('a damaged record of the authorities changes nothing: the signing CA keeps signing, others stay refused', async () => {
   const bed = new Bed();
-  const [one, other] = [await bed.start(bed.ours), await bed.start(bed.theirs)];
+  const one = await bed.start(bed.ours);
+const other = await bed.start(bed.theirs);
   await one();
   await assert.rejects(other(), foreign);
   await bed.put(caKey, broken);

@@ -155,7 +155,8 @@ export class EventCopier {
 
   #eventsOf(kv: KeyValue): SourcedEvent[] {
     const { clusterId, mirror } = this.#options;
-    const [event, status] = [this.#record('event', kv), this.#record('deployment-status', kv)];
+    const event = this.#record('event', kv);
+const status = this.#record('deployment-status', kv);
     const history = status ? mirroredHistory(clusterId, mirror, status.stack) : [];
     const deployment = history.find(({ number }) => number === status?.number);
     if (deployment) {
@@ -178,7 +179,8 @@ export class EventCopier {
   /** Reads the new audit records of each chain. */
   async #readActs(): Promise<{ events: SourcedEvent[]; positions: Record<string, number> }> {
     const { clusterId, eventLog, mirror, store } = this.#options;
-    const [events, positions]: [SourcedEvent[], Record<string, number>] = [[], {}];
+    const events: SourcedEvent[] = [];
+const positions: Record<string, number> = {};
     const heads = [...this.#heads.entries(prefixOf(clusterId, 'audit-head'))].flatMap(
       (kv) => this.#record('audit-head', kv) ?? [],
     );
@@ -203,7 +205,8 @@ export class EventCopier {
   /** Saves the time of a complete round, and the gap before it. */
   async #noteAlive(): Promise<void> {
     const { clock, clusterId, eventLog, mirror } = this.#options;
-    const [nowMs, aliveMs] = [clock.now(), eventLog.position('alive')];
+    const nowMs = clock.now();
+const aliveMs = eventLog.position('alive');
     if (aliveMs !== undefined && Math.abs(nowMs - aliveMs) < aliveEveryMs) return;
     const meta = this.#record('cluster', mirror.get(keyOf(clusterId, 'cluster')));
     const fromMs = aliveMs ?? parseTimestamp(meta?.created_at ?? '') ?? nowMs;

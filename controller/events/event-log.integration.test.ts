@@ -21,7 +21,8 @@ import { openMirror } from '#store/mirror.ts';
 import { EventCopier } from './event-copier.ts';
 import { EventLog } from './event-log.ts';
 
-const [minuteMs, hourMs] = [60_000, 3_600_000];
+const minuteMs = 60_000;
+const hourMs = 3_600_000;
 const eventsPerWrite = 200;
 
 /** Stores deployment 4 of the stack `shop`, which changes `shop-web`, and its status. */
@@ -361,7 +362,8 @@ test('a node with a wrong clock loses no crash, and each counts once', async (t)
 
 test('a stack that reuses the name of a service gets nothing of the earlier service', async (t) => {
   const { context, list, report, run, until } = await bed(t);
-  const [key, subject] = [keyOf('demo', 'service', 'shop-eu-web'), 'service/shop-eu-web'];
+  const key = keyOf('demo', 'service', 'shop-eu-web');
+const subject = 'service/shop-eu-web';
   const create = (stack: string) => {
     const value = JSON.stringify({ name: 'shop-eu-web', stack, ports: {}, protocol: 'tcp', run: { image: 'a:1' } });
     return commitAudited(context, { writes: [{ key, value, expect: 0 }] }, [{ action: 'record_created', subject }]);

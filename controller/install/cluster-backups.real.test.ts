@@ -16,11 +16,14 @@ import { damages, flipByte } from '#platform/system/testing/damage.ts';
 import { readClusterBackups, sendClusterBackup } from '#store/secrets/cluster-backups.ts';
 
 async function targetOn(t: TestContext) {
-  const [api, scratch, path] = [await startTestApi(), await createScratch('cluster-backups'), process.env['PATH']];
+  const api = await startTestApi();
+const scratch = await createScratch('cluster-backups');
+const path = process.env['PATH'];
   t.after(() => Promise.all([api.close(), scratch.close()]));
   t.after(() => (process.env['PATH'] = path));
   process.env['PATH'] = `${dirname(condaProgram('restic'))}:${path}`;
-  const [{ clusterId, store }, { vault } = assert.fail()] = [api, api.apis[0]];
+  const { clusterId, store } = api;
+const { vault } = api.apis[0] ?? assert.fail();
   const storage = { type: 'directory', location: `${scratch.dir}/far` } as const;
   mkdirSync(storage.location);
   await vault.put({ ...targetSecret('far'), value: Buffer.from('{}') }, 'operator', false);
@@ -42,7 +45,8 @@ async function targetOn(t: TestContext) {
     );
   };
   const read = async () => {
-    const [texts, warnings]: [string[], string[]] = [[], []];
+    const texts: string[] = [];
+const warnings: string[] = [];
     const options = { signal: t.signal, mayRepair: true, warn: (text: string) => void warnings.push(text) };
     for await (const { file, origin, rivals } of readClusterBackups(storage, {}, options))
       texts.push(`${String(file).split(' ')[0]} ${origin.slice(-8)} ${rivals.length}`);

@@ -9,7 +9,8 @@ import { silentLog } from '#platform/silent-log.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { basisIn, startBackups } from './cluster-backups.ts';
 
-const [minuteMs, dayMs] = [60_000, 86_400_000];
+const minuteMs = 60_000;
+const dayMs = 86_400_000;
 
 /** Skips all but the last check of each day. */
 async function passDays(clock: SimulatedClock, days: number): Promise<void> {
@@ -33,7 +34,9 @@ function createBed(t: TestContext, hasCommand = true) {
     places: ['db one'],
     target: undefined as ClusterTarget | undefined,
   };
-  const [written, copied, sent] = [[] as string[], [] as string[], [] as string[]];
+  const written = [] as string[];
+const copied = [] as string[];
+const sent = [] as string[];
   let backup: Controller['backup'];
   const step = (name: string, done: string[]) => async (file: string, signal: AbortSignal) => {
     if (world.hangs) await clock.sleep(10 * dayMs, signal);

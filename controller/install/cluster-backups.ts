@@ -65,7 +65,8 @@ export function startBackups(options: BackupOptions): { close(): void } {
   const closed = new AbortController();
   const repeat = async (): Promise<never> => {
     for (;;) {
-      const [facts, target] = [options.basis(), options.target()];
+      const facts = options.basis();
+const target = options.target();
       let places = options.places();
       const status = await check(options, facts, target, closed.signal);
       options.onStatus(status);

@@ -22,7 +22,8 @@ const reasonBounds = { timeoutMs: 3000, largestAnswer: batchBytes };
 export async function pushLogs(receiver: Buffer, streams: readonly LogStream[]): Promise<Delivery> {
   try {
     const { headers: own, url: text } = JSON.parse(String(receiver)) as LogReceiver;
-    const [url, headers] = [new URL(text), { ...own, 'content-type': 'application/json' }];
+    const url = new URL(text);
+const headers = { ...own, 'content-type': 'application/json' };
     const request = { ...outsideRequestTo(url), method: 'POST', headers };
     const { response } = await openResponse(request, deliveryMs, JSON.stringify({ streams }));
     const reasons = response.statusCode === 400 ? await readBody(response, reasonBounds).catch(() => '') : '';

@@ -19,10 +19,8 @@ test('only an operator sets a receiver that accepts a line, and a node neither l
     return [await answer, 'swordfish has timestamp too old'];
   });
   t.after(() => api.close());
-  const [operator, deployer] = [
-    { headers: await api.token([{ role: 'operator' }]) },
-    { headers: await api.token([{ role: 'deployer' }]) },
-  ];
+  const operator = { headers: await api.token([{ role: 'operator' }]) };
+const deployer = { headers: await api.token([{ role: 'deployer' }]) };
   const input = { url: `${origin}/push`, password: 'swordfish', tenant: 'team' };
   assert.equal((await api.call('enableLogForwarding', input, deployer)).status, 403);
   assert.match(
@@ -56,7 +54,8 @@ test('only an operator sets a receiver that accepts a line, and a node neither l
     body: { streams: [{ stream: { service: 'web', cluster: 'demo', node: 'n' }, values }] },
   });
 
-  const [slow, before] = [Promise.withResolvers<number>(), requests.length];
+  const slow = Promise.withResolvers<number>();
+const before = requests.length;
   answer = slow.promise;
   const waiting = send({});
   await waitFor('the batch', () => requests.length > before);

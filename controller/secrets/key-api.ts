@@ -72,7 +72,8 @@ export class KeyApi {
   }
 
   async answer(person: Person, request: KeyRequest): Promise<KeyAnswer> {
-    const [user, refusal] = [person.name, whyForbidden(person, { type: 'master-key' })];
+    const user = person.name;
+const refusal = whyForbidden(person, { type: 'master-key' });
     if (refusal !== undefined) {
       this.#options.refusals.note({
         actor: user,

@@ -206,7 +206,8 @@ test('only a controller of this cluster gets the key, and only an operator rotat
   const { current: id } = await record();
   const { privateKey: publicKey, privateKeyPem: keyPem } = generateKey();
   const request = { clusterId, publicKey, now: Date.now(), lifetimeMs: 3_600_000 };
-  const [{ issuing }, foreign] = [authorities, createAuthorities({ clusterId, now: Date.now() })];
+  const { issuing } = authorities;
+const foreign = createAuthorities({ clusterId, now: Date.now() });
   const statusOf = async ({ certPem }: { certPem: string }): Promise<number> => {
     const call = {
       method: 'POST',
@@ -238,7 +239,8 @@ test('only a controller of this cluster gets the key, and only an operator rotat
 test('a sealed key is on no disk, and only three different, genuine shares of it unseal the cluster', async (t) => {
   const { all, context, dirs, findings, onDisk, read, rotate, set, start, stop } = await bed(t);
   await set('a', 'a');
-  const [{ shares: unused }, { shares }] = [await splitNewKey(context, {}), await splitNewKey(context, {})];
+  const { shares: unused } = await splitNewKey(context, {});
+const { shares } = await splitNewKey(context, {});
   await rotate({ shares });
   assert.deepEqual(await onDisk(), [[], []]);
   await assert.rejects(rotate(), /would be on disk/);

@@ -172,7 +172,8 @@ test('no person reads or compares a login; a deployer changes only that of a sta
   await once(server.listen(0, '127.0.0.1'), 'listening');
   context.after(() => server.close());
   const registry = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const [ofStack, ofAll] = [loginOf(registry, 'shop'), loginOf(registry, undefined)];
+  const ofStack = loginOf(registry, 'shop');
+const ofAll = loginOf(registry, undefined);
   await as('deployer', async (secrets) => {
     assert.match((await secrets.put(ofStack)).unchecked ?? '', /only an operator/);
     await assert.rejects(secrets.put(ofAll), /needs the role operator/);
@@ -236,7 +237,8 @@ test('an alert channel gets another URL only if that accepts a test, and a trial
 
 test("a node gets a login only for the image of an instance that is assigned to it, and only that of the instance's stack", async () => {
   // Without a port, no registry is asked.
-  const [registry, other] = ['localhost', 'other.localhost'];
+  const registry = 'localhost';
+const other = 'other.localhost';
   await as('operator', async (secrets) => {
     for (const login of [
       loginOf(registry, 'shop', 'of shop'),

@@ -208,7 +208,8 @@ export class SecretsApi {
       };
     const { csr_pem: csr, host } = asked;
     if (this.#issued.fail(nodeId) === 'limited') throw denied(`the node ${nodeId} has asked for too many certificates`);
-    const [own, external] = [await this.#internalCa(), await this.#externalCa()];
+    const own = await this.#internalCa();
+const external = await this.#externalCa();
     const issuer = external && mayCertify(external, host) && !(await this.#isOwnHost(host)) ? external : own;
     const certificate = issueForRoute(issuer, { host, publicKey: readCsr(csr).publicKey, now: clock.now() });
     const actor = spiffeId({ clusterId, kind: 'node', name: nodeId });
@@ -280,7 +281,8 @@ export class SecretsApi {
     if (action === 'root')
       return { value: ((await this.#externalCa())?.externalRootPem ?? '') + (await this.#internalCa()).certPem };
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
-    const [user, isOperator] = [person.name, hasRole(person, 'operator')];
+    const user = person.name;
+const isOperator = hasRole(person, 'operator');
     const isByDeployer = !isOperator || request.by_deployer === true;
     const refusal = whyForbidden(person, {
       type: 'secret',
@@ -331,7 +333,8 @@ export class SecretsApi {
    * can read back.
    */
   async #checkLogin(content: SecretContent, isOperator: boolean): Promise<string | undefined> {
-    const [{ vault }, login] = [this.#options, loginIn(content)];
+    const { vault } = this.#options;
+const login = loginIn(content);
     const unchecked = login && (await checkLogin(isOperator, login.registry, content.value));
     const current = unchecked === undefined ? undefined : await vault.current(content);
     if (!login || current === undefined || current === (await vault.versionsOf([content]))[0]) return unchecked;
@@ -343,7 +346,9 @@ export class SecretsApi {
 
   async #test(id: SecretId, isOperator: boolean): Promise<LoginTest> {
     const { testTarget, vault } = this.#options;
-    const [login, name, version] = [loginIn(id), targetIn(id), await vault.current(id)];
+    const login = loginIn(id);
+const name = targetIn(id);
+const version = await vault.current(id);
     if (login && version !== undefined)
       return tryLogin(isOperator, login.registry, await vault.value({ ...id, version }));
     const target = name === undefined ? undefined : await getRecord(this.#options, 'backup-target', name);

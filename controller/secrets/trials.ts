@@ -32,7 +32,8 @@ export async function runTrial(options: TrialOptions, content: SecretContent): P
   const { clock, clusterId, random, testTarget } = options;
   const { channel: givenChannel, keys, target: givenTarget, url } = parsedObject(String(content.value)) ?? {};
   const isFor = (id: SecretId): boolean => secretKey(id) === secretKey(content);
-  const [channel, target] = [validateInput('alert-channel', givenChannel), validateInput('backup-target', givenTarget)];
+  const channel = validateInput('alert-channel', givenChannel);
+const target = validateInput('backup-target', givenTarget);
   if (channel.ok && typeof url === 'string' && isFor(alertSecret(channel.record.name))) {
     const problem = await sendAlert({
       clusterId,

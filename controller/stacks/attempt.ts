@@ -57,7 +57,8 @@ export async function attemptUnlessFrozen(kills: Kills, work: Work, git: GitSour
 async function attemptCommit({ context, followed, save }: Work, git: GitSource, commit: string): Promise<void> {
   const { record, revision } = followed;
   const { stack } = record;
-  const [errors, notes]: [string[], string[]] = [[], []];
+  const errors: string[] = [];
+const notes: string[] = [];
   const step = (next: Omit<AttemptStep, 'commit' | 'request'>) =>
     save((status) => afterStep(status, { commit, request: git.request, ...next }, context.clock.now()));
   /** The outcome must be saved even if the secret can't be. */
@@ -76,7 +77,8 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
 
   await step({ state: 'fetching' });
   try {
-    const [remote, variables] = [await remoteOf(context, stack, git), await readVariables(context, record)];
+    const remote = await remoteOf(context, stack, git);
+const variables = await readVariables(context, record);
     const onBuild = () => step({ state: 'building', has_build_log: true });
     await follow(deployCommit(context, { record, git, remote, commit, variables, onBuild }), (event) => {
       if (event.type === 'finding') (event.effect === 'refused' ? errors : notes).push(describeFinding(event));

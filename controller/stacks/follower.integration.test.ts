@@ -31,7 +31,8 @@ import { overriding } from '#store/overriding.ts';
 import { Deployments } from './deployments.ts';
 import { Follower, type FollowerOptions } from './follower.ts';
 
-const [stack, url] = ['shop', 'https://git.example/shop.git'];
+const stack = 'shop';
+const url = 'https://git.example/shop.git';
 const composeOf = (image: string, more = ''): Record<string, string> => ({
   'compose.yaml': `services:\n  web:\n    image: ${image}\n    ${more}\n`,
 });
@@ -42,7 +43,8 @@ async function bed(t: TestContext, controllers = 1) {
   const git = new MemoryGit();
   const agents = new MemoryAgents({ n1: { git } });
   // Time passes for the follower while a test waits, and for operations only when the test says so.
-  const [polls, clock] = [new SimulatedClock(Date.now()), new SimulatedClock(Date.now())];
+  const polls = new SimulatedClock(Date.now());
+const clock = new SimulatedClock(Date.now());
   const end = new AbortController();
   const contextOf = (person: Person, signal = end.signal) => {
     const { parse: _inWorker, ...context } = api.apis[0]?.contextOf(person, signal) ?? assert.fail();
@@ -110,7 +112,8 @@ async function bed(t: TestContext, controllers = 1) {
 
   /** Ends each pull and each rollout at once: that of the image `bad` fails, and that of `slow` never ends. */
   async function rollOut(): Promise<void> {
-    const [node, { images } = {}] = [await readRecord(api, 'node', ['n1']), agents.nodes['n1']];
+    const node = await readRecord(api, 'node', ['n1']);
+const { images } = agents.nodes['n1'] ?? {};
     if (images && !sameJson(node?.images, images)) await api.put(keyOf('demo', 'node', 'n1'), { ...node, images });
     // A deployment polls for this report.
     if (images) await clock.advance(20);
@@ -166,7 +169,8 @@ async function bed(t: TestContext, controllers = 1) {
   }
   const attemptOf = async (commit: string, states = ends, name = stack) => {
     await until(async () => {
-      const [attempt, record] = [(await status(name))?.attempt, await readRecord(api, 'stack', [name])];
+      const attempt = (await status(name))?.attempt;
+const record = await readRecord(api, 'stack', [name]);
       return (
         attempt?.commit === commit && attempt.request === record?.source?.git?.request && states.includes(attempt.state)
       );
@@ -410,7 +414,8 @@ test('a commit says that a writable directory keeps its files, and is retried if
     last_heartbeat: '2026-12-01T00:00:00Z',
   });
   const lost = () => Promise.reject(new PhotonError('api_unreachable', 'it restarts'));
-  const [asks, sends] = [t.mock.method(agents, 'hasProject', lost), t.mock.method(agents, 'sendArchive', lost)];
+  const asks = t.mock.method(agents, 'hasProject', lost);
+const sends = t.mock.method(agents, 'sendArchive', lost);
   const more = '\n  db: { image: db, volumes: ["./html:/html", "data:/data"] }\nvolumes: { data: {} }';
   const commit = git.push(url, { 'compose.yaml': `services:${more}\n`, 'html/index.html': 'one' });
   await until(async () => (await notes()).includes('could not ask n1'));
@@ -492,7 +497,8 @@ test('a leader that is killed before any one of its writes is continued by the n
   for (const isGood of [true, false]) {
     const states = new Set<string | undefined>();
     for (let writes = 0, wasKilled = true; wasKilled; writes++) {
-      const [before, life] = [await image(), await lead(writes)];
+      const before = await image();
+const life = await lead(writes);
       const commit = git.push(
         url,
         composeOf(isGood ? `web:${writes + 2}` : 'bad', `environment: { N: "${writes}" }\n  worker: { build: . }`),
@@ -524,7 +530,8 @@ test('an unreachable server is a problem after a while, refused credentials at o
   git.failure = new PhotonError('git_unreachable', 'the server does not respond');
   await until(async () => (await status())?.poll);
   assert.deepEqual(await problems(), ['notice following_retries']);
-  const [sinceMs, before] = [Date.parse((await status())?.poll?.since ?? ''), await revisions()];
+  const sinceMs = Date.parse((await status())?.poll?.since ?? '');
+const before = await revisions();
   await polled();
   assert.deepEqual(await revisions(), before);
   await until(async () => (await status())?.poll?.is_lasting);
@@ -542,7 +549,8 @@ test('a rollback pauses the following until a user resumes it, and a variable do
   await collect(ops.setStackVariables(admin, { stack, setVariables: { A: 'b' } }));
   await push('web:2');
   await collect(ops.rollbackStack(admin, { stack, to: 1 }));
-  const [commit, laterMs] = [git.push(url, composeOf('web:3')), polls.now() + 180_000];
+  const commit = git.push(url, composeOf('web:3'));
+const laterMs = polls.now() + 180_000;
   await until(() => polls.now() > laterMs);
   assert.deepEqual([await image(), await problems()], ['web:1', ['notice following_paused']]);
   await ops.resumeStack(admin, { stack });
@@ -695,7 +703,8 @@ test('a signed webhook at any controller causes a poll, and no other request doe
   const { admin, api, git, open, polled, polls, status } = await bed(t, 2);
   await open();
   // The example of GitHub's documentation. The secret is split, because docs/words.md lists its last word.
-  const [secret, body] = [["It's a Secret to", 'Everybody'].join(' '), 'Hello, World!'];
+  const secret = ["It's a Secret to", 'Everybody'].join(' ');
+const body = 'Hello, World!';
   const github = { 'x-hub-signature-256': 'sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17' };
   await putText(admin, gitSecret(stack, 'webhook'), secret);
   const send = async (headers: Record<string, string>, name = stack, sent = body) =>
@@ -709,7 +718,8 @@ test('a signed webhook at any controller causes a poll, and no other request doe
     await send(github, stack, '{}'),
   ];
   assert.deepEqual([refused, (await status())?.webhook_at], [[401, 401, 401, 401, 401], undefined]);
-  const [form, large] = [`payload=${encodeURIComponent('{"zen": "Grüße"}')}`, 'ä'.repeat(12_500_000)];
+  const form = `payload=${encodeURIComponent('{"zen": "Grüße"}')}`;
+const large = 'ä'.repeat(12_500_000);
   const ping = { 'x-github-event': 'ping', 'content-type': 'application/x-www-form-urlencoded' };
   const requests: [Record<string, string>, string][] = [
     [github, body],
@@ -719,7 +729,8 @@ test('a signed webhook at any controller causes a poll, and no other request doe
   ];
   for (const [headers, text] of requests) {
     await polled();
-    const [before, lateMs] = [git.requests.length, polls.now() + 40_000];
+    const before = git.requests.length;
+const lateMs = polls.now() + 40_000;
     assert.equal(await send(headers, stack, text), 204);
     // The follower's time stops before its next regular poll.
     await waitFor(

@@ -73,7 +73,8 @@ export class Follower {
       const prefix = prefixOf(clusterId, kind);
       return new Map([...(lead?.entries(prefix) ?? [])].map((kv) => [kv.key.slice(prefix.length), kv]));
     };
-    const [stacks, statuses] = [byName('stack'), byName('stack-status')];
+    const stacks = byName('stack');
+const statuses = byName('stack-status');
     for (const [name, following] of this.#stacks) {
       const kv = stacks.get(name);
       if (lead?.fence && lead.term === following.term && sameJson(kv && this.#stackIn(kv)?.source?.git, following.git)) continue;
@@ -82,7 +83,8 @@ export class Follower {
     }
     if (!lead?.fence) return;
     for (const [stack, kv] of stacks) {
-      const [record, ofStatus] = [this.#stackIn(kv), statuses.get(stack)];
+      const record = this.#stackIn(kv);
+const ofStatus = statuses.get(stack);
       const git = record?.source?.git;
       // An invalid record may have a source.
       if (git || !record) statuses.delete(stack);
@@ -144,7 +146,8 @@ class Following {
   advance(followed: Followed, history: readonly KeptDeployment[]): void {
     if (this.isStopped) return;
     const { clock } = this.#options;
-    const [last, webhookAt] = [this.#lastPoll, followed.status?.webhook_at];
+    const last = this.#lastPoll;
+const webhookAt = followed.status?.webhook_at;
     if (!this.git.paused && (!last || clock.monotonic() >= last.nextMs || webhookAt !== last.webhookAt))
       this.#run('poll', webhookAt, (work) => this.#poll(work, webhookAt));
 
@@ -167,7 +170,8 @@ class Following {
    */
   #run(kind: 'poll' | 'attempt' | 'outcome', subject: unknown, run: (work: Tools) => Promise<void>): void {
     const { clock, log, random } = this.#options;
-    const [stack, before] = [this.#stack, this.#tasks.get(kind)];
+    const stack = this.#stack;
+const before = this.#tasks.get(kind);
     const isSame = sameJson(before?.subject, subject);
     // Frequent webhooks would otherwise let no poll end.
     if (before?.ended) return isSame || kind === 'poll' ? undefined : before.stop.abort();
@@ -210,7 +214,8 @@ class Following {
 
   async #poll({ context, save }: Tools, webhookAt: string | undefined): Promise<void> {
     const { clock, random } = this.#options;
-    const [stack, { ref, request }] = [this.#stack, this.git];
+    const stack = this.#stack;
+const { ref, request } = this.git;
     try {
       const remote = (this.#remote ??= await remoteOf(context, stack, this.git));
       this.#head = (await (await openRepository(context, { stack, remote })).resolve(ref)).commit;

@@ -26,7 +26,8 @@ import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { openMirror } from '#store/mirror.ts';
 import { Recreator } from './recreator.ts';
 
-const [stack, url] = ['shop', 'https://git.example/shop.git'];
+const stack = 'shop';
+const url = 'https://git.example/shop.git';
 const withWeb = (keys: string, more = '') => ({
   'compose.yaml': `services: { web: { ${keys} }, ${more} }`,
   Dockerfile: 'FROM scratch',
@@ -163,7 +164,8 @@ test('a lost image is built from the deployed commit, and other images and a pau
   const files = withWeb('build: .', 'worker: { build: . }');
   const { admin, agents, builder, commit, deployment, imageOf, isPaused, until } = await bed(t, files);
   await ops.pauseStack(admin, { stack });
-  const [lost, kept = ''] = [await imageOf(), await imageOf('shop-worker')];
+  const lost = await imageOf();
+const kept = await imageOf('shop-worker') ?? '';
   builder.images = [kept];
   await until(async () => (await imageOf()) !== lost);
 

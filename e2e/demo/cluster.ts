@@ -90,7 +90,8 @@ async function runPrivateImage(cluster: Cluster, docker: DockerEngineHandle): Pr
 
 async function showHttps(cluster: Cluster): Promise<void> {
   heading('Serve a private name over HTTPS, with a certificate from the internal CA');
-  const [host, ip] = ['api.demo.internal', cluster.agents[0]?.ip];
+  const host = 'api.demo.internal';
+const ip = cluster.agents[0]?.ip;
   const service = await cluster.ctlJson<{ routes: object[] }>(['get', 'service', 'apigateway']);
   const routes = [...service.routes, { host, tls: 'internal' }];
   await must(cluster, ['apply', '-f', '-', '--wait=120s'], JSON.stringify({ ...service, kind: 'Service', routes }));

@@ -296,7 +296,8 @@ async function logInAsAdmin(
     now: Date.now(),
     lifetimeMs: 86_400_000,
   });
-  const [cert, key] = [join(cluster.dir, 'admin.crt'), join(cluster.dir, 'admin.key')];
+  const cert = join(cluster.dir, 'admin.crt');
+const key = join(cluster.dir, 'admin.key');
   writeFileSync(cert, certPem, { mode: 0o600 });
   writeFileSync(key, privateKeyPem, { mode: 0o600 });
   const store = openEtcd({ endpoints });
@@ -320,7 +321,8 @@ async function addContext(
   credential: string[],
   input = '',
 ): Promise<void> {
-  const [env, url] = [ctlEnvironment(dir), controllers[0]?.apiUrl ?? ''];
+  const env = ctlEnvironment(dir);
+const url = controllers[0]?.apiUrl ?? '';
   await waitFor('a login that knows all controllers', async () => {
     const { fingerprint } = await presentedRoot(url, patienceMs);
     const out = await runCtl(['login', url, '--context', name, '--ca-fingerprint', fingerprint, ...credential], {

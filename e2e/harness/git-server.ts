@@ -102,7 +102,8 @@ async function startSshd(scratch: Scratch, address: string) {
     await runProgram('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-C', '', '-f', path]);
     return { privateKey: readFileSync(path, 'utf8'), publicKey: readFileSync(`${path}.pub`, 'utf8').trim() };
   };
-  const [host, sshPort] = [await newKey(), await freePort(address)];
+  const host = await newKey();
+const sshPort = await freePort(address);
   const settings = [
     `ListenAddress ${address}:${sshPort}`,
     `HostKey ${file('key-0')}`,
@@ -170,7 +171,8 @@ export async function startGitServer(address: string, names: readonly string[] =
     async push(name, files, { branch = 'main', force = false, subject = 'Change the app' } = {}) {
       if (!existsSync(file(`${name}.git`)))
         await git(name, ['init', '--bare', '--template=', `--initial-branch=${branch}`]);
-      const [ref, hasParent] = [`refs/heads/${branch}`, branches.has(`${name} ${branch}`) && !force];
+      const ref = `refs/heads/${branch}`;
+const hasParent = branches.has(`${name} ${branch}`) && !force;
       branches.add(`${name} ${branch}`);
       const head = [
         `commit ${ref}\nmark :1\ncommitter Anna <a@example.com> ${1_790_000_000 + commits++} +0000\n`,

@@ -20,9 +20,11 @@ export type Changes = Record<string, string | Buffer | { symlink: string } | nul
 export type Gitea = Awaited<ReturnType<typeof startGitea>>;
 
 const execute = promisify(execFile);
-const [user, password] = ['ada', 'correct-horse-battery'];
+const user = 'ada';
+const password = 'correct-horse-battery';
 /** Gitea refuses to run as root. */
-const [account, nobody] = ['nobody', 65_534];
+const account = 'nobody';
+const nobody = 65_534;
 
 function settingsOf(dir: string, ip: string): string {
   return `RUN_USER = ${account}
@@ -65,7 +67,9 @@ interface Server {
 /** Creates a private repository with the default branch `main`. */
 async function createRepository({ api, dir, host: { ip, netns }, origin }: Server, name: string) {
   await api('POST', '/user/repos', { name, private: true, default_branch: 'main' });
-  const [work, path, https] = [join(dir, '..', name), `/repos/${user}/${name}`, `${origin}/${user}/${name}.git`];
+  const work = join(dir, '..', name);
+const path = `/repos/${user}/${name}`;
+const https = `${origin}/${user}/${name}.git`;
   const [enter, where] = entering(netns);
   const settings = [
     'user.name=Ada',
@@ -115,7 +119,8 @@ async function createRepository({ api, dir, host: { ip, netns }, origin }: Serve
 export async function startGitea(host: HostNet) {
   const { ip, netns } = host;
   const scratch = await createScratch('gitea');
-  const [dir, origin] = [join(scratch.dir, 'server'), `https://${ip}:3000`];
+  const dir = join(scratch.dir, 'server');
+const origin = `https://${ip}:3000`;
   const workshop = new OpensslWorkshop();
   const ca = workshop.certificate(undefined, {
     subject: '/CN=git',

@@ -128,7 +128,9 @@ async function degrade(
   port: string,
   { delayMs, jitterMs, lossPercent }: CableFaults,
 ): Promise<() => Promise<void>> {
-  const [bridge, near, far] = [`b-${port}`, `n-${port}`, `f-${port}`];
+  const bridge = `b-${port}`;
+const near = `n-${port}`;
+const far = `f-${port}`;
   const link = (...args: string[]): Promise<string> => inNet(switchNs, 'ip', 'link', ...args);
   const [enter, where] = entering(switchNs);
   const program = [

@@ -47,7 +47,8 @@ export class StoreCertificates {
       now: Date.now(),
       lifetimeMs,
     });
-    const [certFile, keyFile] = [join(this.dir, name, 'client.crt'), join(this.dir, name, 'client.key')];
+    const certFile = join(this.dir, name, 'client.crt');
+const keyFile = join(this.dir, name, 'client.key');
     mkdirSync(join(this.dir, name), { recursive: true });
     writeFileSync(keyFile, privateKeyPem, { mode: 0o600 });
     writeFileSync(certFile, leaf.certPem + issuing.certPem);

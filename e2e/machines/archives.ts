@@ -25,7 +25,8 @@ export function archivedOn(machine: Machine, time = new Date().toISOString()): P
  * few.
  */
 export async function archiveLagS(machine: Machine): Promise<number> {
-  let [end, longestMs] = [endOf(await archivedOn(machine)), 0];
+  let end = endOf(await archivedOn(machine));
+let longestMs = 0;
   for (const lastMs = Date.now() + 120_000; Date.now() < lastMs; ) {
     const next = endOf(await archivedOn(machine, end));
     [end, longestMs] = [next, Math.max(longestMs, Date.now() - Date.parse(end))];

@@ -191,7 +191,8 @@ export const faults = {
     return () => operatorOn(machine).ctl('node', 'uncordon', machine.name);
   },
   'is rebooted': async (machine: Machine, { others: [other = machine] }: Others) => {
-    const [off, command] = [machine.untilOff(), operatorOn(other).ctl('node', 'reboot', machine.name, '--yes')];
+    const off = machine.untilOff();
+const command = operatorOn(other).ctl('node', 'reboot', machine.name, '--yes');
     await Promise.race([off, command.then(assert.fail)]);
     return () => Promise.all([machine.boot(), command]);
   },
@@ -203,7 +204,8 @@ const plannedFaults: (keyof typeof faults)[] = ['is drained', 'is rebooted'];
 export async function openShop(name: string, prepare?: (cluster: InstalledCluster) => Promise<void>): Promise<Shop> {
   const cluster = await installCluster({ name, machines: [{ roles: 'ingress' }, {}, {}], hasDefaultTimings: true });
   const { first, machines, net } = cluster;
-  const [apt, address] = [await serveApt(net.gateway), net.address(100)];
+  const apt = await serveApt(net.gateway);
+const address = net.address(100);
   const started: Writer[] = [];
   const stop = async (): Promise<void> => {
     for (const writer of started) writer.stop();
@@ -237,7 +239,8 @@ export async function openShop(name: string, prepare?: (cluster: InstalledCluste
       const inside = startWriter(machine.ip, (command) => machine.commandLine(['node', ...command.slice(1)]));
       started.push(inside);
       const [primary] = await Promise.all([operatorOn(first).redundant(), inside.writesAgain()]);
-      const [from, others] = [writer.acknowledged.length - 1, machines.filter((candidate) => candidate !== machine)];
+      const from = writer.acknowledged.length - 1;
+const others = machines.filter((candidate) => candidate !== machine);
       const cause = (): Promise<() => Promise<unknown>> => faults[fault](machine, { others, writer });
       const repair = await (plannedFaults.includes(fault) && primary === machine.name
         ? switchingOver(machine, cause)

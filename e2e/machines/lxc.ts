@@ -9,7 +9,8 @@ const directory = '/var/lib/containers/guest';
  * reboots.
  */
 const shifted = '/run/shifted';
-const [gateway, address] = ['10.0.3.1', '10.0.3.2'];
+const gateway = '10.0.3.1';
+const address = '10.0.3.2';
 
 /** Lines of a container's configuration. */
 export const lxcSettings = {

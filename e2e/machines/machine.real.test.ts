@@ -36,7 +36,8 @@ test('a machine boots with systemd, no failed unit, and its own name, machine id
       await machine.must('cat /proc/1/comm; hostname; systemctl is-system-running'),
       `systemd\n${machine.name}\nrunning\n`,
     );
-  const [first, second] = [await identityOf(one), await identityOf(two)];
+  const first = await identityOf(one);
+const second = await identityOf(two);
   assert.notEqual(first.machineId, second.machineId);
   assert.notEqual(first.hostKey, second.hostKey);
 });

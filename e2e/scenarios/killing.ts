@@ -134,7 +134,8 @@ function killScene(engine: DockerEngineHandle, cluster: Cluster): KillScene {
   async function changesNothing(what: () => Promise<void>, callsMayFail = false): Promise<void> {
     // An agent that an earlier test has killed may not be ready yet.
     for (const agent of cluster.agents) await healthy(agent);
-    const [life, paths] = [await lifeOf(engine, cluster), await recordPaths()];
+    const life = await lifeOf(engine, cluster);
+const paths = await recordPaths();
     const calls = steadyCalls(ingressOf(cluster), host, '/call');
     try {
       await what();

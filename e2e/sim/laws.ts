@@ -93,7 +93,8 @@ export class Laws {
 
   /** Only the leading controller may write, even if another one believes to lead or its writes arrive late. */
   #checkLead(revision: number, events: readonly WatchEvent[]): void {
-    const [writer, leader] = [this.#history.writerOf(revision), this.#history.leader()];
+    const writer = this.#history.writerOf(revision);
+const leader = this.#history.leader();
     if (writer === undefined || writer === leader || !this.#isController(writer)) return;
     for (const { key } of events)
       if (key !== leaderKey(clusterId))
@@ -147,7 +148,8 @@ export class Laws {
   #checkEvent({ key, kv }: WatchEvent, previous: StoredRecord | undefined): void {
     if (kv.lease === '0') this.#violate(`${key} has no lease`);
     const { count, first_at, last_at, service } = JSON.parse(kv.value) as Event;
-    const [firstMs, lastMs] = [parseTimestamp(first_at) ?? 0, parseTimestamp(last_at) ?? 0];
+    const firstMs = parseTimestamp(first_at) ?? 0;
+const lastMs = parseTimestamp(last_at) ?? 0;
     if (firstMs > lastMs) this.#violate(`${key} has a last occurrence before its first one`);
     const parsed = previous?.parsed;
     if (!parsed?.ok || parsed.kind !== 'event') return;
@@ -166,7 +168,8 @@ export class Laws {
         return undefined;
       }
     };
-    const [before, after] = [parse(previous.value), parse(value)];
+    const before = parse(previous.value);
+const after = parse(value);
     if (!before || !after) return;
     const { last_heartbeat: heartbeat, ...rest } = before;
     const { last_heartbeat: other, ...next } = after;

@@ -8,7 +8,8 @@ import { Machines } from '#e2e/sim/world/machines.ts';
 import { Operator } from '#e2e/sim/world/operator.ts';
 import { clusterId, type SimulatedNode, World } from '#e2e/sim/world/world.ts';
 
-const [host, printer] = ['shop.local', '10.0.9.9'];
+const host = 'shop.local';
+const printer = '10.0.9.9';
 
 test('after each fault one fit node announces the name, and it does not move without a fault', async (t) => {
   const world = new World(
@@ -21,7 +22,8 @@ test('after each fault one fit node announces the name, and it does not move wit
   history.follow(world.store, (_revision, events) => {
     for (const event of events) history.apply(event);
   });
-  const [operator, machines] = [new Operator(world, history), new Machines(world)];
+  const operator = new Operator(world, history);
+const machines = new Machines(world);
   await operator.write(keyOf(clusterId, 'cluster'), {
     cluster_id: clusterId,
     environment: 'test',

@@ -36,7 +36,8 @@ async function reboot({ history, machines, world }: Scene, rebooted: string[], s
 }
 
 test('machines reboot one after another without the command while leaders end, and a repeated call reboots none again', async (t) => {
-  const [rebooted, over] = [[] as string[], new AbortController()];
+  const rebooted = [] as string[];
+const over = new AbortController();
   t.after(() => over.abort());
   let outcome: string | undefined;
   const law = (scene: Scene): string[] => {

@@ -6,7 +6,9 @@ import { History } from '#e2e/sim/world/history.ts';
 import { Operator } from '#e2e/sim/world/operator.ts';
 import { World } from '#e2e/sim/world/world.ts';
 
-const [replicas, surge, startMs] = [20, 5, 1500];
+const replicas = 20;
+const surge = 5;
+const startMs = 1500;
 
 /**
  * Simulated ms until only ready instances of the new revision exist. `isHeld`: each old instance has a connection that

@@ -78,7 +78,8 @@ export function missingOfStack(scene: Observed): string[] {
 
   const found: string[] = [];
   for (const name of new Set([...desired.keys(), ...stored.keys()])) {
-    const [service, record] = [desired.get(name), stored.get(name)];
+    const service = desired.get(name);
+const record = stored.get(name);
     if (!service || !record || !sameService(service, record)) found.push(`the record of ${name} differs from ${title}`);
     const isReady = history.instancesOf(name).some((instance) => instance.record.state === 'ready');
     if (service && service.kind !== 'job' && !isReady) found.push(`${name} is not ready`);

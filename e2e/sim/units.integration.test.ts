@@ -7,7 +7,8 @@ import type { Scene } from './operations/scene.ts';
 import { simulatePlay } from './play.ts';
 import { clusterId, type SimulatedNode } from '#e2e/sim/world/world.ts';
 
-const [unit, port] = ['wiki.service', 3000];
+const unit = 'wiki.service';
+const port = 3000;
 const nodeIds = ['node-3', 'node-4', 'node-5'];
 const wiki: Service = {
   name: 'wiki',

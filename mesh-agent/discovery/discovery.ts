@@ -623,7 +623,8 @@ function isLeaving(instance: ServiceInstance): boolean {
 
 /** Returns what a call reaches: the target at one port, or a subset or a slot of it. */
 function calledIn(service: Target, called: Omit<CalledPort, 'service'>): Target {
-  const [target, { part }] = [atPort(service, called), called];
+  const target = atPort(service, called);
+const { part } = called;
   if (part === undefined) return target;
   if (target.subset === undefined) return { ...target, endpoints: [] };
   if (!isSlot(part)) return { ...target, subset: part };

@@ -16,7 +16,8 @@ interface Row {
 
 const sized = 'hello';
 const chunked = '5\r\nhello\r\n0\r\n\r\n';
-const [asSized, asChunked] = [['content-length: 5'], ['transfer-encoding: chunked']];
+const asSized = ['content-length: 5'];
+const asChunked = ['transfer-encoding: chunked'];
 
 const rows: Row[] = [
   { lines: [], received: [] },
@@ -71,7 +72,8 @@ let awaited = '';
 before(async () => {
   mesh = await Mesh.create();
   control = await freePort();
-  const [app, meshPort] = [await freePort(), await freePort()];
+  const app = await freePort();
+const meshPort = await freePort();
   const server = createServer((socket: Socket) => {
     socket.on('error', () => undefined);
     socket.on('data', (bytes: Buffer) => {
@@ -115,7 +117,8 @@ describe('fields that frame a request', () => {
   for (const row of rows) {
     const { lines, received: expected, version = '1.1' } = row;
     it(`${nameOf(row)}: ${expected ? `the app receives ${JSON.stringify(expected)}` : '400, and the connection closes'}`, async () => {
-      [awaited, answer] = [bodyOf(lines), 'HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 2\r\n\r\nok'];
+      awaited = bodyOf(lines);
+answer = 'HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 2\r\n\r\nok';
       const request = [`POST / HTTP/${version}`, 'Host: web', ...lines, '', bodyOf(lines)].join('\r\n');
       // A second request shows whether the first one ends where the sidecar says.
       const got = await ask(`${request}GET /second HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n`);

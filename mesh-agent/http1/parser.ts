@@ -16,7 +16,8 @@ export interface MessageSink {
 }
 
 const emptyLine = Buffer.from('\r\n\r\n', 'latin1');
-const [cr, lf] = [0x0d, 0x0a];
+const cr = 0x0d;
+const lf = 0x0a;
 const semicolon = 0x3b;
 const extension = /^(?:;[!#$%&'*+\-.^_`|~0-9A-Za-z]+(?:=(?:[!#$%&'*+\-.^_`|~0-9A-Za-z]+|"[ !#-[\]-~]*"))?)+$/;
 const maxExtension = 1024;

@@ -194,7 +194,8 @@ class Exchange implements RequestUser, AnswerUser {
   /** Ends the request last, so that an exception before still ends it. */
   answerEnd(trailers: Fields): void {
     const { downstream, pool, dropFromAnswer } = this.#options;
-    const [upstream, answer] = [this.#upstream, this.#answer];
+    const upstream = this.#upstream;
+const answer = this.#answer;
     if (!upstream || !answer || this.#done) return;
     if (this.#answerFraming === 'chunked') downstream.outbox.text(`${passedTrailers(trailers, dropFromAnswer)}\r\n`);
     downstream.outbox.flush();
@@ -344,7 +345,8 @@ class Exchange implements RequestUser, AnswerUser {
     if (this.#done || !upstream) return;
     const { downstream, clock } = this.#options;
     downstream.outbox.flush();
-    const [near, far] = [downstream.detach(), upstream.detach()];
+    const near = downstream.detach();
+const far = upstream.detach();
     splice(near, far, { ...this.#options.splice, backlog: downstream.backlog, clock })
       .then(() => this.#finish({ end: 'answered', status, headMs: this.#headMs ?? 0, code: undefined }))
       .catch((thrown: unknown) => endOwner('http1_request', this, thrown));

@@ -37,7 +37,10 @@ export class Outbox {
 
   /** Returns whether the stream accepts more now; if not, it emits `drain` later. */
   flush(): boolean {
-    const [text, chunks, size, spent] = [this.#text, this.#chunks, this.#bytes, this.#spent];
+    const text = this.#text;
+const chunks = this.#chunks;
+const size = this.#bytes;
+const spent = this.#spent;
     const stream = this.#stream;
     if (text === '' && size === 0) return !stream.writableNeedDrain;
     this.#text = '';

@@ -32,7 +32,8 @@ const doors: Record<string, { service: string; open: () => Duplex }> = {
 };
 
 before(async () => {
-  [mesh, app] = [await Mesh.create(), await RawApp.listen()];
+  mesh = await Mesh.create();
+app = await RawApp.listen();
   control = await freePort();
   for (const [name, traffic] of [
     ['unread', {}],

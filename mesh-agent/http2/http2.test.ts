@@ -40,7 +40,8 @@ let onBody: (() => void) | undefined;
 
 before(async () => {
   mesh = await Mesh.create('dev', clock);
-  [appPort, control] = [await freePort(), await freePort()];
+  appPort = await freePort();
+control = await freePort();
   app = createServer({ maxSendHeaderBlockLength: 1_000_000, maxSessionMemory: 1000 });
   app.on('connection', (socket: Socket) => {
     appSockets.add(socket);
@@ -287,7 +288,8 @@ describe('HTTP/2 through the mesh', () => {
 
   it('waits for an app that is too busy to answer HTTP/2 within the connection timeout', async () => {
     const busy = createTcpServer();
-    const [port, bind] = [await freePort(), await freePort()];
+    const port = await freePort();
+const bind = await freePort();
     await once(busy.listen(port, '127.0.0.1'), 'listening');
     mesh.onClose(() => void busy.close());
     await serve('busy', port, bind);
@@ -305,7 +307,8 @@ describe('HTTP/2 through the mesh', () => {
 
   it('an instance that is unreachable within try_timeout_ms fails no call', async () => {
     const silent = createTcpServer();
-    const [port, bind] = [await freePort(), await freePort()];
+    const port = await freePort();
+const bind = await freePort();
     await once(silent.listen(port, '127.0.0.1'), 'listening');
     mesh.onClose(() => void silent.close());
     await mesh.service('pair', { traffic: { try_timeout_ms: 300 } });
@@ -581,7 +584,8 @@ describe('HTTP/2 through the mesh', () => {
       { maxSessionMemory: 1000 },
       (req, res) => void res.end(req.url === '/large' ? large : 'small'),
     );
-    const [port, bind] = [await freePort(), await freePort()];
+    const port = await freePort();
+const bind = await freePort();
     await once(patient.listen(port, '127.0.0.1'), 'listening');
     mesh.onClose(() => void patient.close());
     await serve('patient', port, bind);

@@ -47,7 +47,8 @@ before(async () => {
     await mesh.place({ name, protocol, instances: [{ id: `${name}-0`, app: app.port, mesh: port }] });
   }
   for (const name of ['front', 'other', 'ingress']) {
-    const [control, tcp] = [await freePort(), await freePort()];
+    const control = await freePort();
+const tcp = await freePort();
     ports.set(name, control).set(`${name} tcp`, tcp);
     await mesh.placeIdentity(name);
     await mesh.place({ name, control, upstreams: [{ service: 'tcp', port: tcp }] });

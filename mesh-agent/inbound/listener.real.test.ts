@@ -30,7 +30,8 @@ const echo = (socket: Socket): void => {
 
 before(async () => {
   mesh = await Mesh.create('dev', clock);
-  [appPort, meshPort] = [await freePort(), await freePort()];
+  appPort = await freePort();
+meshPort = await freePort();
   app = createServer({ allowHalfOpen: true }, (socket) => {
     appSockets.push(socket);
     socket.on('error', () => undefined);

@@ -28,7 +28,8 @@ const isIdentified = (source: string): boolean => mesh.agent.live(source).some((
 before(async () => {
   mesh = await Mesh.create('prod', clock);
   await mesh.cluster({ mesh_access: 'deny' });
-  const [app, port] = [await apps.tcp(), await freePort()];
+  const app = await apps.tcp();
+const port = await freePort();
   mesh.onClose(app.close);
   await mesh.service('shop-db', { stack: 'shop', protocol: 'tcp', ports: { tcp: 8080 } });
   await mesh.instance('shop-db', 'shop-db-0', port);

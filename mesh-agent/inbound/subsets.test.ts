@@ -55,7 +55,8 @@ async function listen(mesh: Mesh, server: Server): Promise<number> {
  * does not respond.
  */
 async function startMember(mesh: Mesh, slot: number, role: string) {
-  const [id, state] = [`db-${slot}`, { role, checks: 0 }];
+  const id = `db-${slot}`;
+const state = { role, checks: 0 };
   const app = createServer((socket) => {
     socket.on('error', () => undefined).write(id);
     socket.on('data', (text) => socket.write(String(text) === 'ROLE\r\n' ? `role:${state.role}` : text));
@@ -129,7 +130,9 @@ test('in a failover that no record shows, connections to both subsets end, and t
   const { call, members, open, reported } = await startScene(t);
   const [previous, next] = members;
   await next.record({ state: 'unhealthy' });
-  const [writer, reader, peer] = [open('db'), open('db.standby'), open('db.0')];
+  const writer = open('db');
+const reader = open('db.standby');
+const peer = open('db.0');
   assert.deepEqual(await Promise.all([writer, reader, peer].map(({ greeting }) => greeting)), ['db-0', 'db-1', 'db-0']);
   previous.role = 'none';
   assert.match(await writer.ended, /ECONNRESET/);
@@ -223,7 +226,8 @@ test('an instance whose app does not respond to its check leaves its subset', as
   const [primary] = members;
   const writer = open('db');
   assert.equal(await writer.greeting, 'db-0');
-  [primary.role, primary.checks] = ['frozen', 0];
+  primary.role = 'frozen';
+primary.checks = 0;
   await clock.advance(defaultLimits.subsetPauseMs);
   await waitFor('the check', () => primary.checks > 0);
   await assertOpen(writer);

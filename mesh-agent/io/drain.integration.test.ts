@@ -59,7 +59,8 @@ describe('the connections that close in a step of the drain', () => {
   });
 
   it('a caller that waits longer than the whole drain keeps its connection until the idle ones have closed', () => {
-    const [waits, rests] = [idle(31_000, true), idle(5000)];
+    const waits = idle(31_000, true);
+const rests = idle(5000);
     assert.deepEqual(connectionsToClose([waits, rests], moment, 0.99).ending, [rests]);
     assert.deepEqual(connectionsToClose([waits], moment, 0.999).ending, [waits]);
   });
@@ -171,10 +172,8 @@ describe('a draining instance with protocol tcp', () => {
   before(async () => {
     mesh = await Mesh.create('prod', clock);
     port = await freePort();
-    const [one, other] = [
-      { id: 'db-0', app: await startApp(mesh, 'db-0'), mesh: await freePort() },
-      { id: 'db-1', app: await startApp(mesh, 'db-1'), mesh: await freePort() },
-    ];
+    const one = { id: 'db-0', app: await startApp(mesh, 'db-0'), mesh: await freePort() };
+const other = { id: 'db-1', app: await startApp(mesh, 'db-1'), mesh: await freePort() };
     for (const name of ['front', 'db']) await mesh.placeIdentity(name);
     await mesh.service('db', { protocol: 'tcp', ports: { tcp: 5432 } });
     await mesh.place({ name: 'front', upstreams: [{ service: 'db', port }] });
@@ -251,7 +250,8 @@ it('a replaced mesh agent accepts no connections, and closes idle ones one after
   const clock = new MeshClock();
   const mesh = await Mesh.create('prod', clock);
   t.after(() => mesh.close());
-  const [port, app] = [await freePort(), await startApp(mesh, 'db-0')];
+  const port = await freePort();
+const app = await startApp(mesh, 'db-0');
   const instance = { id: 'db-0', app, mesh: await freePort() };
   for (const name of ['front', 'db']) await mesh.placeIdentity(name);
   await mesh.service('db', { protocol: 'tcp', ports: { tcp: 5432 } });

@@ -14,7 +14,8 @@ for (const [what, connect, expected] of [
   ['is unreachable is silent', () => failure('EHOSTUNREACH'), ['check', 'idle connections', 'request']],
 ] as const) {
   test(`while a request waits, an endpoint that ${what}`, async () => {
-    const [clock, seen] = [new SimulatedClock(), [] as string[]];
+    const clock = new SimulatedClock();
+const seen = [] as string[];
     const silence = new Silence({
       clock,
       connect: () => (seen.push('check'), connect()),

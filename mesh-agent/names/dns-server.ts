@@ -130,7 +130,8 @@ export class DnsServer {
   }
 
   async #answerLocally(query: Query, client: Client): Promise<Local | undefined> {
-    const [{ addresses, caller, names }, asker] = [client, askerOf(client)];
+    const { addresses, caller, names } = client;
+const asker = askerOf(client);
     const local = answerLocally(query, addresses, names.current(), asker);
     if (local?.result !== 'unknown') return local;
     // The sidecar has just started, without saved addresses.
@@ -150,7 +151,8 @@ export class DnsServer {
 
   async #answerComposeName(query: Query, client: Client): Promise<Local | undefined> {
     const { addresses, caller, names } = client;
-    const [name, load] = [addresses.composeName(query.name, caller), names.target];
+    const name = addresses.composeName(query.name, caller);
+const load = names.target;
     if (!name || !load) return undefined;
     const target =
       name.slot === undefined

@@ -26,7 +26,9 @@ import {
 } from './testing/dns.ts';
 
 const range = '127.211.0.0/16';
-const [front, other, inShop] = ['127.9.1.2', '127.9.2.2', '127.9.3.2'];
+const front = '127.9.1.2';
+const other = '127.9.2.2';
+const inShop = '127.9.3.2';
 const resolvers = ['127.8.0.1', '127.8.0.2'] as const;
 
 let mesh: Mesh;
@@ -341,10 +343,8 @@ test('a resolver without a route counts as one that fails', async () => {
 
 test('a flood from one container leaves the others their answers', async () => {
   // The firewall sends the queries of a container to its gateway.
-  const [ofFront, ofOther] = [
-    { ...dns, address: '127.9.1.1' },
-    { ...dns, address: '127.9.2.1' },
-  ];
+  const ofFront = { ...dns, address: '127.9.1.1' };
+const ofOther = { ...dns, address: '127.9.2.1' };
   const flooding = flood(ofFront, front, queryFor('db'));
   await waitFor(
     'the flood to exceed its budget',

@@ -14,7 +14,9 @@ import { queryFor } from './testing/dns.ts';
 
 const range = '127.211.0.0/16';
 /** Source addresses of containers. */
-const [front, other, stranger] = ['127.9.1.2', '127.9.2.2', '127.9.3.2'];
+const front = '127.9.1.2';
+const other = '127.9.2.2';
+const stranger = '127.9.3.2';
 const addresses = {
   web: '127.211.0.10',
   web2: '127.211.0.11',
@@ -31,7 +33,8 @@ let mesh: Mesh;
 let port: number;
 
 async function serve(name: string, protocol: 'http' | 'grpc' | 'tcp', app: Server): Promise<void> {
-  const [appPort, meshPort] = [await freePort(), await freePort()];
+  const appPort = await freePort();
+const meshPort = await freePort();
   await new Promise<void>((resolve) => app.listen(appPort, '127.0.0.1', resolve));
   mesh.onClose(() => void app.close());
   await mesh.service(name, { protocol, ports: { [protocol]: 1 } });

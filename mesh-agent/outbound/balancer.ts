@@ -108,9 +108,11 @@ export class Balancer {
     if (pool.length < 2) return pool[0];
     const first = Math.floor(this.#random.next() * pool.length);
     const other = (first + 1 + Math.floor(this.#random.next() * (pool.length - 1))) % pool.length;
-    const [a, b] = [pool[first], pool[other]];
+    const a = pool[first];
+const b = pool[other];
     if (a === undefined || b === undefined) return a ?? b;
-    const [costA, costB] = [this.#cost(a.key), this.#cost(b.key)];
+    const costA = this.#cost(a.key);
+const costB = this.#cost(b.key);
     return this.#random.next() * (costA + costB) < costB ? a : b;
   }
 

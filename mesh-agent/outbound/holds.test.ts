@@ -55,7 +55,8 @@ async function start(t: TestContext, { caller = 'ingress', isRemote = false, lim
     const report = (fields: Partial<ServiceInstance> = {}) => mesh.instance('web', id, ports.mesh, fields);
     return { id, ...ports, stop, report };
   };
-  const [previous, next] = [await startApp('old'), await startApp('new')];
+  const previous = await startApp('old');
+const next = await startApp('new');
 
   const port = await freePort();
   await mesh.service('web', service);

@@ -105,7 +105,8 @@ export class Streams {
   }
 
   #routeOf(config: StreamConfig): Route {
-    const [name, hasRoom] = [streamName(config), this.#admission.forRoute()];
+    const name = streamName(config);
+const hasRoom = this.#admission.forRoute();
     const { outboundFor, service } = this.#options;
     const refusal = {
       service,

@@ -60,7 +60,8 @@ function http2({ port, service, framing }: Ask): Promise<Ending> {
     const sized = framing === 'sized' ? { 'content-length': request.length } : {};
     const stream = session.request({ ':method': 'POST', ':path': `/${framing}`, ':authority': service, ...sized });
     const parts: Buffer[] = [];
-    let [code, reason] = [0, ''];
+    let code = 0;
+let reason = '';
     stream.on('response', (headers) => {
       code = headers[':status'] ?? 0;
       reason = String(headers['x-photoncloud-error']);

@@ -43,7 +43,8 @@ function callers({ stack = '' }: Error): string {
 function begin(file: string, seed: number): void {
   const random = seededRandom(seed);
   const calls = new Map<string, number>();
-  let [on, isHandled] = [false, true];
+  let on = false;
+let isHandled = true;
   process.on('SIGUSR2', () => {
     on = !on;
     collectAll();

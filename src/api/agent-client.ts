@@ -81,7 +81,8 @@ export async function* readUsage(request: AgentRequest): AsyncGenerator<NodeLoad
 export async function* readCalls(request: AgentRequest): AsyncGenerator<InstanceCalls> {
   for await (const lines of readLines(request)) {
     for (const line of lines) {
-      const [id, count] = [line['instance_id'], parseCallCount(line)];
+      const id = line['instance_id'];
+const count = parseCallCount(line);
       if (isName(id) && count) yield { instance_id: id, ...count };
     }
   }

@@ -14,7 +14,9 @@ export async function sendArchive(
   read: () => AsyncIterable<Uint8Array>,
   onSent?: (bytes: number) => void,
 ): Promise<void> {
-  let [problem, isSent, bytes] = ['the connection closed', false, 0];
+  let problem = 'the connection closed';
+let isSent = false;
+let bytes = 0;
   try {
     for await (const [data] of on(channel, 'message', { close: ['close'], highWaterMark: 16 })) {
       const [{ message, state } = {}] = parseLine(String(data));

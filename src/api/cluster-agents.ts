@@ -196,7 +196,8 @@ export class ClusterAgents {
   }
 
   async findData(nodeId: string, query: DataQuery, signal: AbortSignal): Promise<ForeignData[]> {
-    const [all, rest] = [[] as ForeignData[], [...query.sources]];
+    const all = [] as ForeignData[];
+const rest = [...query.sources];
     do {
       const found = await this.#found(nodeId, dataPath({ ...query, sources: rest.splice(0, sourcesAtOnce) }), signal);
       if (!Array.isArray(found) || !found.every(isForeignData))

@@ -83,7 +83,8 @@ export function parseDebugRequest(text: string): DebugRequest | undefined {
     (terminal === undefined || (size !== undefined && isText(type, /^[\w.+-]{1,64}$/)));
   const own = size && { terminal: { ...size, type: type as string } };
   if (fields['attach'] === true) return isValid ? { attach: true, ...own } : undefined;
-  const [exec, copy] = [execOf(fields['exec']), copyOf(fields['copy'])];
+  const exec = execOf(fields['exec']);
+const copy = copyOf(fields['copy']);
   if (fields['copy'] !== undefined) return copy && Object.keys(fields).length === 1 ? { copy } : undefined;
   if (!isValid || (fields['exec'] !== undefined && (!exec || command === undefined || image !== undefined)))
     return undefined;

@@ -59,7 +59,8 @@ export function parseImagePath(url: string): ImageOfStack | PushRequest | undefi
   const image = { id, ...(stack !== undefined && { stack }) };
   if (search === undefined) return image;
   const given = new URLSearchParams(search);
-  const [name, sizes] = [given.get('name') ?? '', parseSizes(given.get('sizes') ?? '')];
+  const name = given.get('name') ?? '';
+const sizes = parseSizes(given.get('sizes') ?? '');
   return sizes && name.length <= 256 && imageReference.test(name) ? { ...image, name, sizes } : undefined;
 }
 

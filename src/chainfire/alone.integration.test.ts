@@ -296,10 +296,8 @@ test('requests that wait for the client to read a long response are answered whe
     return (await next.next()).kvs.length;
   };
   for (let at = 0; at < 10; at++) await put(`given-up/${at}`, 'x'.repeat(1_000_000));
-  const [single, all] = [
-    { key: Buffer.from('given-up/1') },
-    { key: Buffer.from('given-up/'), range_end: Buffer.from('given-up0') },
-  ];
+  const single = { key: Buffer.from('given-up/1') };
+const all = { key: Buffer.from('given-up/'), range_end: Buffer.from('given-up0') };
   assert.equal(await answeredAfter([all, all, all, all], all), 10, 'four long responses at a time');
   // With the last of these, the unread bytes exceed the limit.
   assert.equal(

@@ -218,7 +218,8 @@ test('Chainfire answers ranges, puts, deletions, transactions and compactions li
       await beginAlike(first, second);
       for (const act of acts) {
         const newest = await revisionOf(first);
-        const [expected, found] = [await answerOf(first, act, newest), await answerOf(second, act, newest)];
+        const expected = await answerOf(first, act, newest);
+const found = await answerOf(second, act, newest);
         assert.deepEqual(found, expected, act.kind);
       }
     }),

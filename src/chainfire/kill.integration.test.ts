@@ -45,7 +45,8 @@ interface Written {
 async function write(to: Client, writer: number, round: number, onWritten: () => void): Promise<Written[]> {
   const done: Written[] = [];
   for (let at = 0; ; at++) {
-    const [key, value] = [`${writer}/${at % 20}`, `${round}.${at}`];
+    const key = `${writer}/${at % 20}`;
+const value = `${round}.${at}`;
     try {
       const answer = await to.call('KV/Put', wire.PutRequest, wire.PutResponse, {
         key: Buffer.from(key),

@@ -8,8 +8,10 @@ import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
 import { startChainfire } from '#chainfire/testing/subjects.ts';
 
 test('the store presents a renewed certificate without a restart', async (t) => {
-  const [first, next] = [new StoreCertificates('prod'), new StoreCertificates('prod')];
-  const [own, renewed] = [first.tls(), next.tls()];
+  const first = new StoreCertificates('prod');
+const next = new StoreCertificates('prod');
+  const own = first.tls();
+const renewed = next.tls();
   const server = await startChainfire({ tls: { cert: own.certFile, key: own.keyFile } });
   t.after(async () => {
     await server.stop();

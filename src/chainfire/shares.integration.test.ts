@@ -121,7 +121,9 @@ async function crowdedFor(client: Client): Promise<string[]> {
 
 test('however a node writes, it is refused at its share; others write, and compaction returns the whole share', async (t) => {
   const { as, compact, running } = await startStore(t);
-  const [root, evil, honest] = [await as('root'), await as('evil'), await as('honest')];
+  const root = await as('root');
+const evil = await as('evil');
+const honest = await as('honest');
   const lease = await grant(evil);
   const many = (at: number) =>
     Array.from({ length: 100 }, (_, index) => ({ request_put: { key: Buffer.from(own(`${at}/${index}`)) } }));
@@ -161,7 +163,8 @@ test('a share stays used up after a restart, until its history is compacted; the
     usedUp,
   );
   await restart();
-  const [root, evil] = [await as('root'), await as('evil')];
+  const root = await as('root');
+const evil = await as('evil');
   await assert.rejects(put(evil, own('node'), 20_000), usedUp);
   assert.deepEqual(
     [await crowdedFor(await as('operator')), await crowdedFor(await as('honest'))],
@@ -192,12 +195,10 @@ test('any other user leaves room for controllers and operators, and nodes write 
     assert.equal(await ended, 0, printed.err);
     return printed.out;
   };
-  const [root, operator, other, honest] = [
-    await as('root'),
-    await as('operator'),
-    await as('other'),
-    await as('honest'),
-  ];
+  const root = await as('root');
+const operator = await as('operator');
+const other = await as('other');
+const honest = await as('honest');
   const service = keyOf('prod', 'service', 'web');
   assert.match(await storeStatus(), /good/);
   await assert.rejects(
@@ -231,7 +232,8 @@ test('the leases of a deleted node expire, and those of others stay', async (t) 
 
 test('the keys of a node are deleted in pages, also those that are no text, and no keys of others', async (t) => {
   const running = await startChainfire();
-  const [client, store] = [new Client(running.url), openEtcd({ endpoints: [running.url] })];
+  const client = new Client(running.url);
+const store = openEtcd({ endpoints: [running.url] });
   t.after(async () => {
     client.close();
     await store.close();

@@ -162,7 +162,8 @@ test('after a kill during a long deletion, the store starts on a full disk', asy
   const scratch = await createScratch('chainfire-space');
   const open = (dir: string): Promise<Store> =>
     Store.open({ dir, quotaBytes: 2 ** 33, onFault: assert.fail, onNotice: assert.fail, onLost: assert.fail });
-  const [dir, disk] = [join(scratch.dir, 'data'), mountDisk(join(scratch.dir, 'small'), '128m')];
+  const dir = join(scratch.dir, 'data');
+const disk = mountDisk(join(scratch.dir, 'small'), '128m');
   try {
     const keys = 10_000;
     const store = await open(dir);

@@ -123,7 +123,8 @@ class Ctl {
 }
 
 function collect(child: ChildProcess): Promise<Output> {
-  let [out, err] = ['', ''];
+  let out = '';
+let err = '';
   child.stdout?.on('data', (data: Buffer) => (out += data.toString()));
   child.stderr?.on('data', (data: Buffer) => (err += data.toString()));
   const timer = setTimeout(() => child.kill('SIGKILL'), patienceMs);
@@ -593,7 +594,8 @@ describe('records', () => {
 describe('waiting and watching', () => {
   async function beController(ctl: Ctl, ready: number): Promise<void> {
     const service = (await ctl.json(['get', 'service', 'web'])) as Service & { mod_revision: number };
-    const [observed, revision] = [service.mod_revision, revisionOf(service)];
+    const observed = service.mod_revision;
+const revision = revisionOf(service);
     const status = {
       observed_mod_revision: observed,
       revision,

@@ -13,7 +13,9 @@ interface MeshFailure {
   error: ErrorCode;
 }
 
-const [permissionDenied, internal, unavailable] = [7, 13, 14];
+const permissionDenied = 7;
+const internal = 13;
+const unavailable = 14;
 
 export const meshFailures = {
   bad_request: { status: 400, grpc: internal, error: 'invalid_argument' },

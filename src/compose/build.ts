@@ -107,7 +107,8 @@ function buildOf(part: Part, scope: Scope): ImageBuild {
   const image = imageOf(scope.service, scope);
   const given = keys.get('context');
   const context = pathOf(given ?? part, scope, textOf(given) || '.');
-  const [name, dockerfile] = [textOf(keys.get('dockerfile')), textOf(keys.get('dockerfile_inline'))];
+  const name = textOf(keys.get('dockerfile'));
+const dockerfile = textOf(keys.get('dockerfile_inline'));
   const file = dockerfile ? '-' : name && (isRemote(context) ? name : scope.project.files.resolve(context, name));
   // A revision runs one image.
   const platform = textOf(scope.keys.get('platform') ?? itemsOf(keys.get('platforms'))[0]);

@@ -30,12 +30,11 @@ const maxEditLength = 5000;
 
 export function compareBundles(stack: string, before: Side | undefined, after: Side): FileChange[] {
   const isDeployed = after.directories !== undefined;
-  const [had, has] = [
-    before ? itemsOf(stack, before, isDeployed) : new Map<string, Item>(),
-    itemsOf(stack, after, isDeployed),
-  ];
+  const had = before ? itemsOf(stack, before, isDeployed) : new Map<string, Item>();
+const has = itemsOf(stack, after, isDeployed);
   return [...new Set([...had.keys(), ...has.keys()])].sort().flatMap((name): FileChange[] => {
-    const [old, next] = [had.get(name), has.get(name)];
+    const old = had.get(name);
+const next = has.get(name);
     if (old?.value === next?.value) return [];
     const options = { context: 3, maxEditLength, headerOptions: FILE_HEADERS_ONLY };
     const patch =

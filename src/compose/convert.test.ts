@@ -697,7 +697,9 @@ test('services of a profile are converted on request', () => {
 
 test('names that are too long with that of the stack are shortened, and the services keep those of the file', () => {
   const stack = 's'.repeat(40);
-  const [one, two, own] = [`${'a'.repeat(50)}_one`, `${'a'.repeat(50)}_two`, `${stack}-${'b'.repeat(23)}`];
+  const one = `${'a'.repeat(50)}_one`;
+const two = `${'a'.repeat(50)}_two`;
+const own = `${stack}-${'b'.repeat(23)}`;
   const file = { [one]: { image: 'a' }, [two]: { image: 'a', depends_on: [one] }, [own]: { image: 'a' } };
   const { lines, services } = convert({ 'compose.yaml': JSON.stringify({ services: file }) }, { stack });
   assert.deepEqual([lines, new Set(services.map(({ name }) => name)).size], [[], 3]);

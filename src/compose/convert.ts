@@ -264,7 +264,8 @@ function draftsOf(project: Project, input: ComposeInput, backup: Service['backup
   });
   const records = finished.map(({ record }) => record);
   return finished.map((draft) => {
-    const [record, owner] = [withJoined(draft.record, records), ownerRecordOf(draft.scope)];
+    const record = withJoined(draft.record, records);
+const owner = ownerRecordOf(draft.scope);
     if (owner === undefined) return { ...draft, record };
     const group = finished.flatMap((converted) =>
       converted.record.name === owner || ownerRecordOf(converted.scope) === owner ? converted.record : [],

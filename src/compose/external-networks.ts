@@ -35,7 +35,8 @@ export function attachmentFieldsOf(record: Piece, scope: Scope): Piece {
     textOf(keys.get('container_name')) || ((record.replicas ?? 1) > 1 ? '' : `${project.name}-${service}-1`),
   ];
   const networks = composeNetworksOf(keys).flatMap((key): NonNullable<Run['external_networks']> => {
-    const [name, options] = [attachedNetworkOf(key, scope)?.name, fieldsOf(fieldsOf(keys.get('networks')).get(key))];
+    const name = attachedNetworkOf(key, scope)?.name;
+const options = fieldsOf(fieldsOf(keys.get('networks')).get(key));
     const aliases = [...new Set([...own, ...itemsOf(options.get('aliases')).map(textOf)])].filter(Boolean);
     const address = textOf(options.get('ipv4_address'));
     return name === undefined ? [] : [{ name, aliases, ...(address !== '' && { address }) }];

@@ -32,11 +32,9 @@ function timesOf(part: Part, scope: Scope): Health {
     const time = keys.get(name);
     return time ? secondsOf(time, `healthcheck.${name}`, scope) : 0;
   };
-  const [timeout, startPeriod, startInterval] = [
-    seconds('timeout'),
-    seconds('start_period'),
-    seconds('start_interval'),
-  ];
+  const timeout = seconds('timeout');
+const startPeriod = seconds('start_period');
+const startInterval = seconds('start_interval');
   const retries = keys.get('retries');
   const count = retries ? numberOf(retries, 'healthcheck.retries', scope) : 0;
   return {

@@ -38,7 +38,9 @@ export function withImpliedVolumes(
 ): Run {
   const { run = {} } = record;
   const { volumes: own = [], ...rest } = run;
-  const [volumes, files, secrets] = [[...own], [...(run.files ?? [])], [...(run.secrets ?? [])]];
+  const volumes = [...own];
+const files = [...(run.files ?? [])];
+const secrets = [...(run.secrets ?? [])];
   const targets = (): string[] => [
     ...volumes.map(({ target }) => target),
     ...secrets.flatMap((secret) => secretPathOf(secret) ?? []),
@@ -87,10 +89,8 @@ export function withImpliedVolumes(
   if (isLent) volumes.push(...unmounted.map((target) => slotVolume(target, scope)));
   const isUnnamed = ({ read_only: isReadOnly, source, target }: (typeof volumes)[number]): boolean =>
     !isLent && !isReadOnly && source === slotVolume(target, scope).source;
-  const [named, added] = [
-    volumes.filter((volume) => !isUnnamed(volume)),
-    volumes.filter(isUnnamed).map(({ target }) => target),
-  ];
+  const named = volumes.filter((volume) => !isUnnamed(volume));
+const added = volumes.filter(isUnnamed).map(({ target }) => target);
   const isKept = wasKept || !paths || unmounted.length + added.length > 0;
   return {
     ...rest,

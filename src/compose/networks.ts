@@ -32,7 +32,8 @@ function fixedAddressesOf(scope: Scope): [network: string, address: string][] {
     const [four, six] = ['ipv4_address', 'ipv6_address'].map((name) => fieldsOf(options).get(name));
     if (six && textOf(six))
       report('refused', six, 'networks.ipv6_address', 'only IPv4 addresses can be fixed; remove it');
-    const [address, driver] = [textOf(four), textOf(fieldsOf(declared.get(key)).get('driver'))];
+    const address = textOf(four);
+const driver = textOf(fieldsOf(declared.get(key)).get('driver'));
     // On a network of Docker, the container has the address itself.
     if (!four || address === '' || attachedNetworkOf(key, scope)) return [];
     const refusal =

@@ -70,7 +70,9 @@ function publicationsOf(
   room: number,
   { keys, report }: Scope,
 ): Publication[] {
-  const [inside, outside, ip] = [parsePortRange(targets), parsePortRange(hosts), normalizedIp(address)];
+  const inside = parsePortRange(targets);
+const outside = parsePortRange(hosts);
+const ip = normalizedIp(address);
   const what = `the published port ${hosts || targets}`;
   const none = (effect: 'ignored' | 'refused', why: string): [] => {
     report(effect, part, what, why);

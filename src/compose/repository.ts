@@ -22,7 +22,8 @@ export function packRepository(
   { names: given, stack, variables, ...request }: RepositoryProject,
   known: ReadonlyMap<string, RepositoryFile | undefined>,
 ): ReturnType<typeof packBundle> | { missing: string[] } {
-  const [missing, submodules] = [new Set<string>(), new Set<string>()];
+  const missing = new Set<string>();
+const submodules = new Set<string>();
   const read = (path: string): FoundFile | undefined => {
     if (!known.has(path) && isWithin(path, repositoryRoot)) missing.add(path);
     const found = known.get(path);

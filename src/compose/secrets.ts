@@ -95,7 +95,8 @@ function definitionOf(item: Part, section: Section, { project, report }: Scope) 
         `${section}.${name}.${key}`,
         'only the content reaches the container',
       );
-  const [file, variable] = [keys.get('file'), keys.get('environment')];
+  const file = keys.get('file');
+const variable = keys.get('environment');
   const path = file && project.files.resolve(file.source.directory, textOf(file));
   const found = path === '/dev/null' ? emptyFile : path === undefined ? undefined : project.files.read(path);
   const text = variable && project.variables.get(textOf(variable));

@@ -170,7 +170,8 @@ function routesOf({ isOwn, rule, upstream }: Router, port: number): Route[] {
 function withMiddleware(routes: readonly Route[], prefix: string, labels: Labels): Route[] | undefined {
   const [only, ...others] = [...labels].filter(([key]) => key.startsWith(prefix));
   if (!only || others.length > 0 || routes.length === 0) return undefined;
-  const [setting, values] = [only[0].slice(prefix.length), listOf(only[1])];
+  const setting = only[0].slice(prefix.length);
+const values = listOf(only[1]);
   if (/^ip(allow|white)list\.sourcerange$/.test(setting) && !routes[0]?.allow)
     return routes.map((route) => ({ ...route, allow: values }));
   const isStripped = ({ path }: Route): boolean =>

@@ -14,7 +14,8 @@ interface Holder {
 /** Share of the largest holder's bytes: a holder below it is never ended. */
 const minShareToBlame = 0.25;
 /** Shares of the limit. */
-const [highShare, fullShare] = [0.25, 0.5];
+const highShare = 0.25;
+const fullShare = 0.5;
 
 export class Backlog {
   readonly #mostBytes: number;

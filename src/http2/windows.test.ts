@@ -116,7 +116,8 @@ test('a peer that returns the window of each frame gets long responses in large 
   const written: Buffer[] = [];
   socket.write = (bytes: Buffer): boolean => written.push(bytes) > 0;
   const clock = new SimulatedClock();
-  const [streams, pieces] = [20, 60];
+  const streams = 20;
+const pieces = 60;
   const limits = { ...defaultLimits, backlog: new Backlog(Number.POSITIVE_INFINITY, clock) };
   const connection = new Connection(socket, limits, clock, {
     onRequest: (stream) => {

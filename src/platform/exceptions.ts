@@ -98,7 +98,10 @@ export function noteException(what: string, thrown: unknown): void {
   tallies.set(what, tally);
   tally.count++;
   if (!servingLog) return process.nextTick(() => rethrow(thrown));
-  if (now - tally.periodFrom > periodMs) [tally.logged, tally.periodFrom] = [0, now];
+  if (now - tally.periodFrom > periodMs) {
+tally.logged = 0;
+tally.periodFrom = now;
+}
   if (tally.logged++ < maxLogged)
     servingLog.error({ err: thrown, what, count: tally.count }, 'caught an unexpected exception');
 }

@@ -370,7 +370,8 @@ function signed(...signatures: { payload: string; signature: string }[]): Promis
 
 test('an image is signed if a key has signed a payload with its digest', async () => {
   const keyPair = () => generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  const [own, foreign] = [keyPair(), keyPair()];
+  const own = keyPair();
+const foreign = keyPair();
   const signatureOf = (key: KeyObject, payload: string) => ({
     payload,
     signature: sign('sha256', Buffer.from(payload), key).toString('base64'),
@@ -508,7 +509,8 @@ test('a registry with endless lists of referrers gets a limited number of reques
   const manifests = Array.from({ length: 10_000 }, (_, at) => ({ digest: `sha256:${String(at).padStart(64, '0')}` }));
   assert.equal(await findingWith({ [referrersPath]: JSON.stringify({ manifests }) }), 'too_many');
   assert.equal(requests.splice(0).length, 2 + 64);
-  const [again, link] = [`${referrersPath}?again`, '<?again>; rel="next"'];
+  const again = `${referrersPath}?again`;
+const link = '<?again>; rel="next"';
   assert.equal(
     await findingWith({ [referrersPath]: '{}', [again]: '{}' }, madeKeys, { [referrersPath]: link, [again]: link }),
     'too_many',

@@ -67,7 +67,8 @@ const largestAnswer = 4_000_000;
 /** Requests for one answer: redirects, and the one without a login. */
 const mostRequests = 6;
 /** What is read of the list of things that refer to an image. */
-const [mostReferrers, mostPages] = [64, 8];
+const mostReferrers = 64;
+const mostPages = 8;
 const redirects: ReadonlySet<number> = new Set([301, 302, 303, 307, 308]);
 
 /** The real `Registries`. Reads logins and CAs for each question, so that a change needs no restart. */

@@ -73,7 +73,8 @@ test('a stale group gets the current values, and does not affect the others', as
     statuses(outcomes),
     'dddcddddddc'.split('').map((letter) => (letter === 'd' ? 'done' : 'conflict')),
   );
-  const [stale, mixed] = [outcomes[3], outcomes[10]];
+  const stale = outcomes[3];
+const mixed = outcomes[10];
   assert.ok(stale?.status === 'conflict' && mixed?.status === 'conflict');
   assert.equal(stale.current.get('k/3')?.modRevision, theirs.revision);
   assert.deepEqual(

@@ -94,7 +94,8 @@ export class EventRecorder {
   note(notes: readonly EventNote[]): void {
     if (notes.length === 0 || this.#closed) return;
     const { clock, clusterId, nodeId } = this.#options;
-    const [now, monotonic] = [clock.now(), clock.monotonic()];
+    const now = clock.now();
+const monotonic = clock.monotonic();
     for (const note of notes) {
       const ids = [note.kind, note.id, note.reason];
       const key =

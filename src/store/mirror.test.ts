@@ -12,7 +12,8 @@ import { TestLog } from './testing/helpers.ts';
 function setUp() {
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
-  const [store, writer] = [server.client('mirror'), server.client('writer')];
+  const store = server.client('mirror');
+const writer = server.client('writer');
   const put = (key: string, value: string) => writer.transact([], [{ type: 'put', key, value }]);
   const remove = (key: string) => writer.transact([], [{ type: 'delete', key }]);
   const log = new TestLog();
@@ -90,7 +91,8 @@ test('waits for an unreachable store, and can be closed meanwhile', async () => 
   const { clock, store, put, open } = setUp();
   await put('a/1', 'one');
   store.setPartition('refused');
-  const [mirror, closed] = [open(['a/']), open(['a/'])];
+  const mirror = open(['a/']);
+const closed = open(['a/']);
   await clock.advance(60_000);
   assert.equal(mirror.state(), 'listing');
   closed.close();

@@ -100,7 +100,9 @@ const open = (own: ClientIdentity, service = 'web') =>
 
 /** A client's input and output. */
 function streamsWith(input = '') {
-  const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
+  const stdin = new PassThrough();
+const stdout = new PassThrough();
+const stderr = new PassThrough();
   stdin.end(input);
   return { stdin, stdout, stderr };
 }

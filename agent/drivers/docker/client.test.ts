@@ -107,7 +107,8 @@ test('a client follows no redirect of the engine', async (t) => {
 test('a client uses the newest common version of the API, even after the engine is replaced, and says if there is none', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'photoncloud-client-'));
   const socketPath = join(directory, 'docker.sock');
-  let [least, most] = ['1.12', '1.41'];
+  let least = '1.12';
+let most = '1.41';
   const engine = createEngineServer(
     ({ url = '' }, answer) => {
       const [, used = ''] = /^\/v([\d.]+)\/info$/.exec(url) ?? [];

@@ -117,7 +117,9 @@ async function areRemoved(): Promise<boolean> {
 
 /** Runs a command without a terminal. */
 async function run(command: string[], input = ''): Promise<{ code: number | undefined; out: string; err: string }> {
-  const [stdin, stdout, stderr] = [new PassThrough(), new PassThrough(), new PassThrough()];
+  const stdin = new PassThrough();
+const stdout = new PassThrough();
+const stderr = new PassThrough();
   const printed = { out: '', err: '' };
   stdout.on('data', (bytes: Buffer) => (printed.out += bytes.toString()));
   stderr.on('data', (bytes: Buffer) => (printed.err += bytes.toString()));
@@ -144,7 +146,8 @@ test('a container that the engine lists, but does not find yet, is removed later
 });
 
 test('a shell beside the app has a terminal that follows the size of the client, and passes its exit code', async () => {
-  const [stdin, stderr] = [new PassThrough(), new PassThrough()];
+  const stdin = new PassThrough();
+const stderr = new PassThrough();
   const stdout = Object.assign(new PassThrough(), { columns: 77, rows: 31 });
   let printed = '';
   stdout.on('data', (bytes: Buffer) => (printed += bytes.toString()));

@@ -250,7 +250,8 @@ export class DockerEngine implements ContainerEngine {
       storage: this.storage,
       log: this.#log,
     });
-    const [create, start] = [this.create.bind(this), this.#startInTurn.bind(this)];
+    const create = this.create.bind(this);
+const start = this.#startInTurn.bind(this);
     this.oneShots = new DockerOneShots({
       ...options,
       docker: this.#work,

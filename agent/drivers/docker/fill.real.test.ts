@@ -22,7 +22,8 @@ test('a failed or interrupted fill leaves nothing and is repeated, but never int
   const handle = await startPrivateDocker();
   t.after(() => handle.stop());
   await ensureBenchImage(handle);
-  const [docker, archives] = [new Docker({ socketPath: handle.socketPath }), new Archives(join(top, 'archives'))];
+  const docker = new Docker({ socketPath: handle.socketPath });
+const archives = new Archives(join(top, 'archives'));
   const { cluster: clusterId, node: nodeId } = unitSpec({}).labels;
   const fills = new VolumeFills(
     docker,
@@ -30,7 +31,8 @@ test('a failed or interrupted fill leaves nothing and is repeated, but never int
     archives,
   );
   const fill = async (bytes: Buffer, isSent = true): Promise<void> => {
-    const [content, sentFor] = [sha256Hex(bytes), { stack: 'shop', slot: 'shop-db/0' }];
+    const content = sha256Hex(bytes);
+const sentFor = { stack: 'shop', slot: 'shop-db/0' };
     if (isSent) await archives.add({ volume: 'sent', sha256: content, bytes: bytes.length }, Readable.from([bytes]));
     const volumes = [{ source: 'sent', target: '/data', readOnly: false, content, sentFor }];
     await fills.fromArchives(unitSpec({ image: benchImage, volumes }));

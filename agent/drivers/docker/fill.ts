@@ -122,7 +122,8 @@ export class VolumeFills {
     const directory = await this.#volumes.directoryOf(volume);
     if (directory === undefined)
       throw new PhotonError('engine_failed', `could not fill the volume ${volume}: Podman runs on another machine`);
-    const [{ to }, staging] = [this.#partsOf(volume), await emptyBeside(directory)];
+    const { to } = this.#partsOf(volume);
+const staging = await emptyBeside(directory);
     const files = await get({ docker: this.#docker, to, spec, staging });
     if (files !== undefined && (await isEmpty(directory))) await moveEntries(files, directory);
     await removeIfPresent(to);

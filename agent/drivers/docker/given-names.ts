@@ -30,7 +30,8 @@ export class GivenNames {
     const listed = await this.#docker.listContainers({ all: true }).catch(failedTo('list the containers'));
     const holder = listed.find(({ Names: names }) => names.includes(`/${name}`));
     if (holder) {
-      const [own, other] = [labelsOf(labels), labelsOf(holder.Labels)];
+      const own = labelsOf(labels);
+const other = labelsOf(holder.Labels);
       if (other.cluster === '')
         throw new PhotonError(
           'process_failed',

@@ -8,7 +8,8 @@ test('a held container starts for only one person, and never without one', async
   const held = new HeldStarts(clock);
   const started: string[] = [];
   const hold = (id: string): Promise<void> => held.hold(id, () => Promise.resolve(void started.push(id)));
-  const [taken, left] = [hold('taken'), assert.rejects(hold('left'), /no operator connected/)];
+  const taken = hold('taken');
+const left = assert.rejects(hold('left'), /no operator connected/);
   const start = held.take('taken');
   assert.throws(() => held.take('taken'), { code: 'conflict' });
   await Promise.all([start(), taken]);

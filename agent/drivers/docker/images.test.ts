@@ -5,10 +5,8 @@ import { DockerImages, type DockerImagesOptions } from './images.ts';
 const [id, engineId] = ['1', '2'].map((digit) => `sha256:${digit.repeat(64)}`) as [string, string];
 
 test('no name of a private image opens it, and the result of a running build has none', async (t) => {
-  const [pushed, building] = [
-    id.replace('sha256', 'localhost/photoncloud-pushed/prod'),
-    'localhost/photoncloud-building/prod:build-1',
-  ];
+  const pushed = id.replace('sha256', 'localhost/photoncloud-pushed/prod');
+const building = 'localhost/photoncloud-building/prod:build-1';
   const found = { Id: engineId, RepoTags: [building] };
   const unary = { getImage: () => ({ inspect: async () => found }) };
   const images = new DockerImages({

@@ -319,7 +319,8 @@ export class DockerImages implements ImageStore, PushStore {
     const found = await this.#inspect(image);
     if (!found) return undefined;
     const { digest, name } = referenceOf(image);
-    const [tags, pushed] = [found.RepoTags ?? [], this.#pushedIds(found.RepoTags)];
+    const tags = found.RepoTags ?? [];
+const pushed = this.#pushedIds(found.RepoTags);
     if (pushed.includes(image)) return { digest: image, id: image };
     // Any deployer can guess the name of a build's result, and the agent does not know yet whose it is.
     if (pushed.length === 0 && tags.some((tag) => tag.startsWith(`${ownRepositories}building/`))) return undefined;

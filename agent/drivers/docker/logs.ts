@@ -155,7 +155,8 @@ export class DockerLogs {
 
   /** Returns the number of lines after the last damage, of which there are at least `known`. */
   async #readableLines(container: Docker.Container, last: string, known: number, signal: AbortSignal): Promise<number> {
-    let [count, step] = [known, 1];
+    let count = known;
+let step = 1;
     for (; count < mostLines && (await this.#reaches(container, last, count + step, signal)); step *= 2) count += step;
     for (step /= 2; step >= 1; step /= 2) if (await this.#reaches(container, last, count + step, signal)) count += step;
     return count;

@@ -121,7 +121,8 @@ test('the next agent checks the paths of a container against its own ceiling', a
 });
 
 test('the next agent observes the volume or path that a container can write to, even before its start', async () => {
-  const [engine, path] = [engineOf(), join(top, 'host')];
+  const engine = engineOf();
+const path = join(top, 'host');
   const sleep = '/busybox sleep 600';
   const ids = [
     await create(engine, 'written-0', 'data', sleep),
@@ -157,7 +158,8 @@ test('only the agent can start a container with a path: Docker alone gives it no
 
 test('no mount below a read-only directory is writable, also not below /', async (t) => {
   const warn = t.mock.fn<typeof silentLog.warn>();
-  const [engine, disk] = [engineOf(undefined, { ...silentLog, warn }), join(top, 'media/disk')];
+  const engine = engineOf(undefined, { ...silentLog, warn });
+const disk = join(top, 'media/disk');
   mkdirSync(disk, { recursive: true });
   execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', disk]);
   t.after(() => execFileSync('umount', [disk]));

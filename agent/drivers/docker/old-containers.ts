@@ -102,7 +102,8 @@ export class DockerOldContainers implements OldContainers {
   }
 
   async #change(old: OldContainer, restart: string, name: string): Promise<void> {
-    const [found, container] = [await this.#inspect(old), this.#docker.getContainer(old.id)];
+    const found = await this.#inspect(old);
+const container = this.#docker.getContainer(old.id);
     const [policy, retries = 0] = restart.split(':');
     if (restartOf(found.HostConfig) !== restart)
       await container

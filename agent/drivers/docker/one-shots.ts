@@ -118,7 +118,8 @@ export class DockerOneShots implements OneShots {
     use: (name: string) => Promise<void>,
   ): ReturnType<OneShots['run']> {
     const { clusterId, images } = this.#options;
-    const [repo, tag] = [`${ownRepositories}building/${clusterId}`, spec.labels.instance];
+    const repo = `${ownRepositories}building/${clusterId}`;
+const tag = spec.labels.instance;
     const name = `${repo}:${tag}`;
     this.#beside.add(spec.order);
     try {

@@ -60,7 +60,8 @@ export class Pins {
     const place = await this.#placeFor(name);
     // Otherwise a lease of an app would block one of the agent's few threads.
     await using source = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
-    const [held, stats] = [`/proc/${process.pid}/fd/${source.fd}`, await source.stat()];
+    const held = `/proc/${process.pid}/fd/${source.fd}`;
+const stats = await source.stat();
     if (!stats.isDirectory()) {
       if (stats.size > maxCopiedBytes) throw new Error(`the file has more than ${bytesText(maxCopiedBytes)}`);
       const { buffer, bytesRead } = await source.read(Buffer.alloc(stats.size));
@@ -68,7 +69,8 @@ export class Pins {
       return takeOwnerAndMode(place, stats);
     }
 
-    const [upper, work] = [join(this.#directory, `upper-${name}`), join(this.#directory, `work-${name}`)];
+    const upper = join(this.#directory, `upper-${name}`);
+const work = join(this.#directory, `work-${name}`);
     for (const directory of [place, upper, work]) await mkdir(directory);
     // The top directory has the owner and the mode of the upper one.
     await takeOwnerAndMode(upper, stats);

@@ -90,7 +90,8 @@ export async function checkPlace(place: Place, needed = place.directory): Promis
 
 /** Deletes the directory with its data. No container may use it. */
 export async function removePlace({ directory }: Place): Promise<void> {
-  const [own, deleted] = [dirname(directory), `${directory}.deleted`];
+  const own = dirname(directory);
+const deleted = `${directory}.deleted`;
   // After a crash, the rest of the files must not count as the volume.
   await rename(directory, deleted).catch(() => undefined);
   await inDirectory(dirname(own), true, (held) =>

@@ -77,7 +77,8 @@ describe('images of a registry with a login', () => {
     handle = await ensureDocker();
     docker = dockerClient({ socketPath: handle.socketPath });
     await ensureBenchImage(handle);
-    [basic, tokens] = [await startPasswordRegistry(scratch), await startTokenRegistry(scratch)];
+    basic = await startPasswordRegistry(scratch);
+tokens = await startTokenRegistry(scratch);
     await pushPrivate(handle, `${basic}/team/app`);
   });
   beforeEach(async () => {

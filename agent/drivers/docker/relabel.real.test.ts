@@ -22,7 +22,8 @@ after(() => rmSync(top, { recursive: true }));
 /** `app` has symlinks to `host`, which no grant covers. */
 function machine(): { app: string; host: string } {
   const base = mkdtempSync(join(top, 'case-'));
-  const [app, host] = [join(base, 'app'), join(base, 'host')];
+  const app = join(base, 'app');
+const host = join(base, 'host');
   for (const directory of [join(app, 'below'), host]) {
     mkdirSync(directory, { recursive: true });
     writeFileSync(join(directory, 'file'), '');

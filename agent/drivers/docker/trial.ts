@@ -172,7 +172,8 @@ class NetworkTrial {
     const remove = (name: string): Promise<unknown> => this.#docker.getImage(name).remove();
     for (const { Created, Id } of await this.#docker.listImages({ filters: { label: [imageLabel] } }))
       if (systemClock.now() - 1000 * Created > trialMs) await remove(Id).catch(() => undefined);
-    const [repo, tag] = ['localhost/photoncloud-doctor', String(systemClock.now())];
+    const repo = 'localhost/photoncloud-doctor';
+const tag = String(systemClock.now());
     this.#removals.push(() => remove(`${repo}:${tag}`));
     const emptyArchive = Readable.from([Buffer.alloc(1024)]);
     await text(

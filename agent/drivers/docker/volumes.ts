@@ -236,7 +236,8 @@ export class DockerVolumes implements VolumeStore {
  * another path.
  */
 function placeOf(volume: Docker.VolumeInspectInfo | undefined): Place | undefined {
-  const [pool, directory] = [volume?.Labels?.[poolLabel], volume?.Options?.['device']];
+  const pool = volume?.Labels?.[poolLabel];
+const directory = volume?.Options?.['device'];
   return pool !== undefined && directory?.endsWith(`/${volume?.Name}/_data`) ? { pool, directory } : undefined;
 }
 

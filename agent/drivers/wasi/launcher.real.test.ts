@@ -20,7 +20,8 @@ for (const [end, script, code] of [
   test(`after ${end} of wasmer, the launcher exits with ${code}`, (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'photoncloud-launcher-'));
     t.after(() => rmSync(directory, { recursive: true }));
-    const [module, runtime] = [join(directory, 'probe.wat'), join(directory, 'wasmer')];
+    const module = join(directory, 'probe.wat');
+const runtime = join(directory, 'wasmer');
     writeFileSync(module, probe);
     writeFileSync(runtime, `#!/bin/sh\n${script}\n`, { mode: 0o700 });
 

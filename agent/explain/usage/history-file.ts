@@ -79,7 +79,8 @@ export class HistoryFile {
     // A sum of several stacks could not be filtered for a user who sees only one.
     const hasSums = query.stack !== undefined || query.service === '';
     const stepMs = this.#file.read((database) => stepOf(database, query));
-    const [points, totals] = [new Map<number, Sums>(), new Map<string, SeriesSums>()];
+    const points = new Map<number, Sums>();
+const totals = new Map<string, SeriesSums>();
     for (let fromMs = floorTo(query.sinceMs, stepMs); fromMs < query.untilMs; fromMs += stepsAtOnce * stepMs) {
       const untilMs = Math.min(fromMs + stepsAtOnce * stepMs, query.untilMs);
       const select = (sql: string, given: string[]) =>

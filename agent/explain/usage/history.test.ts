@@ -66,10 +66,8 @@ test('each resolution has the sums of its minutes, even after a restart, and a q
 
 test('a long range has each step once and the whole sums, even of a large disk, and its reader can stop', async (t) => {
   const { file, read } = await fileOf(t);
-  const [web, db] = [
-    of('shop-web', { running_minutes: 1, memory_bytes: 5 }),
-    of('shop-db', { running_minutes: 1, memory_bytes: 2 }),
-  ];
+  const web = of('shop-web', { running_minutes: 1, memory_bytes: 5 });
+const db = of('shop-db', { running_minutes: 1, memory_bytes: 2 });
   for (let at = 5; at < 30; at++)
     await file.add(startMs + at * minuteMs, [of('', { minutes: 1, disk_used_bytes: 2 ** 52 }), web, db]);
   const { points, series } = await read({ stack: 'shop', untilMs: startMs + 29 * minuteMs });
@@ -111,10 +109,8 @@ test('a file that is too small for all services keeps its size and the newest mi
   const { file, path, read } = await fileOf(t, mostBytes);
   const minute = [node, ...Array.from({ length: 40 }, (_, at) => of(`shop-${at}`, { memory_bytes: 5 }))];
   for (let at = 0; at < 200; at++) await file.add(startMs + at * minuteMs, minute);
-  const [first, last] = [
-    await read({ stack: 'shop' }),
-    await read({ sinceMs: startMs + 3 * hourMs, untilMs: startMs + 4 * hourMs }),
-  ];
+  const first = await read({ stack: 'shop' });
+const last = await read({ sinceMs: startMs + 3 * hourMs, untilMs: startMs + 4 * hourMs });
   assert.deepEqual(
     [first.stepMs, first.points.length, last.stepMs, last.points.length],
     [10 * minuteMs, 6, minuteMs, 20],

@@ -67,7 +67,8 @@ export class UsageMeter implements Part {
   async #measure(): Promise<Sample> {
     const { clock, measure } = this.#options;
     const running = [...this.#running];
-    const [atMs, nowMs] = [clock.monotonic(), clock.now()];
+    const atMs = clock.monotonic();
+const nowMs = clock.now();
     const [usages, machine] = await Promise.all([measure.units(running.map(([, instance]) => instance)), measure.machine()]);
     const last = this.#last;
     const instances = running.map(([name, { instanceId, resources, service, unit }], at) => {

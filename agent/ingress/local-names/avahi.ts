@@ -13,7 +13,8 @@ interface Bus {
 
 const timeoutMs = 10_000;
 // From Avahi's defs.h.
-const [ipv4, noReverse] = [0, 16];
+const ipv4 = 0;
+const noReverse = 16;
 const groupStates = ['pending', 'pending', 'announced', 'conflict'] as const;
 
 export function openAvahi({ address }: Lan, interfaceIndex: number): Responder {

@@ -20,7 +20,8 @@ const longestLabel = 63;
 export function openCiao({ address, name, subnet }: Lan): Responder {
   const responder = getResponder({ interface: name, disableIpv6: true });
   const { server } = responder as unknown as { server: Server };
-  const [handle, bind] = [server.handleMessage.bind(server), server.bindInterface.bind(server)];
+  const handle = server.handleMessage.bind(server);
+const bind = server.bindInterface.bind(server);
   const guard = packetGuard(subnet);
   server.handleMessage = (at, packet, sender, family) =>
     guard(packet, sender, () => handle(at, packet, sender, family));

@@ -15,10 +15,13 @@ interface Times {
 
 const ownTimes: Times = { monotonic: () => performance.now(), used: processorMs };
 
-const [timeShare, burstMs] = [0.1, 300];
+const timeShare = 0.1;
+const burstMs = 300;
 /** Of Ethernet. A larger packet may have only one record (RFC 6762, section 17). */
 const mostBytes = 1500;
-const [headerBytes, flagsAt, truncatedFlag] = [12, 2, 2];
+const headerBytes = 12;
+const flagsAt = 2;
+const truncatedFlag = 2;
 
 /** Returns a function that calls `read` if it admits the packet. */
 export function packetGuard(

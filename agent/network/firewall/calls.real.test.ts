@@ -15,7 +15,9 @@ const bridgeAt = (name: string, network: string) => ({
   gateway: `${network}.1`,
   container: `${network}.2`,
 });
-const [web, db, other] = [bridgeAt('web', '10.210.0'), bridgeAt('db', '10.210.1'), bridgeAt('other', '10.210.2')];
+const web = bridgeAt('web', '10.210.0');
+const db = bridgeAt('db', '10.210.1');
+const other = bridgeAt('other', '10.210.2');
 const far = bridgeAt('far', '10.213.0');
 const ranges = ['10.210.0.0/19', '10.213.0.0/19'];
 const virtual = { db: '10.211.0.7', http: '10.211.0.8', far: '10.211.0.9' };
@@ -87,7 +89,8 @@ before(async () => {
   }
   const hostOf = (machine: HostNet, name: string, last: number, at: typeof web) =>
     contain(net, machine, { name, last, ...at });
-  [webHost, otherHost] = [await hostOf(near, 'web', 21, web), await hostOf(near, 'other', 23, other)];
+  webHost = await hostOf(near, 'web', 21, web);
+otherHost = await hostOf(near, 'other', 23, other);
   const peerAt = ({ netns }: HostNet): Peer => new Peer(netns);
   peers = {
     near: peerAt(near),

@@ -24,7 +24,8 @@ let scratch: Scratch;
 before(async () => {
   scratch = await createScratch('filter-docker');
   net = await createNet();
-  [machine, neighbour] = [await net.addHost('machine', 11), await net.addHost('neighbour', 12)];
+  machine = await net.addHost('machine', 11);
+neighbour = await net.addHost('neighbour', 12);
   engine = await startPrivateDocker({ enter: entering(machine.netns), hasFirewall: true });
   await ensureBenchImage(engine);
   await inNet(neighbour.netns, 'ip', 'route', 'add', subnet, 'via', machine.ip);

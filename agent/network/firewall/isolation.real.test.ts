@@ -118,10 +118,8 @@ before(async () => {
     'net.ipv6.conf.all.forwarding=1',
     'net.ipv4.conf.all.route_localnet=1',
   );
-  [webHost, dbHost] = [
-    await contain(net, machine, { name: 'web', last: 13, ...web }),
-    await contain(net, machine, { name: 'db', last: 14, ...db }),
-  ];
+  webHost = await contain(net, machine, { name: 'web', last: 13, ...web });
+dbHost = await contain(net, machine, { name: 'db', last: 14, ...db });
   // The neighbour knows the way to everything behind the machine.
   for (const subnet of ['10.210.0.0/16', range])
     await inNet(neighbour.netns, 'ip', 'route', 'add', subnet, 'via', machine.ip);
@@ -254,7 +252,8 @@ test('containers reach any port of a virtual address, and the listener sees the 
 });
 
 test('at the fixed port of a process, no other program accepts connections, not even one of root', async () => {
-  const [program, app] = [new Peer(machine.netns), new Peer(machine.netns, worker.uid)];
+  const program = new Peer(machine.netns);
+const app = new Peer(machine.netns, worker.uid);
   await program.ask({ do: 'listen', host: '127.0.0.1', port: ports.fixed });
   assert.equal(await peers.root.knock('127.0.0.1', ports.fixed), 'silent');
   program.kill();
@@ -271,7 +270,8 @@ const writeWith = (change: Partial<FirewallRules>): Promise<unknown> =>
 
 test('an answer with a SYN cookie passes for no app and no control port, but other machines still reach a flooded app', async (t) => {
   const cookies = (mode: number) => inNet(machine.netns, 'sysctl', '-qw', `net.ipv4.tcp_syncookies=${mode}`);
-  const [impostor, app] = [new Peer(machine.netns, stranger), new Peer(machine.netns, worker.uid)];
+  const impostor = new Peer(machine.netns, stranger);
+const app = new Peer(machine.netns, worker.uid);
   t.after(async () => {
     for (const peer of [impostor, app]) peer.kill();
     await cookies(1);
@@ -519,7 +519,8 @@ test('after a flush, the rules are back without a pass, and a connection that a 
 });
 
 test("a neighbour's packets with an address of the containers are dropped, also by IPv6", async (t) => {
-  const [unused, inOtherNetwork] = ['10.210.9.9', '10.210.7.7'];
+  const unused = '10.210.9.9';
+const inOtherNetwork = '10.210.7.7';
   const routedRange = { range: '10.210.0.0/18', except: ['10.210.7.0/24'] };
   await peers.root.ask({ do: 'write', rules: { ...facts, routedRange }, range });
   t.after(write);

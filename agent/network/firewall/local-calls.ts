@@ -90,9 +90,11 @@ export class LocalCalls implements Part {
   }
 
   follow({ work }: PassResult): void {
-    const [previous, rules] = [this.#rules, writtenRulesOf({ packetFilter: this.#observed })];
+    const previous = this.#rules;
+const rules = writtenRulesOf({ packetFilter: this.#observed });
     if (rules === undefined || rules === previous) return;
-    [this.#rules, this.#earlier] = [rules, this.#observed];
+    this.#rules = rules;
+this.#earlier = this.#observed;
     if (previous && !endsCalls(previous, rules)) return;
     this.#reset(rules, work).catch((err: unknown) =>
       this.#options.log.warn({ err }, 'could not reset refused connections; the rules pass none of their data'),

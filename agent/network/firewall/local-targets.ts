@@ -143,10 +143,8 @@ export class LocalTargets implements Part {
   /** Updates what the firewall needs of a service, and returns whether that has changed. */
   #derive({ records, services }: Watch, service: string): boolean {
     const { instances, target } = records.get(service) ?? {};
-    const [previous, next] = [
-      services.get(service),
-      calledServiceOf(this.#options.nodeId, [...(instances?.values() ?? [])], target),
-    ];
+    const previous = services.get(service);
+const next = calledServiceOf(this.#options.nodeId, [...(instances?.values() ?? [])], target);
     if (next) services.set(service, next);
     else services.delete(service);
     return !sameJson(previous, next);

@@ -63,7 +63,9 @@ test('agents of one machine choose different ports before their sidecars listen'
   // Real locks, under numbers that no other process uses.
   const lockPort = (port: number) => createPacketFilter('').lockPort(process.pid * 100_000 + port);
   const used = new Set<number>();
-  const [one, other, third] = [chooser(used, lockPort), chooser(used, lockPort), chooser(used, lockPort)];
+  const one = chooser(used, lockPort);
+const other = chooser(used, lockPort);
+const third = chooser(used, lockPort);
   assert.deepEqual(await Promise.all([one({}), other({})]), [15_001, 15_002]);
   assert.equal(await one({ isActive: false }), 15_001);
   used.add(15_001);

@@ -11,7 +11,8 @@ import type { Request } from '#agent/network/firewall/testing/peer.ts';
 import type { FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
 import { tableScript } from '#plan/network/nftables/table.ts';
 
-const [table, range] = ['photoncloud_test_node-1', '10.211.0.0/16'];
+const table = 'photoncloud_test_node-1';
+const range = '10.211.0.0/16';
 /** The kernel lists the elements of large sets in another order after each write. */
 const many = Array.from({ length: 40 }, (_, at) => at + 1);
 

@@ -92,7 +92,10 @@ class NftTable implements PacketFilter {
     const chain = await readDockerChain(this.#dockerChain);
     this.#dockerChain = chain ?? this.#dockerChain;
     if (this.#isPodman && this.#hasTable && listing === undefined)
-      [this.#hasTable, this.#isPodmanFlushed] = [false, true];
+      {
+this.#hasTable = false;
+this.#isPodmanFlushed = true;
+}
     // Without a chain for the agent's rule, only test packets decide.
     const forwarding = chain ?? (this.#isPodman || (await hasDockerRules()) ? 'open' : undefined);
     const conflict = isLocal ? undefined : await conflictWith(range);
@@ -110,7 +113,8 @@ class NftTable implements PacketFilter {
   }
 
   async write(rules: FirewallRules, range: string | undefined): Promise<void> {
-    const [previous, script] = [this.#written?.range, tableScript(this.#table, rules)];
+    const previous = this.#written?.range;
+const script = tableScript(this.#table, rules);
     // At the first write, the watch may not have begun.
     if (this.#written) this.#unreportedWrites++;
     this.#writtenAtMs = systemClock.monotonic();
@@ -156,7 +160,8 @@ class NftTable implements PacketFilter {
   }
 
   async restoreDockerChains(): Promise<void> {
-    [this.#isHalfRestored, this.#isPodmanFlushed] = [true, false];
+    this.#isHalfRestored = true;
+this.#isPodmanFlushed = false;
     if (this.#dockerChain !== undefined || !this.#isPodman) await restoreDockerChains();
     if (this.#isPodman) await restorePodmanRules();
     this.#isHalfRestored = false;

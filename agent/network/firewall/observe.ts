@@ -202,7 +202,10 @@ export class FilterObserver implements Part {
     const isCurrent = (): boolean => seen.changes === this.#changes;
     try {
       const value = { ...(await packetFilter.view(range)), ...this.#ownChanges };
-      if (isCurrent()) [this.#view, this.#seen] = [{ known: true, value }, seen];
+      if (isCurrent()) {
+this.#view = { known: true, value };
+this.#seen = seen;
+}
     } catch (thrown) {
       if (!this.#view.known) this.#view = { known: false, reason: asPhotonError(thrown).describe() };
     }

@@ -93,7 +93,8 @@ export class Ufw implements Part {
       !/^ENABLED=["']?yes/im.test((await diskFiles.read('/etc/ufw/ufw.conf')) ?? '') ||
       !existsSync('/usr/sbin/ufw')
     ) {
-      [this.#last, this.#problem] = [undefined, undefined];
+      this.#last = undefined;
+this.#problem = undefined;
       return;
     }
     const facts = this.#readFacts();
@@ -103,7 +104,8 @@ export class Ufw implements Part {
     if (input === this.#last?.input && clock.monotonic() < this.#last.retryAtMs) return;
     this.#last = { input, retryAtMs: clock.monotonic() + retryMs };
     await this.#apply(planUfw(facts, await runUfw(['show', 'added'])));
-    [this.#last.retryAtMs, this.#problem] = [Number.POSITIVE_INFINITY, undefined];
+    this.#last.retryAtMs = Number.POSITIVE_INFINITY;
+this.#problem = undefined;
   }
 
   /**

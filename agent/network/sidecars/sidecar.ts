@@ -65,7 +65,8 @@ export class MeshStore {
       kept: new Set(this.#kept),
     };
     for (const [service, certificates] of this.#certificates) {
-      const [current, previous] = [certificates.current(), certificates.previous()];
+      const current = certificates.current();
+const previous = certificates.previous();
       if (current) view.certificates.set(service, current);
       if (previous.length > 0) view.previous.set(service, previous);
     }
@@ -154,7 +155,8 @@ export class MeshStore {
     const configs = new Map<string, SidecarFile>();
     for (const name of await files.list(paths.meshConfig)) {
       if (!name.endsWith(suffix)) continue;
-      const [service, text] = [name.slice(0, -suffix.length), await files.read(`${paths.meshConfig}/${name}`)];
+      const service = name.slice(0, -suffix.length);
+const text = await files.read(`${paths.meshConfig}/${name}`);
       if (text !== undefined) configs.set(service, await this.#fileWith(service, sha256Hex(text)));
     }
     // A service whose first certificate is being requested has no directory yet.
@@ -163,7 +165,8 @@ export class MeshStore {
       await this.#certificatesOf(service).scan();
       if ((await files.list(this.#directory(service))).includes(keptMark)) this.#kept.add(service);
     }
-    [this.#configs, this.#isScanned] = [configs, true];
+    this.#configs = configs;
+this.#isScanned = true;
   }
 
   /** Returns what the agent knows of a file with this digest. */
@@ -188,7 +191,8 @@ export const sidecarLabels: Record<string, string> = { role: 'sidecar' };
 /** Where each sidecar process accepts calls to virtual addresses, by its name; empty while names are off. */
 export type SidecarNames = ReadonlyMap<string, { port: number; range: string }>;
 
-const [portFlag, rangeFlag] = ['--names-port', '--service-range'];
+const portFlag = '--names-port';
+const rangeFlag = '--service-range';
 
 /** Returns where a process accepts calls to virtual addresses, by its arguments. */
 export function namesFlagsOf({ args }: Pick<ProcessSpec, 'args'>): { port: number; range: string } | undefined {

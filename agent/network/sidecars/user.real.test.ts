@@ -13,7 +13,8 @@ import { findSidecarUser } from './user.ts';
 test('the sidecar runs as the agent if its user can not run the program or read the files of the store', async (t) => {
   const directory = await ownDirectory('run', 'sidecar');
   t.after(() => rmSync(directory, { recursive: true }));
-  const [closed, dataDir] = [join(directory, 'closed'), join(directory, 'closed/data')];
+  const closed = join(directory, 'closed');
+const dataDir = join(directory, 'closed/data');
   mkdirSync(dataDir, { recursive: true });
   chmodSync(closed, 0o700);
   const key = join(directory, 'key');

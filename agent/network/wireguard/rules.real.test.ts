@@ -19,7 +19,9 @@ const other = { address: '10.212.0.2', gateway: '10.208.64.1', container: '10.20
 const third = { address: '10.212.0.3', container: '10.208.128.2' };
 const device = '10.212.255.254';
 /** The stand-in for the agent's table marks calls to the first, rejects those to the second, and ignores the third. */
-const [allowed, denied, unmarked] = [80, 81, 82];
+const allowed = 80;
+const denied = 81;
+const unmarked = 82;
 const peers: Peer[] = [
   { address: own.address, type: 'node', name: 'own', public_key: 'k1' },
   { address: other.address, type: 'node', name: 'other', public_key: 'k2' },
@@ -87,7 +89,9 @@ async function contain(node: HostNet, app: HostNet, { container, gateway }: type
 
 before(async () => {
   net = await createNet();
-  const [node, app, far] = [await net.addHost('node', 11), await net.addHost('app', 12), await net.addHost('far', 13)];
+  const node = await net.addHost('node', 11);
+const app = await net.addHost('app', 12);
+const far = await net.addHost('far', 13);
   hosts = { node, app, far, farApp: await net.addHost('far-app', 14), neighbour: await net.addHost('neighbour', 15) };
   await contain(node, app, own);
   await contain(far, hosts.farApp, other);

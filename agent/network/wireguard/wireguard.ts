@@ -221,7 +221,8 @@ export class Wireguard implements WireguardPart {
    * one that is off.
    */
   async #followContainerMesh(): Promise<void> {
-    const [meta, peers] = [this.#pass?.reading.meta?.record, this.#trustedPeers()];
+    const meta = this.#pass?.reading.meta?.record;
+const peers = this.#trustedPeers();
     if (!meta || !peers) return;
     const range = containerMeshOf(meta);
     if (range === undefined) return this.#leaveContainerMesh();
@@ -245,7 +246,8 @@ export class Wireguard implements WireguardPart {
     if (!this.#saved?.state.isForContainers) return;
     await removeWireguard();
     await diskFiles.remove(this.#paths.wireguard);
-    [this.#saved, this.#connected] = [undefined, []];
+    this.#saved = undefined;
+this.#connected = [];
   }
 
   /** Throws `unsupported` if this machine can't be part of the mesh. */

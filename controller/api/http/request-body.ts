@@ -107,7 +107,8 @@ export function readPushReport(body: unknown): PushReport {
 }
 
 const logLabels = new Set(['stack', 'service', 'instance', 'program']);
-const [isLabel, isNanoseconds] = [text(100, /^[\w.-]+$/), text(19, /^\d+$/)];
+const isLabel = text(100, /^[\w.-]+$/);
+const isNanoseconds = text(19, /^\d+$/);
 const isLogLine: Check = (value) =>
   Array.isArray(value) && value.length === 2 && isNanoseconds(value[0]) && typeof value[1] === 'string';
 const streamFields: Record<keyof LogStream, Check> = {

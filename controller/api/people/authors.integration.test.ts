@@ -11,7 +11,8 @@ import { changeRecord } from '#ops/store/change.ts';
 import { readRecord } from '#ops/store/read.ts';
 import { startTestApi } from './testing/api.ts';
 
-const [docker, podman]: [NodePolicy, NodePolicy] = [{}, { deployers: [] }];
+const docker: NodePolicy = {};
+const podman: NodePolicy = { deployers: [] };
 const web = { name: 'shop-web', stack: 'shop', run: { image: 'web:1', secrets: [{ name: 'key', env: 'KEY' }] } };
 
 async function start(t: TestContext, policies: NodePolicy[]) {

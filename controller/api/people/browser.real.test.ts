@@ -58,7 +58,8 @@ test('single sign-on logs in the browser that has begun it, and no other', async
   assert.equal((await api.call('setSecret', secret, { certificate: await api.certificate('admin') })).status, 200);
   const roles = [{ group: 'staff', role: 'viewer' }];
   await api.put(keyOf('demo', 'oidc'), { issuer: provider.issuer, client_id: 'cluster', roles });
-  const [page, other] = [await browser.open(), await browser.open()];
+  const page = await browser.open();
+const other = await browser.open();
   // The provider's own pages load fonts from the internet.
   await page.route(`${provider.issuer}/**`, (route) => route.fulfill({ contentType: 'text/html', body: '' }));
   await page.goto(api.url());

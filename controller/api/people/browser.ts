@@ -59,10 +59,8 @@ export class SessionHalves {
   /** Returns the secret of the session; undefined unless the request has both halves. */
   read({ cookies, headers }: FastifyRequest): string | undefined {
     const offered = headers['sec-websocket-protocol']?.split(/, */).find((protocol) => protocol.startsWith(sessionKeyProtocol));
-    const [cookie, key] = [
-      cookies[this.#name],
-      headers[sessionKeyHeader]?.toString() ?? offered?.slice(sessionKeyProtocol.length),
-    ];
+    const cookie = cookies[this.#name];
+const key = headers[sessionKeyHeader]?.toString() ?? offered?.slice(sessionKeyProtocol.length);
     return cookie && key?.length === keyLength ? cookie + key : undefined;
   }
 

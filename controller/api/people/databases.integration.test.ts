@@ -132,8 +132,10 @@ test("a stack's deployer cannot write a restore, or a change that names another 
     };
     return caller('putRecord', { kind: 'database-change', force: true, ...documentsOf(record) });
   };
-  const [shop, data] = [await pipelineOf('shop'), await pipelineOf('data')];
-  const [upgrade, restore] = [{ image: 'postgres:18' }, { at: '2026-11-01T00:00:00Z', database: 'app_web' }];
+  const shop = await pipelineOf('shop');
+const data = await pipelineOf('data');
+  const upgrade = { image: 'postgres:18' };
+const restore = { at: '2026-11-01T00:00:00Z', database: 'app_web' };
   const versions = { adding: '1'.repeat(16), switching: '2'.repeat(16), removing: '3'.repeat(16) };
   for (const [caller, fields] of [
     [shop, { stack: 'data', upgrade }],

@@ -92,7 +92,8 @@ test('a viewer whose open requests have read too much is refused further reads u
   for (let at = 0; at < 100; at++)
     await api.store.transact([], [{ type: 'put', key: keyOf('demo', 'instance', 'other', `other-${at}`), value }]);
   await api.put(keyOf('demo', 'service', web.name), web);
-  const [eve, anna] = [await api.token([{ role: 'viewer' }], 'eve'), await api.token([{ role: 'viewer' }], 'anna')];
+  const eve = await api.token([{ role: 'viewer' }], 'eve');
+const anna = await api.token([{ role: 'viewer' }], 'anna');
   const statusOf = async (headers: typeof eve) =>
     (await api.call('listRecords', { kind: 'quota' }, { headers })).status;
 
@@ -260,7 +261,8 @@ test("the relay's certificate for a person stays during a request, and ends some
     await context.clock.advance(601_000);
     return (await context.store.list(prefixOf('demo', 'client-certificate'))).kvs.length;
   };
-  const [person, request] = ['anna', new AbortController()];
+  const person = 'anna';
+const request = new AbortController();
   const first = await relay.identityOf(person, AbortSignal.abort());
   assert.equal(await relay.identityOf(person, request.signal), first);
   assert.equal(await listedLater(), 1);

@@ -124,7 +124,8 @@ describe('tokens, links and sessions', () => {
   });
 
   test('the cookie of a session, which an app on another port receives, counts only with its own key', async () => {
-    const [{ headers }, other] = [await browserOf(api, admin), await browserOf(api, admin)];
+    const { headers } = await browserOf(api, admin);
+const other = await browserOf(api, admin);
     const { cookie, [sessionKeyHeader]: key } = headers;
     const forged = [
       { cookie },
@@ -146,7 +147,8 @@ describe('tokens, links and sessions', () => {
   test('a revoked token ends its streams, its links, and the sessions and streams that came from it', async () => {
     const { headers, id } = await createToken();
     const browser = await browserOf(api, { headers });
-    const [second, token] = [await browserOf(api, browser), await linkOf(api, { headers })];
+    const second = await browserOf(api, browser);
+const token = await linkOf(api, { headers });
     const streams = await Promise.all(
       [{ headers }, browser].map((caller) => api.send(changesPath, { ...caller, controller: 1 })),
     );

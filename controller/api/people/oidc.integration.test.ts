@@ -117,7 +117,8 @@ describe('logins at an OIDC provider', () => {
   });
 
   test("another browser can't finish a login", async () => {
-    const [own, foreign] = [await begin('anna'), await begin('bert')];
+    const own = await begin('anna');
+const foreign = await begin('bert');
     assert.match((await finish({ ...foreign, flow: '' })).error ?? '', /began in another browser/);
     assert.match((await finish({ ...foreign, flow: own.flow })).error ?? '', /"state"/);
   });
@@ -230,7 +231,8 @@ describe('logins at an OIDC provider', () => {
 
   test('sessions and their links end if their group loses its role, or the provider changes', async (t) => {
     t.after(() => configure());
-    const [anna, bert] = [await browserOf(api, await finish(await begin('anna'))), await finish(await begin('bert'))];
+    const anna = await browserOf(api, await finish(await begin('anna')));
+const bert = await finish(await begin('bert'));
     await configure({ roles: roles.slice(0, 1) });
     assert.deepEqual([await sessionOf(api, anna), typeof (await sessionOf(api, bert))], [401, 'object']);
     await configure({ issuer: 'http://127.0.0.1:1' });

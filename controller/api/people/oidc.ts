@@ -69,7 +69,9 @@ class OidcLogins {
   async begin(request: FastifyRequest): Promise<OidcLogin> {
     this.#options.callers.countAttempt(request);
     const { config, library, scope } = await this.#provider();
-    const [verifier, state, nonce] = [library.randomPKCECodeVerifier(), library.randomState(), library.randomNonce()];
+    const verifier = library.randomPKCECodeVerifier();
+const state = library.randomState();
+const nonce = library.randomNonce();
     const challenge = {
       code_challenge: await library.calculatePKCECodeChallenge(verifier),
       code_challenge_method: 'S256',

@@ -95,7 +95,8 @@ test("a passkey uses up its invitation, has its user's present roles, and ends w
 
 test('an answer logs in once, and only at the origin of its passkey', async () => {
   const session = { headers: halvesOf(await addPasskey(await invite(api, admin, { name: 'anna', reset: true }))) };
-  const [older, newer] = [await answer(), await answer()];
+  const older = await answer();
+const newer = await answer();
   const used = await logIn(newer);
   assert.deepEqual([used.status, (await logIn(newer)).status, (await logIn(older)).status], [200, 401, 401]);
   assert.equal((await logIn(await answer({ challenge: 'A'.repeat(72) }))).status, 401);
@@ -121,7 +122,8 @@ test('a passkey logs in only its own user, at one of two controllers, and not af
   );
   const signed = (id = cleos) =>
     answer({ allowCredentials: [{ type: 'public-key', id }] }) as Promise<{ response: { userHandle: string } }>;
-  const [own, { response: foreign }] = [await signed(), await signed(berts)];
+  const own = await signed();
+const { response: foreign } = await signed(berts);
   assert.equal((await logIn({ ...own, id: berts, rawId: berts })).status, 401);
   const posing = { ...own, response: { ...own.response, userHandle: foreign.userHandle } };
   const responses = await Promise.all(

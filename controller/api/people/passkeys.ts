@@ -21,7 +21,8 @@ const idOf = (credentialId: string): string => sha256Hex(credentialId).slice(0, 
 
 export function addPasskeyRoutes(app: FastifyInstance, options: LoginOptions): void {
   const { callers, clusterId, credentials } = options;
-  const [open, known] = [{ onRequest: callers.admitStranger }, accountHooks(options)];
+  const open = { onRequest: callers.admitStranger };
+const known = accountHooks(options);
   app.post(loginPaths.passkeyOptions, open, async (request, reply) => {
     callers.countAttempt(request);
     const asked = { rpID: relyingParty(request), challenge: await newChallenge(options, 'login'), timeout };
@@ -56,7 +57,9 @@ export function addPasskeyRoutes(app: FastifyInstance, options: LoginOptions): v
 }
 
 async function add(options: LoginOptions, request: FastifyRequest, reply: FastifyReply): Promise<void> {
-  const [expectedRPID, origin, owner] = [relyingParty(request), originOf(request), await ownerOf(options, request)];
+  const expectedRPID = relyingParty(request);
+const origin = originOf(request);
+const owner = await ownerOf(options, request);
   const body = isObject(request.body) ? request.body : {};
   const response = body['response'] as RegistrationResponseJSON;
   const timeOf = await challengeReader(options, `add ${owner.proof}`);
@@ -98,7 +101,8 @@ async function logIn(options: LoginOptions, request: FastifyRequest, reply: Fast
   const refusal = (why: string) =>
     callers.refusal(request, 'passkey', why, 'Try again, or ask an admin for a new invitation');
   const entry = await credentials.find('passkey', idOf(textIn(request, 'id')));
-  const [passkey, current] = [entry?.record.passkey, entry && (await credentials.current(entry.record))];
+  const passkey = entry?.record.passkey;
+const current = entry && (await credentials.current(entry.record));
   if (!entry || !passkey || !current)
     throw refusal('this passkey was deleted, or its user was disabled or invited again');
   const timeOf = await challengeReader(options, 'login');

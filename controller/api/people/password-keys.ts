@@ -68,10 +68,8 @@ export class PasswordKeys {
 
   /** Checks a password. It takes as long without a stored one. Throws as `hash`. */
   async matches(password: string, stored: Password | undefined, isKnown: boolean): Promise<boolean> {
-    const [found, expected] = [
-      Buffer.from((await this.hash(password, isKnown, stored?.salt)).argon2id),
-      Buffer.from(stored?.argon2id ?? ''),
-    ];
+    const found = Buffer.from((await this.hash(password, isKnown, stored?.salt)).argon2id);
+const expected = Buffer.from(stored?.argon2id ?? '');
     return found.length === expected.length && timingSafeEqual(found, expected);
   }
 
@@ -87,7 +85,8 @@ export class PasswordKeys {
   async stepOf(loginId: string, totp: string, code: string): Promise<number | undefined> {
     const { Secret, TOTP } = await import('otpauth');
     const secret = Secret.fromBase32(decrypt(...this.#placeOf(loginId), totp).toString());
-    const [token, timestamp] = [code.replaceAll(' ', ''), this.#options.clock.now()];
+    const token = code.replaceAll(' ', '');
+const timestamp = this.#options.clock.now();
     const offset = /^\d{6}$/.test(token) ? TOTP.validate({ token, secret, timestamp, window: 1 }) : null;
     return offset === null ? undefined : TOTP.counter({ timestamp }) + offset;
   }

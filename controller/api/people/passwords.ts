@@ -53,13 +53,15 @@ export function addPasswordRoutes(app: FastifyInstance, options: LoginOptions): 
 async function check(options: LoginOptions, request: FastifyRequest): Promise<{ holder: Holder; spent: Write }> {
   const { callers, credentials } = options;
   callers.countAttempt(request);
-  const [name, password] = [textIn(request, 'name').trim().toLowerCase(), textIn(request, 'password')];
+  const name = textIn(request, 'name').trim().toLowerCase();
+const password = textIn(request, 'password');
   const code = isObject(request.body) && request.body['code'] ? textIn(request, 'code') : '';
   const keys = await PasswordKeys.open(options);
   const user = await credentials.users.find(name);
   // An unknown name takes the same steps, and so the same time.
   const entry = await credentials.find('password', user?.login_id ?? '0');
-  const [stored, hashes] = [entry?.record.password, hashesOf(keys, request, name)];
+  const stored = entry?.record.password;
+const hashes = hashesOf(keys, request, name);
   const known = stored?.known_devices ?? [];
   await countAttempt(options, budgetsOf(hashes, known));
   const isRight = await keys.matches(password, stored, known.includes(hashes.known ?? ''));
@@ -155,7 +157,8 @@ async function setPassword(options: LoginOptions, request: FastifyRequest, reply
   const { callers, credentials } = options;
   callers.countAttempt(request);
   const owner = await ownerOf(options, request);
-  const [asked, keys] = [readNewPassword(request), await PasswordKeys.open(options)];
+  const asked = readNewPassword(request);
+const keys = await PasswordKeys.open(options);
   const entry = await credentials.find('password', owner.loginId);
   const stored = entry?.record.password;
   const hash = asked.password === undefined ? stored : await keys.hash(asked.password);

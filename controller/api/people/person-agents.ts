@@ -87,7 +87,8 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   const tunnel = parseTunnelPath(path);
   const beside = tunnel ?? parseDebugPath(path);
   if (beside) return { function: tunnel ? 'tunnel' : 'debug', service: beside.service };
-  const [logs, gone] = [parseLogsPath(path), parseGonePath(path)];
+  const logs = parseLogsPath(path);
+const gone = parseGonePath(path);
   if (logs?.service === ownPrograms || gone === ownPrograms) return { function: 'program_logs' };
   // Archived output has the stack of its time, whichever stack has the name now.
   if (logs?.query.archived) return { function: 'logs', stack: logs.query.stack };

@@ -19,7 +19,8 @@ const warnings: Error[] = [];
 
 before(async () => {
   process.on('warning', (warning) => warnings.push(warning));
-  [api, dir] = [await startTestApi(), await ownDirectory('run', 'curl')];
+  api = await startTestApi();
+dir = await ownDirectory('run', 'curl');
   await writeFile(join(dir, 'root'), api.authorities.root.certPem);
 });
 after(async () => {

@@ -191,7 +191,8 @@ test('a service of a stack gets a database on a new server, and a restore gets t
 });
 
 test("a viewer is offered no change and no connection string, and a stack's deployer only those of its stack", async () => {
-  const [viewer, deployer] = [await logIn({ role: 'viewer' }), await logIn({ role: 'deployer', stack: 'shop' })];
+  const viewer = await logIn({ role: 'viewer' });
+const deployer = await logIn({ role: 'deployer', stack: 'shop' });
   // A button appears only after the response of `canI`.
   const answers: Promise<unknown>[] = [];
   viewer.on('request', (request) => request.url().endsWith(operationPath('canI')) && answers.push(request.response()));

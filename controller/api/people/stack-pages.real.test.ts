@@ -342,7 +342,8 @@ test("a stack's deployer rolls back in Revisions, which changes only the service
   for (const [at, variables] of [{ MODE: 'good' }, { MODE: 'bad', EXTRA: '1' }].entries()) {
     assert.equal((await api.call('changeService', { service: 'notes-web', variables }, { headers })).status, 200);
     const service = (await stored<Service>('service', 'notes-web')) as Service;
-    const [revision = '', spec] = [revisionOf(service), revisionSpecOf(service)];
+    const revision = revisionOf(service) ?? '';
+const spec = revisionSpecOf(service);
     const record = { service: 'notes-web', revision, number: at + 1, created_at: '2026-12-01T00:00:00Z', spec };
     await api.put(keyOf('demo', 'revision', 'notes-web', revision), record);
   }

@@ -137,7 +137,8 @@ describe('users', () => {
     const pass = stopTime(t);
     const invitation = await invite(api, root, { name: 'dora', roles: [{ role: 'viewer' }] });
     await accept(invitation, { totp: { seed, code: codeOf(seed, pass(0)) } });
-    const [used, code] = [codeOf(seed, pass(0)), codeOf(seed, pass(30_000))];
+    const used = codeOf(seed, pass(0));
+const code = codeOf(seed, pass(30_000));
     const refusals = [
       await logIn('dora'),
       await logIn('dora', { code: used }),
@@ -313,7 +314,8 @@ describe('users', () => {
   test('an admin that is demoted just before its transaction gets neither its role back nor a token', async (t) => {
     const admin = [{ role: 'admin' }];
     const session = await addUser('fay', { role: 'admin' });
-    const [key, transact] = [keyOf('demo', 'user', 'fay'), api.store.transact.bind(api.store)];
+    const key = keyOf('demo', 'user', 'fay');
+const transact = api.store.transact.bind(api.store);
     const record = JSON.parse((await api.store.get(key)).kv?.value ?? '') as object;
     // The periodic check would close the connection if it ran after the demotion. The transaction must refuse without
     // it.
@@ -558,10 +560,8 @@ describe('users', () => {
   });
 
   test('a user keeps its only passkey until it has a password, and the first password ends the other sessions', async () => {
-    const [session, other] = [
-      await addUser('pia', { role: 'viewer' }),
-      { headers: halvesOf(await logIn('pia', {}, from('192.0.2.10'))) },
-    ];
+    const session = await addUser('pia', { role: 'viewer' });
+const other = { headers: halvesOf(await logIn('pia', {}, from('192.0.2.10'))) };
     const stored = (await api.store.list(prefixOf('demo', 'credential', 'password'))).kvs.find(({ value }) =>
       value.includes('"pia"'),
     );

@@ -30,12 +30,10 @@ export async function startAcme(
   const openssl = new OpensslWorkshop();
   scratch.onClose(() => openssl.close());
   const own = openssl.certificate(undefined, { extensions: [`subjectAltName = IP:${listen}`] });
-  const [api, management, dns, dnsManagement] = [
-    await freePort(),
-    await freePort(),
-    await freePort(),
-    await freePort(),
-  ];
+  const api = await freePort();
+const management = await freePort();
+const dns = await freePort();
+const dnsManagement = await freePort();
   const config = join(scratch.dir, 'pebble.json');
   const pebble = {
     listenAddress: `${listen}:${api}`,

@@ -46,14 +46,16 @@ export async function startOidcProvider(accounts: Record<string, Account>, callb
 
 async function fillForms(first: string, issuer: string, account: string): Promise<string> {
   const cookies = new Map<string, string>();
-  let [url, body]: [string, URLSearchParams | null] = [first, null];
+  let url: string = first;
+let body: URLSearchParams | null = null;
   for (let step = 0; step < 20; step++) {
     if (!url.startsWith(`${issuer}/`)) return url;
     const headers = { cookie: [...cookies.values()].join('; '), connection: 'close' };
     const response: Response = await fetch(url, { method: body ? 'POST' : 'GET', body, headers, redirect: 'manual' });
     for (const [pair = ''] of response.headers.getSetCookie().map((cookie) => cookie.split(';')))
       cookies.set(pair.split('=')[0] ?? '', pair);
-    const [page, location] = [await response.text(), response.headers.get('location')];
+    const page = await response.text();
+const location = response.headers.get('location');
     if (response.status >= 400) throw new Error(page);
     const next = location ?? /<form[^>]* action="([^"]+)"/.exec(page)?.[1];
     if (next === undefined) return url;

@@ -11,7 +11,10 @@ import { busyboxImage } from '#e2e/machines/images.ts';
 let cluster: InstalledCluster;
 let deployer: Person;
 
-const [service, host, path, file] = ['shop-web', 'web.example', '/cgi-bin/app', '/tmp/compose.yaml'];
+const service = 'shop-web';
+const host = 'web.example';
+const path = '/cgi-bin/app';
+const file = '/tmp/compose.yaml';
 const wait = `--wait=${patienceMs / 1000}s`;
 const ingress = (): { host: string; port: number } => ({ host: cluster.first.ip, port: 80 });
 

@@ -25,7 +25,9 @@ const listed = (machine: Machine, pattern: RegExp): Promise<boolean> =>
 
 before(async () => {
   cluster = await installCluster({ name: 'repositories', machines: [{}, { name: 'spare', joins: false }] });
-  [on, first, spare] = [backupCommands(cluster), cluster.machine(1), cluster.machine(2)];
+  on = backupCommands(cluster);
+first = cluster.machine(1);
+spare = cluster.machine(2);
   await first.must(`useradd --create-home --password '*' far; ssh-keygen -q -t ed25519 -N '' -f /root/far
     install -D -o far /root/far.pub /home/far/.ssh/authorized_keys`);
   const hostKey = (await first.read('/etc/ssh/ssh_host_ed25519_key.pub')).split(' ', 2).join(' ');

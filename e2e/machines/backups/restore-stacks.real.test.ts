@@ -61,7 +61,8 @@ before(async () => {
     name: 'restore-stacks',
     machines: [{ roles: 'ingress' }, { name: 'spare', joins: false }],
   });
-  [first, spare] = [cluster.machine(1), cluster.machine(2)];
+  first = cluster.machine(1);
+spare = cluster.machine(2);
   await addDatabaseImages(cluster.machines, ['postgres']);
   s3 = await startS3(cluster.net.gateway);
   git = await startGitServer(cluster.net.gateway);

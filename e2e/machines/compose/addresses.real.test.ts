@@ -66,7 +66,8 @@ let shop: Record<'client' | 'friend' | 'server' | 'vault', Container>;
 
 before(async () => {
   cluster = await installCluster({ name: 'addresses', machines: [{}, {}] });
-  [near, far] = [cluster.first, cluster.machine(2)];
+  near = cluster.first;
+far = cluster.machine(2);
   for (const name of ['blog', 'nginx', 'sentinel', 'shop', 'thief', 'traefik'])
     await near.write(`/srv/${name}/compose.yaml`, readFileSync(here('addresses', `${name}.yaml`)));
   await near.write('/srv/nginx/nginx.conf', readFileSync(here('addresses/nginx.conf')));
@@ -179,10 +180,8 @@ async function becomes(what: string, look: () => Promise<string>, expected: RegE
  * afterwards.
  */
 async function failOver(runner: Runner, project: string): Promise<void> {
-  const [primary, replica] = [
-    await containerOf(runner, project, 'primary'),
-    await containerOf(runner, project, 'replica'),
-  ];
+  const primary = await containerOf(runner, project, 'primary');
+const replica = await containerOf(runner, project, 'replica');
   const sentinels = await containersOf(runner, project, 'sentinel');
   assert.equal(sentinels.length, 3);
   const ask = (sentinel: Container, question: string) => () =>
@@ -320,11 +319,9 @@ describe('with WireGuard', () => {
     assert.equal(new Set((await containersOf(stack, 'spread', 'sentinel')).map(({ machine }) => machine)).size, 2);
     await failOver(stack, 'spread');
     const find = (service: string): Promise<Container> => containerOf(stack, 'spread', service);
-    const [primary, replica, [sentinel]] = [
-      await find('primary'),
-      await find('replica'),
-      await containersOf(stack, 'spread', 'sentinel'),
-    ];
+    const primary = await find('primary');
+const replica = await find('replica');
+const [sentinel] = await containersOf(stack, 'spread', 'sentinel');
     const ask = (line: string) => (): Promise<string> =>
       inside(sentinel ?? assert.fail(), `redis-cli -p 26379 sentinel ${line} cache | xargs`);
     await becomes('the failover back', ask('failover'), 'OK');
@@ -374,7 +371,8 @@ describe('with WireGuard', () => {
     attacks: Record<string, Opening>,
     honest: Opening,
   ) {
-    const [names, first] = [Object.keys(attacks), (firstPort += 100)];
+    const names = Object.keys(attacks);
+const first = (firstPort += 100);
     const note = `meta l4proto { tcp, udp } th sport ${first}-${first + names.length} add @ports { th sport }`;
     const chains = ['input', 'postrouting'].map(
       (hook) => `chain ${hook} { type filter hook ${hook} priority 400; ${note}; };`,
@@ -399,7 +397,8 @@ describe('with WireGuard', () => {
   test("a deployer's containers reach no other stack on either machine, also with raw frames and forged sources", async () => {
     const { client, friend, server, vault } = shop;
     await deployAsDeployer('thief');
-    const [one, other] = [await containerOf(stack, 'thief', 'near'), await containerOf(stack, 'thief', 'far')];
+    const one = await containerOf(stack, 'thief', 'near');
+const other = await containerOf(stack, 'thief', 'far');
     for (const [thief, partner] of [
       [one, other],
       [other, one],

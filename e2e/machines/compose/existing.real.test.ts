@@ -84,7 +84,8 @@ async function deploy(
 
 test('from another machine, each kind of data is found, and used once its node is confirmed and its writers are stopped', async () => {
   const { admin, first } = cluster;
-  const [second, names] = [cluster.machine(2), Object.keys(databases)];
+  const second = cluster.machine(2);
+const names = Object.keys(databases);
   const file = fileOf({ ...databases, player: app('/srv/media:/media:ro') });
   await second.write('/srv/media/film', 'film\n');
   await composeUp(second, 'shop', file, names);
@@ -230,7 +231,9 @@ test('a stack and a project of Docker Compose reach each other on an external ne
 });
 
 test('if a node does not respond, or two have the volume of a removed project, the operator chooses', async () => {
-  const [first, second, file] = [cluster.first, cluster.machine(2), fileOf({ named: databases.named })];
+  const first = cluster.first;
+const second = cluster.machine(2);
+const file = fileOf({ named: databases.named });
   await composeUp(first, 'my_wiki', file, ['named']);
   await sql(first, 'my_wiki-named-1', 'DELETE FROM rows');
   await composeUp(second, 'my_wiki', file, ['named']);

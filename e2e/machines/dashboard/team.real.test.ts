@@ -312,7 +312,8 @@ test('after a reboot, the admin finds when and why the app crashed, its last out
   await follow(admin, 'Overview', 'notes-web');
   await openTab('Usage');
   // A node records a minute when it is over.
-  const [memory, restarts] = [chart(/^Memory\. Peak [1-9]/), chart(/^Restarts\. Total [1-9]/)];
+  const memory = chart(/^Memory\. Peak [1-9]/);
+const restarts = chart(/^Restarts\. Total [1-9]/);
   await memory.waitFor();
   await restarts.waitFor();
   const rebootMs = Date.now();

@@ -89,7 +89,8 @@ async function failedOverFrom(primary: Machine): Promise<void> {
 /** Runs a hang on the primary's machine. Afterwards, writes must work, none may be lost, and redundancy must return. */
 async function survive(t: TestContext, hang: (primary: Machine) => Promise<unknown>): Promise<void> {
   const { cluster, writer } = shop;
-  const [primary, from] = [await primaryMachine(), writer.acknowledged.length - 1];
+  const primary = await primaryMachine();
+const from = writer.acknowledged.length - 1;
   alerts.length = 0;
 
   await hang(primary);

@@ -23,7 +23,9 @@ let on: ReturnType<typeof operatorOn>;
 let recoveryKey: string;
 /** The first machine of slot 0. */
 let home: Machine;
-let [beforeReplicas, beforeFailover, beforeDrop] = ['', '', ''];
+let beforeReplicas = '';
+let beforeFailover = '';
+let beforeDrop = '';
 
 const rows = "SELECT string_agg(name, ' ' ORDER BY id) FROM rows";
 const rowsOfApp = async (): Promise<string> => (await on.ctl('exec', 'shop', '--', 'sh', '-c', psql(rows))).trim();
@@ -65,7 +67,9 @@ before(async () => {
     machines: [{}, {}, {}, { name: 'spare', joins: false }],
   });
   const { admin, first, machines, net } = cluster;
-  [on, apt, s3] = [operatorOn(first), await serveApt(net.gateway), await startS3(net.gateway)];
+  on = operatorOn(first);
+apt = await serveApt(net.gateway);
+s3 = await startS3(net.gateway);
   await addAptPostgres(machines, apt);
   recoveryKey =
     /AGE-SECRET-KEY-1\w+/.exec(await first.must('photoncloud-ctl cluster recovery-key 2>&1'))?.[0] ?? assert.fail();

@@ -52,7 +52,8 @@ async function inDashboard(path: string, use: (page: Page) => Promise<unknown>):
 
 before(async () => {
   cluster = await installCluster({ name: 'replicas', machines: [{ roles: 'ingress' }, {}, {}, {}] });
-  [on, apt] = [operatorOn(cluster.first), await serveApt(cluster.net.gateway)];
+  on = operatorOn(cluster.first);
+apt = await serveApt(cluster.net.gateway);
   await addAptPostgres(cluster.machines, apt);
   await on.ctl('db', 'create', aptPostgresImage, 'main', ...smallServer, wait);
   await cluster.admin.apply([{ ...shopApp, replicas: 1, placement: { constraints: ['node.id==node-1'] } }], wait);

@@ -8,7 +8,8 @@ import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts'
 import { containerOf, databaseCommands, postgres, psql, small, wait } from '#e2e/machines/databases.ts';
 import { addDatabaseImages, busyboxImage } from '#e2e/machines/images.ts';
 
-const [registry, privateRegistry] = ['registry.example:5000', 'registry.example:5001'];
+const registry = 'registry.example:5000';
+const privateRegistry = 'registry.example:5001';
 const image = `${registry}/web:1`;
 const web = (fields = '', base = `image: ${image}, expose: [8080]`): string =>
   `services:\n  web: { ${base}, ${fields} }\n`;

@@ -95,7 +95,8 @@ test('a changed source updates the service, also for a deployer, which connects 
 });
 
 test('an instance waits for its image, why names the command that sends it, and the push replaces no image of the node', async () => {
-  const [id, ofNode] = [await idOn(1, busyboxImage), await idOn(2, busyboxImage)];
+  const id = await idOn(1, busyboxImage);
+const ofNode = await idOn(2, busyboxImage);
   assert.notEqual(id, ofNode);
   await deployer.apply([serviceOf('plain', { placement: { constraints: ['zone==far'] } }, { image: id })]);
   const command = await waitFor(

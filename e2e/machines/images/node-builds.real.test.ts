@@ -21,7 +21,8 @@ let apt: AptRepository;
 
 before(async () => {
   cluster = await installCluster({ name: 'node-builds', machines: [{}, {}] });
-  [one, two] = [cluster.first, cluster.machine(2)];
+  one = cluster.first;
+two = cluster.machine(2);
   deployer = await cluster.addPerson('deployer');
   apt = await serveApt(cluster.net.gateway);
 });

@@ -61,8 +61,10 @@ const containerStarts = (): Promise<string[]> =>
 
 before(async () => {
   cluster = await installCluster({ name: 'hangs', machines: [{ roles: 'ingress' }, { roles: 'ingress' }] });
-  [one, two] = [cluster.machine(1), cluster.machine(2)];
-  [client, address] = [await cluster.net.addHost('client', 50), cluster.net.address(100)];
+  one = cluster.machine(1);
+two = cluster.machine(2);
+  client = await cluster.net.addHost('client', 50);
+address = cluster.net.address(100);
   disk = await bootFromOwnDisk(one);
   await waitFor('the controller', () => one.must('curl -fsS 127.0.0.1:8442/readyz'));
   const web = { replicas: 2, placement: { max_per_node: 1 }, routes: [{ host: 'web.example' }] };

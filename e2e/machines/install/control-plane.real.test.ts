@@ -72,7 +72,10 @@ async function underLoad(change: () => Promise<unknown>): Promise<void> {
 before(async () => {
   const machines = [{}, { labels: 'app=web' }, { labels: 'app=web', roles: 'ingress' }, { joins: false }] as const;
   cluster = await installCluster({ name: 'control-plane', machines });
-  [one, two, three, four] = [cluster.machine(1), cluster.machine(2), cluster.machine(3), cluster.machine(4)];
+  one = cluster.machine(1);
+two = cluster.machine(2);
+three = cluster.machine(3);
+four = cluster.machine(4);
   await four.must(
     `systemctl unmask caddy; dpkg --purge caddy; ${await joinCommand(cluster.admin, '--labels=app=other')}`,
   );

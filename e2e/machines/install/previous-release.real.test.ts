@@ -73,7 +73,8 @@ before(async () => {
       { roles, labels: 'zone=b' },
     ],
   });
-  [one, two] = [cluster.machine(1), cluster.machine(2)];
+  one = cluster.machine(1);
+two = cluster.machine(2);
   await trustSsh(one, [two]);
   await onAll([one, two], async (machine) => {
     await unpackBase(machine);

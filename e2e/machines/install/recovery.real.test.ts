@@ -62,7 +62,9 @@ before(async () => {
       { name: 'late', joins: false },
     ],
   });
-  [worker, spare, late] = [cluster.machine(2), cluster.machine(3), cluster.machine(4)];
+  worker = cluster.machine(2);
+spare = cluster.machine(3);
+late = cluster.machine(4);
   await cluster.admin.apply([serviceOn('a', 'web')], '--wait');
   await addUser(spare);
   await trustSsh(spare, [worker, late], { user });

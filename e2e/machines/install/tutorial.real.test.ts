@@ -27,7 +27,9 @@ import { follow as followOutput, type Running } from '#e2e/machines/shell.ts';
 import { hasControllers } from '#e2e/machines/systems.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../../docs/getting-started/tutorial.md'), 'utf8');
-const [user, domain, address] = ['anna', 'blog.example.org', '203.0.113.7'];
+const user = 'anna';
+const domain = 'blog.example.org';
+const address = '203.0.113.7';
 
 /** Times, durations, sizes, and random or derived ids. */
 const varying = [

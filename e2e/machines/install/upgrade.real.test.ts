@@ -21,7 +21,11 @@ let load: ReturnType<typeof steadyCalls>[] = [];
 let containers: string[];
 
 const host = 'web.example';
-const [crashing, broken, next, later, tooNew] = ['90.0.1', '90.0.2', '91.0.0', '91.0.1', '92.0.0'];
+const crashing = '90.0.1';
+const broken = '90.0.2';
+const next = '91.0.0';
+const later = '91.0.1';
+const tooNew = '92.0.0';
 const revertUnit = '/etc/systemd/system/photoncloud-revert.service';
 
 /** The agent reports to systemd that it is ready, and then reacts to nothing. */
@@ -78,7 +82,8 @@ async function returnsTo(machine: Machine, version: string): Promise<void> {
 
 before(async () => {
   cluster = await installCluster({ name: 'upgrade', machines: [{ roles: 'ingress' }, { roles: 'ingress' }] });
-  [one, two] = [cluster.machine(1), cluster.machine(2)];
+  one = cluster.machine(1);
+two = cluster.machine(2);
   operator = await cluster.addPerson('operator');
   await one.write('/etc/sudoers.d/operator', `${operator.user} ALL=(ALL) NOPASSWD: ALL\n`, 0o440);
   await trustSsh(one, [two], { user: operator.user });

@@ -25,7 +25,8 @@ let second: Machine;
 
 before(async () => {
   cluster = await installCluster({ name: 'moves', machines: [{}, {}] });
-  [first, second] = [cluster.first, cluster.machine(2)];
+  first = cluster.first;
+second = cluster.machine(2);
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
@@ -113,7 +114,8 @@ test('a person deletes the outdated copy, and only that one', async () => {
 });
 
 test('the old node starts no app on its copy after a boot without the store, and a move back keeps that copy', async () => {
-  const [directory, desired] = [directoryOf('notes'), '/var/lib/photoncloud/state/desired.json'];
+  const directory = directoryOf('notes');
+const desired = '/var/lib/photoncloud/state/desired.json';
   await startOn(cluster, second, holderOf('notes'));
   await cluster.admin.apply(
     [{ ...holderOf('witness'), placement: { constraints: [`node.id==${second.name}`] } }],
@@ -179,10 +181,8 @@ test('a drain moves PostgreSQL with 1 GB under load, with every acknowledged tra
   await moving.fillPostgres(second, source, scale);
   const load = await moving.loadPostgres(second, source);
   await ctl('node', 'drain', second.name, '--wait');
-  const [acknowledged, target] = [
-    await load.acknowledged,
-    await waitFor('the database', () => containerOf(first, 'db')),
-  ];
+  const acknowledged = await load.acknowledged;
+const target = await waitFor('the database', () => containerOf(first, 'db'));
   const query = `SELECT count(*), sum(delta) = (SELECT sum(abalance) FROM pgbench_accounts), (SELECT count(*) FROM pgbench_accounts)
     FROM pgbench_history`;
   const [found, isBalanced, accounts] = (await waitFor('its answer', () => sql(first, target, query))).split('|');

@@ -55,7 +55,8 @@ before(async () => {
     name: 'cables',
     machines: [{ roles: 'ingress', labels: 'zone=a' }, { labels: 'zone=b' }, { labels: 'zone=c' }],
   });
-  [second, third] = [cluster.machine(2), cluster.machine(3)];
+  second = cluster.machine(2);
+third = cluster.machine(3);
   await rollOut(
     {
       kind: 'MTLSPolicy',
@@ -144,7 +145,8 @@ test('a slow and lossy network moves and restarts no app, and a rolling update f
     (await instances(cluster))
       .map(({ instance_id, node_id, state, restarts }) => `${instance_id} on ${node_id} ${state} ${restarts ?? 0}`)
       .sort();
-  const [lives, places] = [await livesOn(...cluster.machines), await placed()];
+  const lives = await livesOn(...cluster.machines);
+const places = await placed();
   const { rows } = await underLoad(t, async (load) => {
     const repairs = await Promise.all(
       cluster.machines.map((machine) => machine.degradeCable({ delayMs: 60, jitterMs: 60, lossPercent: 1 })),
@@ -172,8 +174,10 @@ test('a slow and lossy network moves and restarts no app, and a rolling update f
 });
 
 test('machines cut off from the store keep their apps; replacements start only where constraints allow', async () => {
-  const [lives, livesOnThird] = [await livesOn(second, third), await livesOn(third)];
-  const [tied, tiedOnThird] = [await containersOf('tied', second, third), await containersOf('tied', third)];
+  const lives = await livesOn(second, third);
+const livesOnThird = await livesOn(third);
+  const tied = await containersOf('tied', second, third);
+const tiedOnThird = await containersOf('tied', third);
   assert.deepEqual(
     [lives.length, tied.length, tiedOnThird.length],
     [4, 2, 1],

@@ -162,7 +162,8 @@ test("only a container with a grant reaches a cloud's metadata, and every contai
 });
 
 test('a neighbour behind an uplink named like a bridge of Docker reaches no closed port, and containers still call by name', async () => {
-  const [machine, forged] = ['192.0.2.65', '10.210.200.10'];
+  const machine = '192.0.2.65';
+const forged = '10.210.200.10';
   await one.must(`set -e; ip netns add lan; ip link add br-lan up type bridge
     ip link add to-lan master br-lan up type veth peer name eth0 netns lan
     ip address add ${machine}/30 dev br-lan; ip -n lan address add 192.0.2.66/30 dev eth0; ip -n lan link set eth0 up

@@ -70,7 +70,9 @@ async function cutProblems(): Promise<string[]> {
 before(async () => {
   const machines = [{}, { joins: false }, { joins: false }] as const;
   cluster = await installCluster({ name: 'neighbours-and-cuts', flags: '--network wireguard', machines });
-  [first, near, far] = [cluster.first, cluster.machine(2), cluster.machine(3)];
+  first = cluster.first;
+near = cluster.machine(2);
+far = cluster.machine(3);
   for (const machine of [near, far]) await machine.must(await joinCommand(cluster.admin));
   const run = { image: busyboxImage };
   const sink = { ...run, command: ['nc', '-ll', '-p', '8080', '-e', 'dd', 'of=/dev/null'], stop_timeout_s: 1 };
@@ -93,7 +95,8 @@ afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
 test("a neighbour that uses a node as its router arrives neither as that node's container, nor as the node", async () => {
-  const [caller, target] = [await addressOf(near, 'shop-app'), await addressOf(far, 'shop-db')];
+  const caller = await addressOf(near, 'shop-app');
+const target = await addressOf(far, 'shop-db');
   const mesh = (await far.must('ip -o -4 address show photoncloud0')).match(/inet ([\d.]+)/)?.[1] ?? '';
   const ofDocker = '172.17.0.9';
   // The lengths of the datagrams tell the senders apart.

@@ -169,7 +169,8 @@ test('the name of Redis leads to the primary, and another one to the standbys', 
 test('without the store and the agents, the name follows a failover, and connections to the previous primary end', async () => {
   await cluster.first.must('systemctl stop photoncloud-controller photoncloud-chainfire');
   await onAll(cluster.machines, (machine) => machine.must('systemctl stop photoncloud-agent'));
-  const [previous = assert.fail(), ended] = [members[0], await holdConnection()];
+  const previous = members[0] ?? assert.fail();
+const ended = await holdConnection();
   await previous.machine.must(`kill -STOP $(docker inspect -f {{.State.Pid}} ${previous.id})`);
   await ended();
   await becomes('a write', client, `timeout 20 ${redisCli} -h redis set order 2`, 'OK');

@@ -89,7 +89,10 @@ before(async () => {
     flags: '--network wireguard',
     machines: [{ labels: 'site=a' }, { joins: false }, { joins: false }, { name: 'laptop', joins: false }],
   });
-  [first, near, far, laptop] = [cluster.first, cluster.machine(2), cluster.machine(3), cluster.machine(4)];
+  first = cluster.first;
+near = cluster.machine(2);
+far = cluster.machine(3);
+laptop = cluster.machine(4);
   await putBehindNat(far);
   await trustSsh(first, [near]);
   await ctl('node', 'add', `root@${near.ip}`, '--labels=site=a,name=node-2');
@@ -162,7 +165,8 @@ test('a call, logs and a volume cross the sites, between two nodes that reach on
   );
   assert.equal(await waitFor('a call', call), 'ok\n');
   assert.doesNotMatch(await allowedOn(far), /10\.212\.0\.2/);
-  const [key, range] = [(await near.must('wg show photoncloud0 public-key')).trim(), await rangeOf(near)];
+  const key = (await near.must('wg show photoncloud0 public-key')).trim();
+const range = await rangeOf(near);
   assert.ok((await allowedOn(far)).includes(`${key}\t${range}\n`), 'the relay does not get its containers');
   assert.match(await ctl('logs', 'web'), /behind NAT/);
   assert.match(await ctl('doctor', 'network'), /1380/);

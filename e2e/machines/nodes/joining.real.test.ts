@@ -46,7 +46,9 @@ before(async () => {
     name: 'joining',
     machines: [{ name: 'alpha', roles: 'ingress', labels: 'zone=a' }, setupOf('beta'), setupOf('gamma')],
   });
-  [alpha, beta, gamma] = [cluster.machine(1), cluster.machine(2), cluster.machine(3)];
+  alpha = cluster.machine(1);
+beta = cluster.machine(2);
+gamma = cluster.machine(3);
   for (const machine of cluster.machines) await installApp(machine);
 });
 afterEach((t) => cluster?.explainFailure(t));

@@ -114,7 +114,8 @@ test('a container starts while the agent stops', async () => {
 });
 
 test('a clean reboot fails no request, keeps the order of dependencies, moves nothing, and counts no crash', async () => {
-  const [previous, calls] = [await ids(), load(cluster.first)];
+  const previous = await ids();
+const calls = load(cluster.first);
   await calls.more();
   await worker.reboot();
   await waitFor('front to start', async () => (await worker.read('/srv/notes/log')).includes('front started'));

@@ -57,7 +57,9 @@ before(async () => {
     name: 'reboot',
     machines: [{ labels: 'app=web' }, { labels: 'app=web' }, { roles: 'ingress' }],
   });
-  [one, two, three] = [cluster.machine(1), cluster.machine(2), cluster.machine(3)];
+  one = cluster.machine(1);
+two = cluster.machine(2);
+three = cluster.machine(3);
   const input = await one.must(`photoncloud-ctl store credentials --name anna --role operator --out /tmp/anna >&2
     tar -c -C /tmp/anna . | base64`);
   await three.must('mkdir -p ~/.config/photoncloud; base64 -d | tar -x -C ~/.config/photoncloud', { input });
@@ -87,7 +89,8 @@ test('a reboot names what is down meanwhile, and changes nothing without a confi
 test('two machines reboot under load, one with the store; a run stops at a machine that stays off, and continues when repeated', async (t) => {
   const assertNoFailure = load(t);
   const both = 'node-1 node-2 --yes';
-  const [firstOff, secondOff] = [one.untilOff(), two.untilOff()];
+  const firstOff = one.untilOff();
+const secondOff = two.untilOff();
   const interrupted = reboot(both);
   await during(interrupted, secondOff);
   await three.must('kill -INT $(cat /tmp/pid)');
@@ -176,7 +179,8 @@ test('the dashboard shows a pending reboot, and reboots the machine', async (t) 
 test('a run that includes the machine of the controller completes after its command is killed', async (t) => {
   const assertNoFailure = load(t);
   const before = [await bootsOf(one), await bootsOf(two)];
-  const [firstOff, secondOff] = [one.untilOff(), two.untilOff()];
+  const firstOff = one.untilOff();
+const secondOff = two.untilOff();
   const killed = reboot('node-1 node-2 --yes');
   await during(killed, secondOff);
   await three.must('kill -KILL $(cat /tmp/pid)');

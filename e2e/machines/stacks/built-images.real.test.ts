@@ -21,7 +21,8 @@ before(async () => {
     name: 'stack-builds',
     machines: [{ agent: { policy: { git: false } } }, { roles: 'builder' }],
   });
-  [one, builder] = [cluster.first, cluster.machine(2)];
+  one = cluster.first;
+builder = cluster.machine(2);
   git = await startGitServer(cluster.net.gateway);
   await builder.must('mkdir -p /etc/ssl/certs; cat >>/etc/ssl/certs/ca-certificates.crt', { input: git.caPem });
 });

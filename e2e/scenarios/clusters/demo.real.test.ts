@@ -29,7 +29,8 @@ test('the demo passes all checks on three nodes with etcd, Docker and Caddy, and
 
 test('photoncloud-ctl dev runs a service without root, and ends all its processes when it stops', async () => {
   const scratch = await createScratch('dev');
-  const [programs, home] = [join(scratch.dir, 'bin'), join(scratch.dir, 'home')];
+  const programs = join(scratch.dir, 'bin');
+const home = join(scratch.dir, 'home');
   // The user may have no access to the directory of this repository.
   cpSync(join(repository, 'dist'), programs, { recursive: true });
   copyFileSync(process.execPath, join(programs, 'node'));

@@ -25,7 +25,8 @@ let page: Page;
 
 const host = 'cloud.example.com';
 /** node-1 is the machine of the controller. */
-const [address, otherAddress] = ['127.0.0.106', '127.0.0.107'];
+const address = '127.0.0.106';
+const otherAddress = '127.0.0.107';
 const composeFile = (more: string) => `name: shop
 services:
   web:

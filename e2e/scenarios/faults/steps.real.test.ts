@@ -132,7 +132,8 @@ async function doneOf(agent: AgentHandle, from: number, kind: NodeActionKind, ab
   const { logFile } = agent.program;
   const isDone = (line: string): boolean =>
     line.includes('"msg":"done"') && line.includes(`"kind":"${kind}"`) && line.includes(about);
-  const [watcher, signal] = [watch(logFile), AbortSignal.timeout(patienceMs)];
+  const watcher = watch(logFile);
+const signal = AbortSignal.timeout(patienceMs);
   try {
     while (!addedTo(logFile, from).split('\n').some(isDone)) await once(watcher, 'change', { signal });
   } catch (cause) {

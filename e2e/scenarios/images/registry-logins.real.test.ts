@@ -38,7 +38,8 @@ before(async () => {
   engine = await ensureDocker();
   await ensureBenchImage(engine);
   ({ cluster } = await startScene(engine, { name: 'logins', nodes: 1, caddy: false }));
-  [passwords, tokens] = [await startPasswordRegistry(cluster.scratch), await startTokenRegistry(cluster.scratch)];
+  passwords = await startPasswordRegistry(cluster.scratch);
+tokens = await startTokenRegistry(cluster.scratch);
 });
 
 after(async () => {

@@ -103,7 +103,8 @@ async function joinMachine(command: string): Promise<void> {
 before(async () => {
   scratch = await createScratch('own-cluster');
   config = join(scratch.dir, 'etc/config.toml');
-  const [store, api] = [`${ip}:${await freePort(ip)}`, `${ip}:${await freePort(ip)}`];
+  const store = `${ip}:${await freePort(ip)}`;
+const api = `${ip}:${await freePort(ip)}`;
   const here = (line: string): string =>
     line
       .replaceAll('10.0.0.1:2379', store)

@@ -62,7 +62,8 @@ test("if a node's only configured controller is dead, new services get certifica
 test('an agent with a copied data directory exits and names both agents; the running agent keeps its apps', async () => {
   const agent = first(cluster.agents);
   const instance = first(await readyInstances(cluster, 'late', 1));
-  const [dataDir, config] = [join(cluster.dir, 'copy'), join(cluster.dir, 'copy.toml')];
+  const dataDir = join(cluster.dir, 'copy');
+const config = join(cluster.dir, 'copy.toml');
   copyWhileInUse(agent.dataDir, dataDir);
   const text = readFileSync(join(cluster.dir, `${agent.nodeId}.toml`), 'utf8').replaceAll(agent.dataDir, dataDir);
   writeFileSync(config, text.replace(new URL(agent.healthUrl).host, `127.0.0.1:${await freePort()}`));

@@ -61,11 +61,9 @@ after(async () => {
 /** Pushes a version of the app with a layer of its own, which the node does not keep. */
 async function publish(registry: string, version: string): Promise<void> {
   const { cluster, engine } = scene;
-  const [image, script, padding] = [
-    `${registry}/app:${version}`,
-    join(cluster.dir, 'app'),
-    join(cluster.dir, 'padding'),
-  ];
+  const image = `${registry}/app:${version}`;
+const script = join(cluster.dir, 'app');
+const padding = join(cluster.dir, 'padding');
   await writeFile(script, app, { mode: 0o755 });
   await writeFile(padding, randomBytes(8 * mebibyte));
   const container = (await docker(engine, 'create', benchImage)).trim();

@@ -180,7 +180,8 @@ export class JobLaws {
   #endTasks(): void {
     for (const node of this.#scene.world.nodes) {
       for (const instance of this.#running(node)) {
-        const [draw, code] = [this.#random.next(), this.#random.next()];
+        const draw = this.#random.next();
+const code = this.#random.next();
         if (this.calm || draw < 0.25) node.host.crashUnit(instance, this.calm || code < 0.7 ? 0 : 1);
       }
     }

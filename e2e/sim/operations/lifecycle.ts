@@ -44,7 +44,8 @@ export const lifecycleOperations: readonly Operation[] = [
     weight: 3,
     run: ({ world }, draw) => {
       const { id, host } = draw.of(world.nodes) as SimulatedNode;
-      const [status, afterMs] = [draw.chance(0.3) ? 500 : 200, draw.between(0, 9000)];
+      const status = draw.chance(0.3) ? 500 : 200;
+const afterMs = draw.between(0, 9000);
       host.hook = () => ({ status, afterMs });
       return `${id}: apps answer ${status} after ${Math.round(afterMs)} ms`;
     },

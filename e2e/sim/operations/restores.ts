@@ -61,7 +61,8 @@ export function pruneVolumes({ world }: Scene, node: SimulatedNode): void {
  */
 async function startWithoutData({ history, operator }: Scene): Promise<void> {
   for (const { record } of history.records('backup')) {
-    const [stopped, slot] = [operator.services.get(record.service), Number(record.slot)];
+    const stopped = operator.services.get(record.service);
+const slot = Number(record.slot);
     if (stopped && (stopped.replicas ?? 1) <= slot && record.backup?.problem?.includes('is missing on node'))
       await operator.put({ ...stopped, replicas: slot + 1 });
   }
@@ -114,7 +115,9 @@ export const restoreOperations: readonly Operation[] = [
     weight: 4,
     run: (scene, draw) => {
       const { machines, world } = scene;
-      const [home, forS, isOff] = [homeOfNotes(scene), draw.whole(60, 300), draw.chance(0.5)];
+      const home = homeOfNotes(scene);
+const forS = draw.whole(60, 300);
+const isOff = draw.chance(0.5);
       if (!home || world.nodes.some((node) => node.machine === home.machine && (node.off || machines.isCut(node))))
         return undefined;
       if (isOff) {

@@ -191,7 +191,8 @@ export class History {
   }
 
   #index(kind: Kind, key: string): void {
-    const [records, record] = [this.#valid.get(kind) ?? new Map<string, AnyRecord>(), this.record(kind, key)];
+    const records = this.#valid.get(kind) ?? new Map<string, AnyRecord>();
+const record = this.record(kind, key);
     if (record) records.set(key, record);
     else records.delete(key);
     this.#valid.set(kind, records);

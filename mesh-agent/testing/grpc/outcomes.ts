@@ -110,7 +110,8 @@ function differences(name: string, expected: Partial<Outcome>, seen: readonly Pa
       (key) => !isDeepStrictEqual(outcome[key], expected[key]),
     );
     return keys.map((key) => {
-      const [is, desired] = [outcome[key], expected[key]];
+      const is = outcome[key];
+const desired = expected[key];
       return `${name}: ${key} is ${shown(besides(is, desired))}, not ${shown(besides(desired, is))}`;
     });
   });

@@ -74,7 +74,8 @@ export class Peers {
     const timeout = Math.ceil(whole.seconds * 1000) + clientLimitMs;
     const client = spawn(command, [...args, 'call'], { env, timeout, killSignal: 'SIGKILL' });
     client.stdin.on('error', () => undefined).end(JSON.stringify(whole));
-    const [said, ended] = [text(client.stderr), once(client, 'close')];
+    const said = text(client.stderr);
+const ended = once(client, 'close');
     const outcomes = new Map<string, Outcome[]>();
     let count = 0;
     for await (const line of createInterface({ input: client.stdout })) {

@@ -151,7 +151,8 @@ function* sorted<T>(items: T[], compare: (left: T, right: T) => number): Steps<T
   const left = yield* sorted(items.slice(0, middle), compare);
   const right = yield* sorted(items.slice(middle), compare);
   const all: T[] = [];
-  let [fromLeft, fromRight] = [0, 0];
+  let fromLeft = 0;
+let fromRight = 0;
   while (fromLeft < left.length && fromRight < right.length) {
     const isRight = compare(right[fromRight] as T, left[fromLeft] as T) < 0;
     all.push((isRight ? right[fromRight++] : left[fromLeft++]) as T);

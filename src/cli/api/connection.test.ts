@@ -21,7 +21,9 @@ async function connect(
   respond: (path: string, response: ServerResponse) => void,
   resets: string[] = [],
 ): Promise<Connection> {
-  const [now, key, used] = [Date.now(), generateKey(), new WeakSet<object>()];
+  const now = Date.now();
+const key = generateKey();
+const used = new WeakSet<object>();
   const { issuing, root } = createAuthorities({ clusterId: 'demo', now });
   const { certPem } = issueServerCertificate(issuing, { dns: [], ips: ['127.0.0.1'], publicKey: key.privateKey, now });
   const server = createServer(
@@ -48,7 +50,8 @@ async function connect(
 
 test('the answer to a question is sent again after a reset, and its operation continues', async (t) => {
   const resets: string[] = [];
-  let [operation, questions] = [undefined as ServerResponse | undefined, 0];
+  let operation = undefined as ServerResponse | undefined;
+let questions = 0;
   const respond = (path: string, response: ServerResponse): void => {
     if (path === operationPath('listDatabases')) operation = response;
     else response.writeHead(204).end();

@@ -136,7 +136,8 @@ export class Connection {
       headers: { ...request.headers, accept: mediaTypes.lines },
     });
     const watch = () => systemClock.deadline(this.#silenceMs, () => response.destroy(timeoutError(this.#silenceMs)));
-    let [rest, inTime] = ['', watch()];
+    let rest = '';
+let inTime = watch();
     try {
       for await (const text of response.setEncoding('utf8') as AsyncIterable<string>) {
         inTime();

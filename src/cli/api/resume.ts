@@ -90,7 +90,8 @@ const followEvents: Resume<'followEvents'> = (input) => {
 const followJobOutput: Resume<'followJobOutput'> = (input) => {
   /** By task and attempt. */
   const shown = new Map<string, string>();
-  let [run, repeated] = [undefined as string | undefined, new Set<string>()];
+  let run = undefined as string | undefined;
+let repeated = new Set<string>();
   return {
     interrupted: () => undefined,
     again: () => {

@@ -49,7 +49,8 @@ async function report(
 ): Promise<void> {
   const { kv } = await context.store.get(keyOf('demo', 'service', name));
   const service = JSON.parse(kv?.value ?? '') as Service;
-  const [revision, desired] = [revisionOf(service), service.stopped ? 0 : (service.replicas ?? 1)];
+  const revision = revisionOf(service);
+const desired = service.stopped ? 0 : (service.replicas ?? 1);
   const record = {
     instance_id: `${name}-0`,
     service: name,
@@ -108,7 +109,8 @@ test('each command fails if another revision replaces its own, even if that one 
   ]) {
     const context = await cluster();
     const { run, ports, protocol } = serviceOf('shop-web', { run: { image: 'shop-web:0' } });
-    const [spec, revision] = [{ run, ports, protocol }, revisionOf({ ...first, ...(run && { run }) }) ?? ''];
+    const spec = { run, ports, protocol };
+const revision = revisionOf({ ...first, ...(run && { run }) }) ?? '';
     await putAs(context, keyOf('demo', 'revision', 'shop-web', revision), {
       service: 'shop-web',
       revision,

@@ -33,7 +33,8 @@ test('without a terminal or --yes, a restore that replaces data starts nothing',
 test('a dump that lacks a database replaces data only by its ID, and the command says how to get the rest', async () => {
   const context = testContext();
   await putUpdatedService(context);
-  const [before, after] = ['2026-12-01T00:00:00Z', '2026-12-02T00:00:00Z'];
+  const before = '2026-12-01T00:00:00Z';
+const after = '2026-12-02T00:00:00Z';
   await putAs(context, keyOf('demo', 'backup', 'notes', '0'), {
     service: 'notes',
     slot: '0',
@@ -117,7 +118,8 @@ test('if the agent does not respond after a restore, the command says that the p
 test('after a restore of the cluster, backup list says that it may be incomplete, until the next backup', async () => {
   const context = testContext();
   await putUpdatedService(context);
-  const [before, after] = ['2026-12-01T00:00:00Z', '2026-12-03T00:00:00Z'];
+  const before = '2026-12-01T00:00:00Z';
+const after = '2026-12-03T00:00:00Z';
   const restore = { backup_at: before, restored_at: '2026-12-02T00:00:00Z', confirmed: true };
   await putAs(context, keyOf('demo', 'cluster'), {
     cluster_id: 'demo',

@@ -230,7 +230,8 @@ test('verify checks a certificate as a peer does, and shows the reason', async (
     const authorities = createAuthorities({ clusterId: 'demo', now: nowMs });
     const identity = { clusterId: 'demo', kind: 'service', name: 'web' } as const;
     const leaf = issueLeaf(authorities.issuing, { identity, publicKey: generateKey().privateKey, now: nowMs });
-    const [file, caFile] = [join(directory, 'cert.pem'), join(directory, 'roots.pem')];
+    const file = join(directory, 'cert.pem');
+const caFile = join(directory, 'roots.pem');
     await writeFile(file, leaf.certPem + authorities.issuing.certPem);
     await writeFile(caFile, authorities.root.certPem);
     const verdict = async (): Promise<string> => {

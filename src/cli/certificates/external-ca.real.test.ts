@@ -28,7 +28,9 @@ after(() => pki.close());
 /** A cluster with its own CA and an open request. `flags`: of each command. */
 async function bed(...flags: string[]) {
   const dir = mkdtempSync(join(pki.dir, 'cluster-'));
-  const [caDir, csrFile, context] = [join(dir, 'ca'), join(dir, 'ca.csr'), testContext()];
+  const caDir = join(dir, 'ca');
+const csrFile = join(dir, 'ca.csr');
+const context = testContext();
   // OpenSSL verifies with the real time.
   context.clock.jumpWall(Date.now() - context.clock.now());
   await ctl(context, 'cert', 'init', '--ca-dir', caDir, ...flags);
@@ -205,7 +207,8 @@ test('doctor warns 180 days before the first certificate of the chain expires, a
   const { caDir, csr, finish, next, record, rotate } = await bed();
   const issuer = pki.authority({ endDate: inDays(200) });
   await rotate('--signed-ca', ...pki.answer(csr, {}, issuer));
-  const [{ issuing }, end] = [await next(), new X509Certificate(issuer.certPem).validToDate.getTime()];
+  const { issuing } = await next();
+const end = new X509Certificate(issuer.certPem).validToDate.getTime();
   await finish();
   const identity = { clusterId: 'demo', kind: 'node', name: 'n1' } as const;
   assert.equal(
@@ -227,7 +230,8 @@ test('doctor warns 180 days before the first certificate of the chain expires, a
 
 test('a prolonged certificate for the key of a CA does not count as its answer', async () => {
   const { caDir, csr, rotate } = await bed();
-  const [first, prolonged] = [pki.answer(csr), pki.answer(csr, { endDate: inDays(900) })];
+  const first = pki.answer(csr);
+const prolonged = pki.answer(csr, { endDate: inDays(900) });
   await rotate('--signed-ca', ...first);
   const has = async (files: string[]) => hasAnswer({ caDir }, await readAnswer(files));
   assert.deepEqual([await has(first), await has(prolonged)], [true, false]);

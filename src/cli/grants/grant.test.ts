@@ -375,7 +375,8 @@ test('a wait fails at once without a grant, but not for a status that is older t
 });
 
 const data = { source: 'data', target: '/data' };
-const [trusting, sharing] = [withRun({ volumes: [socket, data] }), withRun({ volumes: [data] }, plain)];
+const trusting = withRun({ volumes: [socket, data] });
+const sharing = withRun({ volumes: [data] }, plain);
 
 test('services that share a volume with a granted one are granted with it, and a deployer adds none', async () => {
   const context = await cluster();

@@ -172,7 +172,8 @@ function habitOf(program: Command, words: readonly string[]): [length: number, H
     .sort((a, b) => b.parts.length - a.parts.length);
   if (listed) return [listed.parts.length, listed.habit];
   const { command, depth } = commandOf(program, words);
-  const [own, word = ''] = [words.slice(0, depth).join(' '), words[depth]];
+  const own = words.slice(0, depth).join(' ');
+const word = words[depth] ?? '';
   if (word === 'ls' && subcommand(command, 'list')) return [depth + 1, { runs: `${own} list` }];
   const removal =
     depth > 0 && removals.includes(word) ? command.commands.find((command) => removals.includes(command.name())) : undefined;

@@ -90,7 +90,8 @@ async function printJobs(context: Context): Promise<void> {
     await context.ops.listJobs(),
     ['JOB', 'SCHEDULE', 'ACTIVE', 'LAST RUN', 'STATE', 'AGE', 'NEXT'],
     (job) => {
-      const [schedule, last] = [scheduleOf(job), job.last_run];
+      const schedule = scheduleOf(job);
+const last = job.last_run;
       const when = schedule ? `${schedule.cron} ${schedule.time_zone}${schedule.paused ? ' (paused)' : ''}` : '';
       const lastRun = [
         last?.run_id ?? '',

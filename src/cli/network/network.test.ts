@@ -15,7 +15,8 @@ async function enable(policy: object): Promise<string> {
     created_at: '2026-01-01T00:00:00Z',
   });
   for (const [at, name] of ['a', 'b'].entries()) {
-    const [address, public_key] = [`10.212.0.${at + 1}`, `${name.repeat(42)}A=`];
+    const address = `10.212.0.${at + 1}`;
+const public_key = `${name.repeat(42)}A=`;
     const wireguard = { public_key, connected: ['a', 'b'] };
     await putAs(context, keyOf('demo', 'node', name), { node_id: name, ip: `192.0.2.${at + 1}`, wireguard, policy });
     await putAs(context, keyOf('demo', 'peer', address), { address, type: 'node', name, public_key });

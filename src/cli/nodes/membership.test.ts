@@ -10,7 +10,8 @@ import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs } from '#ops/testing/context.ts';
 
-const [rootPrint, issuingPrint] = ['a'.repeat(64), 'b'.repeat(64)];
+const rootPrint = 'a'.repeat(64);
+const issuingPrint = 'b'.repeat(64);
 const since = '2026-11-30T00:00:00Z';
 const expires = '2027-01-01T00:00:00Z';
 const authorities = [
@@ -299,7 +300,8 @@ test('deleting a node revokes all its certificates and removes its records, howe
 test('deleting a node revokes the tokens and approvals for its id, but not those for other nodes', async () => {
   const context = await cluster();
   await hold(context, 'n', []);
-  const [created_at, expires_at] = ['2026-12-01T00:00:00Z', '2026-12-01T01:00:00Z'];
+  const created_at = '2026-12-01T00:00:00Z';
+const expires_at = '2026-12-01T01:00:00Z';
   const token = { hash_sha256: 'e'.repeat(64), created_at, expires_at };
   const used = [{ node_id: 'n', machine_id: 'm0', at: since, key_sha256: 'd'.repeat(64), requests_sha256: [] }];
   for (const [id, change] of Object.entries({

@@ -170,7 +170,8 @@ test('if the routes of a service do not fit, the wait fails', async () => {
 });
 
 test('a route whose accounts are unusable is not done, and why names it, even if the node names another route first', async () => {
-  const [context, options] = [testContext(), { basic_auth: 'users' }];
+  const context = testContext();
+const options = { basic_auth: 'users' };
   const written = await ready(context, 'a', undefined, options);
   const report = (host: string, others: string[]) => {
     const reason = explain('accounts_unusable', {

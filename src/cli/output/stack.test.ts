@@ -4,7 +4,8 @@ import { testContext } from '#cli/testing/context.ts';
 import { printUrls } from './stack.ts';
 
 test('the note about HTTPS is printed only for a new URL', () => {
-  const [shop, www] = ['https://shop.example.org', 'https://www.example.org'];
+  const shop = 'https://shop.example.org';
+const www = 'https://www.example.org';
   const { printed, terminal } = testContext();
   printUrls(terminal, 'shop', [shop], [shop]);
   assert.deepEqual([printed.out, printed.err], [`shop is at ${shop}\n`, '']);

@@ -235,7 +235,10 @@ test('a dry run of a change, an edit, a variable or a rollback shows the change,
   const { context, deploy, record, service } = await stackProject(t);
   await deploy(files());
   await deploy(files(2));
-  const [{ ops }, stack, dryRun, before] = [context, 'shop', true, [await record(), await service()]];
+  const { ops } = context;
+const stack = 'shop';
+const dryRun = true;
+const before = [await record(), await service()];
   for (const running of [
     ops.changeService({
       service: 'shop-web',

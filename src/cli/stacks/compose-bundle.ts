@@ -98,7 +98,8 @@ export async function confirmedVariables(
   stack: string,
 ): Promise<Record<string, string>> {
   const stored = await ops.readStackVariables({ stack });
-  const [{ values }, names] = [stored, setByDeployers(stored)];
+  const { values } = stored;
+const names = setByDeployers(stored);
   if (names.length === 0) return values;
   const trusted = Object.fromEntries(Object.entries(values).filter(([name]) => !names.includes(name)));
   const own = new Set(packLocal(flags, env, stack, trusted).taken);

@@ -41,7 +41,8 @@ secrets: { key: { file: ./key } }`,
     'web.env': 'LEVEL=${TAG}',
     key: Buffer.from([0, 255]),
   });
-  const [from, out] = [join(root, 'shop'), join(root, 'out')];
+  const from = join(root, 'shop');
+const out = join(root, 'out');
   const flags = [
     '-f',
     join(from, 'app.yaml'),
@@ -52,7 +53,8 @@ secrets: { key: { file: ./key } }`,
     '--profile',
     'debug',
   ];
-  const [ofCluster, ofShell] = [{ ...hardValues, HOST: 'cluster' }, { SHELL_ONLY: 'typed' }];
+  const ofCluster = { ...hardValues, HOST: 'cluster' };
+const ofShell = { SHELL_ONLY: 'typed' };
   for (const [name, input] of Object.entries(ofCluster)) await expect(stack(['set-env', name], { input }), 0);
   await expect(stack(['deploy', ...flags], { env: ofShell }), 0);
   const config = ['config', '--format', 'json'];

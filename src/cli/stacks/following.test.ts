@@ -8,7 +8,8 @@ import { MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
 
-const [url, since] = ['https://git.example/shop.git', '2026-12-01T00:00:00Z'];
+const url = 'https://git.example/shop.git';
+const since = '2026-12-01T00:00:00Z';
 const from = ['stack', 'deploy', 'shop', '--from', url];
 
 async function bed() {

@@ -98,7 +98,8 @@ export async function deployFrom(
   const connect = (given: ConnectInput) =>
     follow(context.ops.connectStack(given), (event) => printStackEvent(terminal, event));
   const request = await connect(input).catch(async (thrown: unknown) => {
-    const [error, { scheme }] = [asPhotonError(thrown), parseGitUrl(url)];
+    const error = asPhotonError(thrown);
+const { scheme } = parseGitUrl(url);
     if (error.code !== 'git_denied' || !terminal.ask || token !== undefined || scheme === 'http') throw thrown;
     terminal.err(`${visible(scheme === 'ssh' ? error.explain() : error.describe())}\n`);
     if (scheme === 'https')

@@ -642,10 +642,8 @@ test("a deployer's variable reaches no granted service by an operator's pipeline
   await deploy({});
   assert.equal((await service()).run?.image, 'localhost/web:2');
   const own = (await record()) ?? assert.fail();
-  const [person, facts] = [
-    { name: 'eve', roles: [{ role: 'deployer', stack: 'shop' }] } as const,
-    { clusterId: 'demo', owners: new Owners() },
-  ];
+  const person = { name: 'eve', roles: [{ role: 'deployer', stack: 'shop' }] } as const;
+const facts = { clusterId: 'demo', owners: new Owners() };
   const refusal = (stackName: string, after: object) =>
     whyForbidden(
       person,
@@ -757,7 +755,8 @@ test('stack deploy of an export reads all its compose files, and the export says
 test('an export writes nothing outside of its directory, no git repository and no unused file, whatever a deployer has kept', async (t) => {
   const { context, deploy, root, stack } = await stackProject(t);
   await deploy({ ...web('volumes: ["./conf:/conf:ro"]'), 'conf/a': '' });
-  const [archive, at] = [tar.pack(), { mode: 0o755, mtime: new Date(0) }];
+  const archive = tar.pack();
+const at = { mode: 0o755, mtime: new Date(0) };
   for (const name of ['data', 'data/.git']) archive.entry({ ...at, name, type: 'directory' });
   for (const name of ['data/.git/config', 'data/HEAD', 'data/a'])
     archive.entry({ ...at, name, type: 'file' }, Buffer.from('text'));

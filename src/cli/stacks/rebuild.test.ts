@@ -65,7 +65,8 @@ test('set-env of a build argument names the command that builds, and no edit dep
 
 async function following(t: TestContext) {
   const shop = await stackProject(t);
-  const [git, url] = [new MemoryGit(), 'https://git.example/shop.git'];
+  const git = new MemoryGit();
+const url = 'https://git.example/shop.git';
   shop.agents.nodes['a'] = { git };
   await putBuilder(shop.context, 'a');
   const commit = git.push(url, { 'compose.yaml': compose });

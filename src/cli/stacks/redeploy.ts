@@ -126,7 +126,8 @@ async function edit(
   flags: Flags,
   editor: string,
 ): Promise<number> {
-  const [{ prune, stack }, { terminal }] = [input, context];
+  const { prune, stack } = input;
+const { terminal } = context;
   const { file, files, number, text: before } = await context.ops.readStackFile({ stack, file: input.file });
   if (before === undefined) terminal.err(`${visible(`${file} is a new file; the stack has ${files.join(', ')}`)}\n`);
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-edit-'));

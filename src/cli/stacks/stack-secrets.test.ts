@@ -167,7 +167,8 @@ test("a deployment's secret stays while a rollback needs it, and a person's secr
 
 test('the passwords of deleted services stay as long as their data, and a note says how to delete them', async () => {
   const context = await cluster();
-  const [db, names] = ['db: { image: db, environment: { PASSWORD: a } }', () => secretNames(context, 'shop')];
+  const db = 'db: { image: db, environment: { PASSWORD: a } }';
+const names = () => secretNames(context, 'shop');
   const volumeKey = keyOf('demo', 'volume', 'shop-db', '0');
   await deploy(context, `services: { web: { image: web }, ${db} }`);
   await putAs(context, volumeKey, {

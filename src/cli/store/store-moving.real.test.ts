@@ -117,7 +117,8 @@ test('a store is copied into an empty one, and into a used one only with --force
 });
 
 test('an export is restored from a file, and from a directory that people can read', async () => {
-  const [file, directory] = [join(dir, 'all.jsonl'), join(dir, 'all/')];
+  const file = join(dir, 'all.jsonl');
+const directory = join(dir, 'all/');
   assert.match(
     await done(chainfire, 'store', 'export', file),
     /^\d+ keys written to .*all\.jsonl as of revision \d+, sha256 /,

@@ -115,7 +115,9 @@ async function typeInto(
   lines: readonly string[],
 ): Promise<string[][]> {
   const { command, start } = shells[shell] ?? { command: [], start: String };
-  const [ran, script, bin] = [join(dir, `ran-${shell}`), join(dir, `completion.${shell}`), join(dir, 'bin')];
+  const ran = join(dir, `ran-${shell}`);
+const script = join(dir, `completion.${shell}`);
+const bin = join(dir, 'bin');
   mkdirSync(bin, { recursive: true });
   writeFileSync(script, scripts[shell] ?? '');
   writeFileSync(ran, '');

@@ -21,7 +21,9 @@ export const nameOf = (path: string): string => relativePath(directory, path);
 export function mergeFiles(versions: Record<Side | 'base', Texts>, prefer: Side | undefined): Record<string, string> {
   const conflicts: string[] = [];
   const merge = (path: string): string | undefined => {
-    const [base, own, template] = [versions.base[path], versions.own[path], versions.template[path]];
+    const base = versions.base[path];
+const own = versions.own[path];
+const template = versions.template[path];
     if (own === base || own === template) return template;
     if (template === base) return own;
     const name = nameOf(path);

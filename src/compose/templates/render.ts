@@ -64,7 +64,8 @@ export interface Rendered {
   changes: string[];
 }
 
-const [composeFile, isolationFile] = ['docker-compose.yml', 'compose.isolation.yaml'];
+const composeFile = 'docker-compose.yml';
+const isolationFile = 'compose.isolation.yaml';
 
 /** Renders a template, and merges the user's changes into it. Throws `invalid_argument`, and as `mergeFiles`. */
 export function renderTemplate(input: RenderInput): Rendered {

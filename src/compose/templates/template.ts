@@ -35,7 +35,8 @@ export interface Template {
 /** The place of a template in a bundle. */
 export const root = '/template';
 /** Templates mount their files as `../files/NAME`. */
-export const [directory, filesDirectory] = [`${root}/code`, `${root}/files`];
+export const directory = `${root}/code`;
+export const filesDirectory = `${root}/files`;
 
 const mostEntries = { variables: 1000, 'environment variables': 1000, mounts: 1000, domains: 32 };
 /** A file is in the archive of each mounted directory above it. */
@@ -80,7 +81,8 @@ export function parseTemplate(toml: string): Template {
 }
 
 function domainOf({ host, path, port, serviceName, stripPath }: Record<string, unknown>): Domain[] {
-  const [service, number] = [textOf(serviceName), Number(textOf(port))];
+  const service = textOf(serviceName);
+const number = Number(textOf(port));
   if (service === '') return [];
   if (!Number.isInteger(number) || number < 1 || number > 65_535)
     throw invalidTemplate('a domain has no port from 1 to 65535');

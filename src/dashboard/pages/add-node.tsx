@@ -126,7 +126,8 @@ function JoinState({ id }: { id: string }) {
 
 /** An active node can still be unable to run apps, so its problems follow. */
 function JoinedNode({ node }: { node: string }) {
-  const [found, all] = [useRecords('node', node), useOperation('listProblems', {})];
+  const found = useRecords('node', node);
+const all = useOperation('listProblems', {});
   const error = found.error ?? all.error;
   const problems = all.data?.filter(({ subject }) => subject === `node/${node}`);
   const isActive = found.data?.[0]?.state === 'active' && problems !== undefined;

@@ -83,7 +83,8 @@ export function Changes({ changes }: { changes: readonly Change[] }) {
 
 /** Splits the changes of a dry run into those for a user, and the records and fields that only follow from them. */
 export function splitChanges(changes: Preview['changes']): { own: Change[]; internal: Change[] } {
-  const [own, internal]: [Change[], Change[]] = [[], []];
+  const own: Change[] = [];
+const internal: Change[] = [];
   for (const change of changes) {
     const { action, differences, id, internal_paths: paths = [], kind, notes = [], summary = [], title } = change;
     const subject = `${kind}/${id}`;

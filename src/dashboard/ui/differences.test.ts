@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Difference, rowsOf } from './differences.ts';
 
-const [one, two] = ['0a'.repeat(8), '1b'.repeat(8)];
+const one = '0a'.repeat(8);
+const two = '1b'.repeat(8);
 const linesOf = (...differences: Difference[]): string[] =>
   rowsOf(differences).map(
     ({ after = '', before = '', label, words }) => `${label}: ${words ?? `${before} → ${after}`}`,

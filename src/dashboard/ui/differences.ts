@@ -49,7 +49,8 @@ const withoutHashes = (value: unknown): string | undefined =>
 
 function fieldRow(difference: Difference): Row {
   const label = difference.path.replace(/^\$\.?/, '').replace(/^run\.pinned_image$/, 'image of the tag') || 'record';
-  const [before, after] = [withoutHashes(difference.before), withoutHashes(difference.after)];
+  const before = withoutHashes(difference.before);
+const after = withoutHashes(difference.after);
   return before === after || (before ?? after) === '…'
     ? { label, words: verbOf(difference) }
     : { label, before, after };
@@ -97,7 +98,8 @@ export function rowsOf(differences: readonly Difference[]): Row[] {
     secrets.some((secret) => secret[side] === text) ? undefined : text;
   const changed = secrets.flatMap((secret): Row[] => {
     if (secret.label !== 'secret') return [secret];
-    const [before, after] = [unlessIn('after', secret.before), unlessIn('before', secret.after)];
+    const before = unlessIn('after', secret.before);
+const after = unlessIn('before', secret.after);
     return (before ?? after) ? [{ ...secret, before, after }] : [];
   });
   return [...variables.values(), ...changed, ...others];

@@ -109,7 +109,8 @@ async function placeOfWriter(admin: Admin): Promise<BackupHead['wireguard']> {
 /** Returns the master keys of a revision, in PEM. Throws `not_found` if they would not decrypt its secrets. */
 async function masterKeysAt(admin: Admin, { dir, passphrase }: CaSource, revision: number): Promise<string[]> {
   const files = new MasterKeyFiles(dir, passphrase);
-  const [record, ids] = [(await readMasterKeys(admin, revision))?.record, await files.ids()];
+  const record = (await readMasterKeys(admin, revision))?.record;
+const ids = await files.ids();
   const missing = record && keysInUse(record).find((id) => !isSealed(record, id) && !ids.includes(id));
   if (missing !== undefined)
     throw new PhotonError('not_found', `lacks the master key ${missing}`, {

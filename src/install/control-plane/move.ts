@@ -84,7 +84,8 @@ async function copyOffline(
     lifetimeMs: 86_400_000,
   } as const;
   const identity = { ca: roots, cert: issueStoreCertificate(issuing, request).certPem + issuing.certPem, key };
-  const [from, to] = [`https://127.0.0.1:${installPorts.storePeers}`, clientUrl('127.0.0.1')];
+  const from = `https://127.0.0.1:${installPorts.storePeers}`;
+const to = clientUrl('127.0.0.1');
   const source: StoreOptions = { endpoints: [from], ...(connection.identity && { identity: connection.identity }) };
   const target: StoreOptions = { endpoints: [to], identity: () => identity };
   const ids = await idsOf(etcd.user);

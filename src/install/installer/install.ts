@@ -115,11 +115,9 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   const backup = await openBackup(host, options);
   const continues = backup && (await readUnfinished(backup));
   if (continues) terminal.err('continuing the restore; this machine keeps its store\n');
-  const [facts, user, cluster] = [
-    await readMachine(),
-    await findSudoUser(host.env),
-    await clusterOf(options, backup?.head),
-  ];
+  const facts = await readMachine();
+const user = await findSudoUser(host.env);
+const cluster = await clusterOf(options, backup?.head);
   const backupAt = continues ? undefined : backup?.head.created_at;
   const run: Installation = {
     ...options,
@@ -260,7 +258,8 @@ async function keptCluster(
   endpoints: string[],
   { cluster, named, network, wireguardRange }: InstallOptions & { named: string | undefined },
 ): Promise<Located> {
-  const [ip, saved] = [new URL(endpoints[0] ?? '').hostname, await readOwnPlace()];
+  const ip = new URL(endpoints[0] ?? '').hostname;
+const saved = await readOwnPlace();
   const place =
     saved ??
     (network === 'wireguard' ? await lostPlace(ip, wireguardRange ?? defaultWireguardRange, named) : undefined);

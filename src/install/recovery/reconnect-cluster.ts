@@ -93,7 +93,8 @@ async function reconnectNodes(
     }),
     ...hosts.map((host) => ({ name: host, open: () => openShell(context, host) })),
   ];
-  const [states, failed] = [[first], [] as string[]];
+  const states = [first];
+const failed = [] as string[];
   for (const [at, { name, nodeId, open }] of targets.entries()) {
     const say = (text: string): void =>
       context.terminal.err(`[${at + 1}/${targets.length}] ${name}: ${visible(text)}\n`);

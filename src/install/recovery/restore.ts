@@ -117,7 +117,8 @@ export async function openBackup(host: InstallHost, options: RestoreOptions): Pr
     ...(await host.readTargetKeys(place, async () => (await input()).replaceAll(/^#.*|AGE-SECRET-KEY-1\w+/gim, ''))),
   };
   const storage = storageOf(given);
-  const [keys, recoveryKey] = [parseTargetKeys(storage.type, given), await readKey()];
+  const keys = parseTargetKeys(storage.type, given);
+const recoveryKey = await readKey();
   host.terminal.err(`reading the backup of the cluster from ${storage.location}\n`);
   const refusals: PhotonError[] = [];
   const warn = (text: string): void => host.terminal.err(`warning: ${visible(text)}\n`);
@@ -249,7 +250,8 @@ async function markRestored(
   head: BackupHead,
   { hasJoined, ip, isDrill, isIngress, staysFrozen }: NewMachine,
 ): Promise<Node | undefined> {
-  const [restored, machineId] = [await readRestore(admin), await readMachineId()];
+  const restored = await readRestore(admin);
+const machineId = await readMachineId();
   const writerId = restored.nodes.find((node) => node.machine_id === head.machine_id)?.node_id;
   const own = nodeToTakeOver(restored.nodes, { hostname: hostname(), ip, machineId }, writerId);
   const lostId = lostNodeId(own, machineId, writerId);

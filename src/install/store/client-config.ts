@@ -29,7 +29,9 @@ export async function saveCredentials(
   { clusterId, endpoints, issued, caFile }: Credentials,
 ): Promise<string> {
   const beside = (name: string): string => join(dirname(configFile), name);
-  const [ca, cert, key] = [`${clusterId}-ca.crt`, `${clusterId}.crt`, `${clusterId}.key`];
+  const ca = `${clusterId}-ca.crt`;
+const cert = `${clusterId}.crt`;
+const key = `${clusterId}.key`;
   await diskFiles.write(beside(key), issued.key, 0o600);
   await diskFiles.write(beside(cert), issued.cert, 0o644);
   if (caFile === undefined) await diskFiles.write(beside(ca), issued.ca, 0o644);

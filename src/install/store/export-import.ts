@@ -106,7 +106,8 @@ export async function copyBetween(
   to: StoreOptions,
   options: Omit<FillOptions, 'endpoints'>,
 ): Promise<TransferSummary> {
-  const [source, target] = [new Transfer(from), new Transfer(to)];
+  const source = new Transfer(from);
+const target = new Transfer(to);
   try {
     const seen = { leased: 0, revision: 0 };
     await checkClusterFormats(itemsOf(source, { ...seen }), target);

@@ -75,7 +75,8 @@ export class Machine {
     const program = await programNamed(name);
     return new Promise((done, failed) => {
       const child = spawn(process.execPath, [program, ...args], { stdio: 'pipe', env: this.#environment() });
-      let [out, said] = ['', ''];
+      let out = '';
+let said = '';
       child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
       child.stderr.setEncoding('utf8').on('data', (text: string) => (said += text));
       child.stdin.on('error', () => undefined).end(input);

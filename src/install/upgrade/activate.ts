@@ -114,16 +114,19 @@ async function awaitReadiness(
   programs: readonly UnitProgram[],
 ): Promise<void> {
   const pids = await Promise.all(programs.map(mainPidOf));
-  let [reported, unreadyAt] = ['', performance.now()];
+  let reported = '';
+let unreadyAt = performance.now();
   while (performance.now() - unreadyAt < steadyMs) {
     await sleep(pollMs, undefined, { signal });
-    const [problem, now] = [await whyUnready(release, programs), await Promise.all(programs.map(mainPidOf))];
+    const problem = await whyUnready(release, programs);
+const now = await Promise.all(programs.map(mainPidOf));
     if (!(await isCurrent(release))) throw new PhotonError('timeout', reported || 'it was ready too late');
     const ended = programs.find((_, at) => now[at] === 0 || now[at] !== pids[at]);
     if (ended) throw new PhotonError('process_failed', `${ended} has ended; see journalctl -u ${ended}`);
     if (problem === undefined) continue;
     if (problem !== reported) terminal.out(`waiting: ${problem}\n`);
-    [reported, unreadyAt] = [problem, performance.now()];
+    reported = problem;
+unreadyAt = performance.now();
   }
 }
 

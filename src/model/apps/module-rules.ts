@@ -49,7 +49,8 @@ export function checkModule(run: Run, service: Service, refuse: Refuse): void {
 function checkDirectories({ secrets, volumes = [] }: Run, refuse: Refuse): void {
   const earlier = secrets?.length ? [secretsDirectory] : [];
   for (const [at, { source, target }] of volumes.entries()) {
-    const [path, own] = [`$.run.volumes[${at}]`, normalizePath(target)];
+    const path = `$.run.volumes[${at}]`;
+const own = normalizePath(target);
     if (!source.startsWith('/'))
       refuse(
         `${path}.source`,

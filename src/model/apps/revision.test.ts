@@ -82,10 +82,8 @@ test('an upgrade changes no revision, and so replaces no instance', () => {
 });
 
 test('the order of lists and explicit defaults of container fields do not change a revision', () => {
-  const [a, b] = [
-    { path: '/a', content: 'a' },
-    { path: '/b', content: 'b' },
-  ];
+  const a = { path: '/a', content: 'a' };
+const b = { path: '/b', content: 'b' };
   const revisions = [
     { files: [a, b], tmpfs: [a, b], group_add: ['1', '2'], ulimits: [{ name: 'nofile', soft: 9 } as const] },
     {

@@ -10,7 +10,8 @@ import { hasExternalAddress } from './run.ts';
 /** Returns why two revisions of a service can't run side by side and share its calls; undefined if they can. */
 function canaryObstacle(service: Service): string | undefined {
   const { mode, run, update } = service;
-  const [[volume], [port]] = [dataVolumes(run), claimedPortsOf(service)];
+  const [volume] = dataVolumes(run);
+const [port] = claimedPortsOf(service);
   if (mode === 'global') return 'a global service has one instance on each node';
   if (volume) return `only one can write to the volume ${volume.source}`;
   if (port !== undefined) return `only one can have port ${port} of a machine (a route has no such limit)`;

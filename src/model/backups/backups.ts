@@ -50,7 +50,8 @@ export type MaintenanceResult = Maintained | { problem: string };
 /** The tag of a snapshot that only uploads data before a stop. */
 export const unfinishedTag = 'unfinished';
 
-const [ofTarget, ofRepository] = ['backup-target:', 'backup-password:'];
+const ofTarget = 'backup-target:';
+const ofRepository = 'backup-password:';
 
 /** Returns the id of the secret that holds a backup target's `TargetKeys`, as JSON. */
 export function targetSecret(target: string): SecretId {

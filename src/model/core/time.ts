@@ -23,8 +23,12 @@ const pattern = /^(\d{4})-(\d{2})-(\d{2})T(\d{2}):(\d{2}):(\d{2})(?:\.(\d{1,9}))
 export function parseTimestamp(text: string): number | undefined {
   const found = pattern.exec(text);
   if (!found) return undefined;
-  const [year, month, day] = [Number(found[1]), Number(found[2]), Number(found[3])];
-  const [hour, minute, second] = [Number(found[4]), Number(found[5]), Number(found[6])];
+  const year = Number(found[1]);
+const month = Number(found[2]);
+const day = Number(found[3]);
+  const hour = Number(found[4]);
+const minute = Number(found[5]);
+const second = Number(found[6]);
   const offsetHour = Number(found[9] ?? 0);
   const offsetMinute = Number(found[10] ?? 0);
   if (month < 1 || month > 12 || day < 1 || day > daysIn(year, month)) return undefined;

@@ -120,7 +120,8 @@ export function checkCluster(meta: ClusterMeta, refuse: Refuse): void {
     const message = `must be an IPv4 network with a prefix of 8 to ${nodeRangePrefix} bits, such as 10.208.0.0/12; found ${show(containers)}`;
     refuse('$.container_range', containers, 'network', message);
   }
-  const [services, mesh] = [serviceRangeOf(meta), parseServiceRange(anyMeshOf(meta) ?? '')];
+  const services = serviceRangeOf(meta);
+const mesh = parseServiceRange(anyMeshOf(meta) ?? '');
   if (mesh && mesh.first < services.first + services.size && services.first < mesh.first + mesh.size)
     refuse('$.service_range', meta.service_range, 'network', `must not overlap the WireGuard mesh, ${anyMeshOf(meta)}`);
 }

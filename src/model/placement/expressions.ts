@@ -238,7 +238,8 @@ const mostTests = 1000;
 export function nodeTestOf(constraint: Exclude<Constraint, { form: 'affinity' }>): NodeTest {
   if (constraint.form === 'label') {
     const { isNegated, label, values } = constraint;
-    const [program, variables] = [labelPrograms[label === nodeIdLabel ? 'id' : 'label'], { label, values }];
+    const program = labelPrograms[label === nodeIdLabel ? 'id' : 'label'];
+const variables = { label, values };
     return (node) => {
       const verdict = run(program, node, variables);
       return typeof verdict === 'boolean' ? verdict !== isNegated : verdict;

@@ -132,7 +132,8 @@ export async function readCredentials({
   clock,
   logins: { credentials },
 }: CredentialsContext): Promise<Pick<AccessRecords, 'valid' | 'ended'>> {
-  const [valid, ended]: [Credential[], Credential[]] = [[], []];
+  const valid: Credential[] = [];
+const ended: Credential[] = [];
   for (const { record } of await credentials.list()) {
     if (isExpired(record, clock.now())) continue;
     const hasCreator = record.type === 'invitation' || (record.type === 'token' && !isOfUser(record));

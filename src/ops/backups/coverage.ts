@@ -19,7 +19,8 @@ export async function includeInBackups(
   input: { name: string; isIncluded: boolean },
 ): Promise<{ sources: string[] }> {
   await checkExists(context);
-  const [name, { isIncluded }] = [input.name.replace(/(^\/|[^/])\/+$/, '$1'), input];
+  const name = input.name.replace(/(^\/|[^/])\/+$/, '$1');
+const { isIncluded } = input;
   const { tables } = (await readSnapshot(context)).snapshot;
   const allDataOf = (service: Service): string[] => [...dataOf(service, tables), ...networkDataOf(service.run)];
   const writersOf = (source: string): Service[] =>

@@ -159,7 +159,8 @@ export async function askEachNode<T>(
   { atOnce = Infinity, limitMs }: { atOnce?: number; limitMs: number },
   ask: (nodeId: string, signal: AbortSignal) => Promise<T>,
 ): Promise<{ answers: Map<string, T>; errors: Map<string, PhotonError> }> {
-  const [answers, errors] = [new Map<string, T>(), new Map<string, PhotonError>()];
+  const answers = new Map<string, T>();
+const errors = new Map<string, PhotonError>();
   const askOne = (id: string) => (): Promise<unknown> =>
     withTimeLimit(context, limitMs, (signal) => ask(id, signal)).then(
       (answer) => answers.set(id, answer),

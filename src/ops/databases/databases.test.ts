@@ -242,10 +242,8 @@ test("an app with host access gets its first database, and stays within its gran
 test('a rotation whose job fails keeps the URL, and the next one continues with the same password', async () => {
   const context = await start();
   await apply(context, appOf('web'));
-  const [url, logins] = [
-    () => show(context, 'database.main.web.url'),
-    () => show(context, 'database.main.app_web.logins'),
-  ];
+  const url = () => show(context, 'database.main.web.url');
+const logins = () => show(context, 'database.main.app_web.logins');
   const before = await url();
   assert.match((await rotate(context, /^main-web/)).change?.problem ?? '', /has failed/);
   assert.equal(await url(), before);
@@ -556,7 +554,8 @@ test('neither the primary nor the last copy is released, and a server whose prim
   const context = await withNodes(await start(), 3);
   await replicate(context);
   for (const slot of [0, 1, 2]) {
-    const [id, about] = [`main-${slot}`, { service: server, node_id: `n${slot + 1}` }];
+    const id = `main-${slot}`;
+const about = { service: server, node_id: `n${slot + 1}` };
     await putAs(context, keyOf('demo', 'volume', server, `${slot}`), {
       ...about,
       slot: `${slot}`,

@@ -224,7 +224,8 @@ async function missingSecrets(
   database: Database,
   hasJob: boolean,
 ): Promise<{ logins?: SecretContent; url?: SecretContent }> {
-  const [logins, url] = [loginsSecretOf(server, database), urlSecretOf(database)];
+  const logins = loginsSecretOf(server, database);
+const url = urlSecretOf(database);
   const isKnown = await hasSecret(context, logins);
   if (hasJob && isKnown && (await hasSecret(context, url))) return {};
   const [login = newLogin(server, database, newPassword(context))] = isKnown

@@ -120,7 +120,8 @@ export async function startDatabaseRestore(
       ? prepareMove(context, moveOf(createContext(snapshot), name, point, isMachineOff))
       : undefined;
   if (as === undefined && !input.confirm) {
-    const [older, instead] = [`its state of ${at}`, 'restore with --as NAME'];
+    const older = `its state of ${at}`;
+const instead = 'restore with --as NAME';
     if (!whole) throw unconfirmedReplacement(`the database ${database} of ${name}`, older, instead);
     refuseUnconfirmed(tables, whole.move, older, instead);
   }
@@ -150,7 +151,8 @@ function refusalOf(name: string, at: string, why: string, next: string): PhotonE
 }
 
 function checkedPoint(context: PlanContext, server: Server, at: string, { as, database }: DatabaseRestoreInput): Point {
-  const [{ tables }, { image, service }] = [context.snapshot, server];
+  const { tables } = context.snapshot;
+const { image, service } = server;
   const refusal = (why: string, next: string): PhotonError => refusalOf(service.name, at, why, next);
   const point = restorePointOf(tables, service.name, at, restoringSlotsOf(context, service.name));
   const archives = archivesOf(tables, service.name);

@@ -280,7 +280,8 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
   );
   return servers.map((server, at) => {
     const { image, service } = server;
-    const [instances = [], ready] = [allInstances[at], statuses.get(service.name)?.ready ?? 0];
+    const instances = allInstances[at] ?? [];
+const ready = statuses.get(service.name)?.ready ?? 0;
     const members = membersOf(service, instances, silent);
     const unknown = instances.filter(({ node_id: id, state }) => state === 'ready' && silent.has(id));
     const isUnknown =
@@ -355,7 +356,8 @@ function membersOf(
       const ids = { instance_id: instance.instance_id, node_id: instance.node_id };
       if (silent.has(instance.node_id) || instance.reason_code === 'node_lost')
         return { ...ids, state: 'unknown', note: 'its agent does not report' };
-      const [role, note] = [subsetOf(instance), instance.state === 'ready' ? instance.health_note : undefined];
+      const role = subsetOf(instance);
+const note = instance.state === 'ready' ? instance.health_note : undefined;
       return { ...ids, state: instance.state, ...(role && { role }), ...(note && { note }) };
     });
 }

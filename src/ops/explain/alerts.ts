@@ -103,7 +103,8 @@ export async function* testAlertChannel(
   input: { name: string },
 ): AsyncGenerator<MessageEvent, { name: string }> {
   const { clock, clusterId, random, signal, store } = context;
-  const [name, id] = [idOf('alert-channel', input.name), random.hex(16)];
+  const name = idOf('alert-channel', input.name);
+const id = random.hex(16);
   await changeRecord(context, 'alert-channel', [name], (channel) => ({ ...channel, test_id: id }));
   const where = `alert-channel/${name}`;
   let progressMs = clock.monotonic();

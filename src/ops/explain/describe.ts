@@ -37,7 +37,8 @@ export async function describeRecords(context: OpContext, { kind: name, ids = []
 }
 
 async function relatedTo(context: OpContext, found: Found): Promise<Found[]> {
-  const [kind, ids] = [entryKindOf(found), keyIdsOf(found)];
+  const kind = entryKindOf(found);
+const ids = keyIdsOf(found);
   const related: (Found | undefined)[] = [];
   if (kind === 'service') {
     related.push(await readOne(context, 'grant', ids));

@@ -63,7 +63,8 @@ function subjectOf(tables: ClusterTables, text: string): WhySubject {
   // `job/NAME` means the service, and `job/NAME/RUN` one of its runs.
   const named = first === 'job' && rest.length > 1 ? 'job-run' : kindOf(first);
   if (named === 'instance') return instanceSubject(tables, rest, text);
-  const [kind, ids] = [subjectKinds[named], named === 'job-run' ? parseIds(named, rest.join('/')) : rest];
+  const kind = subjectKinds[named];
+const ids = named === 'job-run' ? parseIds(named, rest.join('/')) : rest;
   if (!kind || ids.length !== (kind === 'job-run' ? 2 : 1)) throw unclear(text);
   return { kind, ids };
 }

@@ -77,7 +77,8 @@ export async function listLogins(
 ): Promise<(LoginName & { updated_at: string; updated_by: string })[]> {
   await checkExists(context);
   return (await readRecords(context, 'secret')).flatMap((secret) => {
-    const [name, current] = [loginIn(secret), secret.versions[0]];
+    const name = loginIn(secret);
+const current = secret.versions[0];
     return name && current ? [{ ...name, updated_at: current.created_at, updated_by: current.created_by }] : [];
   });
 }

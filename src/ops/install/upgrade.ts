@@ -20,7 +20,8 @@ export interface UpgradeState {
 /** Throws `invalid_record` if a node's record is invalid: its machine would be left out. @role viewer */
 export async function readUpgradeState(context: OpContext): Promise<UpgradeState> {
   const { format = oldestFormat } = await readMeta(context);
-  const [liveness, controllers] = [await listKind(context, 'liveness'), await listKind(context, 'controller')];
+  const liveness = await listKind(context, 'liveness');
+const controllers = await listKind(context, 'controller');
   const alive = new Set(liveness.flatMap(keyIdsOf));
   const nodes: UpgradeState['nodes'] = [];
   for (const found of await listKind(context, 'node')) {

@@ -141,7 +141,8 @@ export function runRows(
   const keys = runs.map(({ run_id: id, service }) => keyOf(clusterId, 'job-run', service, id));
   const rows = runs.map(({ revision, run_id: id, service }, at) => {
     const key = keys[at] ?? '';
-    const [checkStarts, checkImage] = [startChecker(), imageChecker(clusterId, service)];
+    const checkStarts = startChecker();
+const checkImage = imageChecker(clusterId, service);
     const evaluate = (mirror: Mirror) => {
       const run = mirroredEntry(clusterId, mirror, 'job-run', service, id);
       see?.(run);

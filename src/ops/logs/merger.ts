@@ -82,7 +82,8 @@ export class LogMerger {
     const waitUntil = (ms: number): Promise<void> =>
       new Promise((taken) => {
         if (this.#hasEnded) return taken();
-        [source.next, source.nextMs] = [{ taken }, ms];
+        source.next = { taken };
+source.nextMs = ms;
         this.#wake();
       });
     const close = (): void => {

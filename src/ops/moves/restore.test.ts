@@ -57,7 +57,8 @@ test('a drain keeps the record of a cancelled restore', async () => {
 test('the question before a restore has the time of the backup, and says if that is uncertain', async () => {
   const context = opContext();
   await putUpdatedService(context);
-  const [first, second] = ['2026-12-01T00:00:00Z', '2026-12-02T00:00:00Z'];
+  const first = '2026-12-01T00:00:00Z';
+const second = '2026-12-02T00:00:00Z';
   const asks = (more: Partial<RestoreInput>, text: string) =>
     assert.rejects(restoreBackup(context, { slots: 'notes', ...more }), ({ message }: Error) => message.includes(text));
   await asks({}, 'its newest backup (time unknown: ');
@@ -72,10 +73,8 @@ test('the question before a restore has the time of the backup, and says if that
     sources: ['notes'],
     repository: 'demo-5f0c1a2e/_/notes/0',
   };
-  const [key, record] = [
-    keyOf('demo', 'backup', 'notes', '0'),
-    { ...slot, created_at: first, saved_at: second, snapshots },
-  ];
+  const key = keyOf('demo', 'backup', 'notes', '0');
+const record = { ...slot, created_at: first, saved_at: second, snapshots };
   await putAs(context, key, { ...record, saved_sources: [] });
   await asks({}, `(from ${second} if the directory on home has that one)`);
   await putAs(context, key, record);

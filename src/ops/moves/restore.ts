@@ -149,7 +149,8 @@ async function startRestore(
     trusted_databases: input.trust,
   };
   const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
-  const [planning, moves] = [createContext(snapshot), [] as Move[]];
+  const planning = createContext(snapshot);
+const moves = [] as Move[];
   for (const slot of slotsOf(tables, service, named, revision !== undefined)) {
     const request: RestoreRequest = { ...common, service: name, slot, trigger: 'operator' };
     // Slots may share their volumes.

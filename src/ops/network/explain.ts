@@ -221,7 +221,8 @@ async function placesOf(
   ]);
   const nodesOf = (instances: readonly ServiceInstance[]): Node[] =>
     nodes.filter(({ node_id: id }) => instances.some((instance) => instance.node_id === id && instance.state !== 'gone'));
-  const [from, to] = [nodesOf(callers), nodesOf(called)];
+  const from = nodesOf(callers);
+const to = nodesOf(called);
   const shared = source === target ? undefined : nodesOf(readyOnOneNode(called)).find((node) => from.includes(node));
   if (prefersNear && to.length > 1)
     return { shared, obstacle: `the sidecars choose the nearest instance of ${target}` };

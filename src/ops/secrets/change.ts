@@ -70,10 +70,8 @@ export async function planSecrets(
       return [{ ...manifestOf(context, updated, nameOf('service', [service.name])), readAt, isStored: true }];
     },
   );
-  const [given, others] = [
-    await planChanges(context, manifests, { supplied }),
-    await planChanges(context, users, { supplied, whole: true }),
-  ];
+  const given = await planChanges(context, manifests, { supplied });
+const others = await planChanges(context, users, { supplied, whole: true });
   return { values, changes: [...given, ...others] };
 }
 

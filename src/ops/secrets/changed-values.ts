@@ -39,7 +39,8 @@ export function changedValues(
     const names = Object.keys({ ...had, ...has }).filter(
       (key) => ownField(had, key) !== ownField(has, key) && !isPasswordName(key),
     );
-    const [from, to] = [await read(before, names), await read(after, names)];
+    const from = await read(before, names);
+const to = await read(after, names);
     return from && to ? differences(from, to, '$.run.env') : [];
   };
 }

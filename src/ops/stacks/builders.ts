@@ -62,9 +62,11 @@ export class Builders {
     mostBytes = Infinity,
   ): AsyncGenerator<Uint8Array> {
     const { clock, openAgents, signal } = this.#context;
-    const [agents, late] = [await openAgents(), new AbortController()];
+    const agents = await openAgents();
+const late = new AbortController();
     const timer = clock.after(limitMs, () => late.abort());
-    let [bytes, first]: [number, unknown] = [0, undefined];
+    let bytes: number = 0;
+let first: unknown = undefined;
     try {
       for (const node of this.#nodes) {
         this.node = node;

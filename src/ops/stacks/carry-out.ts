@@ -228,7 +228,8 @@ async function rollOut(work: Work): Promise<StatusChange> {
 
   // A service that was scaled during the pulls stays so.
   const services = changed.map((service) => {
-    const [current, before] = [stored.get(service.name), baseline.get(service.name)];
+    const current = stored.get(service.name);
+const before = baseline.get(service.name);
     return current && before ? withChange(current, before, service) : service;
   });
   const { dropped = [], grants = {}, later_revisions: laterRevisions = false, stack } = deployment;

@@ -155,7 +155,8 @@ async function* changeInStack(
   changes: AllChanges,
   options: Consent & DryRun,
 ): Changing {
-  const [{ name }, { overrides: all = {}, stack }] = [service, record];
+  const { name } = service;
+const { overrides: all = {}, stack } = record;
   const before = overridesOf(all, name);
   const prefix = serviceVariable(name, '');
   const names =

@@ -355,7 +355,8 @@ export async function* approveCommit(
       where: `stack ${stack}`,
       next: `See: photoncloud-ctl stack status ${stack}`,
     });
-  const [remote, variables] = [await remoteOf(context, stack, git), await readVariables(context, record)];
+  const remote = await remoteOf(context, stack, git);
+const variables = await readVariables(context, record);
   yield* deployCommit(context, { ...consent, record, git, remote, variables, commit });
   return { request: git.request, commit };
 }

@@ -23,7 +23,8 @@ export async function checkLeftData(context: OpContext, services: readonly Chang
   if (volumes.length === 0) return;
   const desired = services.map(({ record }) => record as Service);
   for (const { base, notes, record } of services) {
-    const [before, after] = [base as Service | undefined, record as Service];
+    const before = base as Service | undefined;
+const after = record as Service;
     // The same revision keeps its image, whatever its tag names now.
     if (!declared.has(after.name) || (before && revisionOf(before) === revisionOf(after))) continue;
     const change = { before, after, declared: declared.get(after.name) };

@@ -138,7 +138,8 @@ export async function readVariables(
   record: Stack | undefined,
 ): Promise<Record<string, string>> {
   if (!record?.variables) return {};
-  const [id, { version }] = [variablesSecret(record.stack), record.variables];
+  const id = variablesSecret(record.stack);
+const { version } = record.variables;
   const found = await withSecrets(context, (secrets) => secrets.read(id, version)).catch((thrown: unknown) => {
     if (asPhotonError(thrown).code !== 'not_found') throw thrown;
   });

@@ -48,10 +48,8 @@ export async function* redeploy(
   { dryRun, ...rest }: DeployInput & DryRun,
   basis: Basis,
 ): Redeployed {
-  const [context, input] = [
-    { ...given, directories: keptDirectories(content.directories) },
-    { keepImages: true, ...rest },
-  ];
+  const context = { ...given, directories: keptDirectories(content.directories) };
+const input = { keepImages: true, ...rest };
   if (dryRun !== true) return yield* deployBundle(context, input, basis);
   yield { type: 'preview', preview: yield* diffBundle(context, input, basis) };
   return [];
@@ -167,7 +165,8 @@ export async function* setStackVariables(
 ): Redeployed {
   const { setVariables, stack } = input;
   const { lineage, record: read } = await readStackState(context, stack);
-  const [names, { names: stored = [] } = {}] = [Object.keys(setVariables), read.variables];
+  const names = Object.keys(setVariables);
+const { names: stored = [] } = read.variables ?? {};
   if (names.some((name) => setVariables[name] === null && !stored.includes(name)))
     throw new PhotonError('not_found', 'that variable is not set in the cluster; nothing was written', {
       where: `stack ${stack}`,
@@ -247,7 +246,8 @@ export async function* rollbackStack(
     stack,
     clusterVariables: { ...stored, ...variables },
   });
-  const [then, now] = [new Map(Object.entries(variables)), new Map(Object.entries(stored))];
+  const then = new Map(Object.entries(variables));
+const now = new Map(Object.entries(stored));
   const differing = usedVariables.filter((name) => then.get(name) !== now.get(name));
   const restoreEnv = restoreAllEnv === true ? differing : named;
   if (restoreEnv.some((name) => !differing.includes(name)))

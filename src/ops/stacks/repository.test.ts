@@ -127,7 +127,8 @@ test('a hostile builder causes an error with an invalid or endless answer, or wi
   };
   for (const answer of ['[', JSON.stringify(fields)]) {
     chunks = [Buffer.from(answer)];
-    const [resolve, scan] = [() => repository.resolve(), () => repository.scanHostKey()];
+    const resolve = () => repository.resolve();
+const scan = () => repository.scanHostKey();
     for (const ask of [
       resolve,
       scan,

@@ -23,7 +23,8 @@ export async function refuseSecondWriters(
   const { declared, inactive, nodes, present, volumes } = facts;
   const known = { names: [...declared.keys(), ...inactive], stored: [...present, ...others] };
   for (const change of services) {
-    const [before, after] = [change.base as Service | undefined, change.record as Service];
+    const before = change.base as Service | undefined;
+const after = change.record as Service;
     for (const { record, source, writer } of writtenByOthers({ before, after }, volumes, known)) {
       const { node_id: id, service } = record;
       if (!nodes.some((node) => node.node_id === id && mayRun(after, node, facts))) continue;

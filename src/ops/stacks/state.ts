@@ -48,9 +48,11 @@ export async function readStates(context: OpContext, services: readonly Found<'s
   return services.flatMap((found) => {
     const entry = entryIn(found);
     if (!entry || isOneOff(entry.record)) return [];
-    const [{ name }, awaited] = [entry.record, awaitedOf(entry.record)];
+    const { name } = entry.record;
+const awaited = awaitedOf(entry.record);
     const [status] = recordsIn(statuses.get(name) ?? []);
-    const [own, ownRuns] = [instances.get(name) ?? [], recordsIn(runs.get(name) ?? [])];
+    const own = instances.get(name) ?? [];
+const ownRuns = recordsIn(runs.get(name) ?? []);
     if (awaited === 'run') return stateOfJob(entry.record, ownRuns);
     if (awaited === 'schedule') return stateOfCronJob(entry, status, recordsIn(own), ownRuns);
     const state = stateOfService(entry, status, endpoints, {
@@ -155,7 +157,8 @@ function stateOfService(
     };
   }
   const obstacles = status ? obstaclesOf(name, status, instances.valid) : [];
-  const [found, crash] = [obstacles[0], obstacles.find(({ reason }) => crashes.has(reason))];
+  const found = obstacles[0];
+const crash = obstacles.find(({ reason }) => crashes.has(reason));
   const advice =
     crash && adviceOn(crash.reason, { ...crash.about, ...aboutRollback(record.stack, status) }, crash.details);
   return {

@@ -135,7 +135,8 @@ test('without the option, a project that runs in the directory is listed and ref
 test('the services get the node, the images and all volumes of their containers, also empty ones, and later deployments keep them', async () => {
   const { deploy, finish, service, takeover } = await cluster();
   assert.doesNotMatch((await deploy({ takeOver })).said, /docker rm/);
-  const [db, web] = [await service('shop-db'), await service('shop-web')];
+  const db = await service('shop-db');
+const web = await service('shop-web');
   assert.deepEqual(
     db.run?.volumes?.map(({ external, source }) => [source, external]),
     [anonymous, 'my_shop_data'].map((source) => [source, true]),

@@ -45,7 +45,8 @@ function grantAct(subject: string, before: unknown, value: string | undefined): 
     const { access, granted_at: _at, granted_by: _by, service: _service, ...terms } = isObject(fields) ? fields : {};
     return { access: Array.isArray(access) ? (access as unknown[]) : [], terms };
   });
-  const [granted, previous] = [has?.access ?? [], had?.access ?? []];
+  const granted = has?.access ?? [];
+const previous = had?.access ?? [];
   const changed = auditedChanges([
     ...granted.map((after) => ({ path: '$.access', after })),
     ...previous.filter((access) => !granted.includes(access)).map((access) => ({ path: '$.access', before: access })),

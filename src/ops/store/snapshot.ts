@@ -39,7 +39,8 @@ export async function readSnapshot(
     if (parsed.ok && parsed.kind === 'event') events.push(parsed.entry);
     else putParsed(tables, parsed);
   }
-  const [nowMs, monotonicMs] = [clock.now(), clock.monotonic()];
+  const nowMs = clock.now();
+const monotonicMs = clock.monotonic();
   const leader = kvs.find(({ key }) => key === leaderKey(clusterId));
   const memory = memoryOfRecords(tables, events, leader?.createRevision, { nowMs, monotonicMs });
   const snapshot = {

@@ -6,7 +6,8 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { putAlive } from './agents.ts';
 import { putAs, type TestOpContext } from './context.ts';
 
-const [service, at] = ['notes', '2026-12-01T00:00:00Z'];
+const service = 'notes';
+const at = '2026-12-01T00:00:00Z';
 
 /** Writes the service with revision 2, and its data on the node `home`. `previous`: more of revision 1. */
 export async function putUpdatedService(context: TestOpContext, previous: Run = {}): Promise<void> {

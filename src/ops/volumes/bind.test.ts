@@ -45,10 +45,8 @@ function lose(cluster: RestoringCluster, isDeleted = true): RestoringCluster {
 function reportMissing(cluster: RestoringCluster, services = ['db', 'cron']): RestoringCluster {
   const reason = reasonFields(reasonOf('copy_missing', { problem: 'missing', volumes: ['data'] }));
   for (const service of services) {
-    const [[instance = assert.fail()], [assignment = assert.fail()]] = [
-      cluster.instances(service),
-      cluster.assignments(service),
-    ];
+    const [instance = assert.fail()] = cluster.instances(service);
+const [assignment = assert.fail()] = cluster.assignments(service);
     cluster.put('assignment', { ...assignment, copies: { data: 'first' } }, 'n0', service, instance.instance_id);
     cluster.put('instance', { ...instance, state: 'unhealthy', ...reason });
   }

@@ -44,7 +44,8 @@ export type Bound = Changed & { warnings: string[] };
  * @role operator for stacks, changes
  */
 export async function bindVolume(context: AgentsContext, input: Binding): Promise<Bound> {
-  const [id, node] = [input.slot, idOf('node', input.node)];
+  const id = input.slot;
+const node = idOf('node', input.node);
   const [service = '', slot = ''] = parseWholeIds('volume', id);
   const [{ record }, found] = await Promise.all([
     readValid(context, 'service', [service]),

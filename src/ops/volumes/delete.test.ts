@@ -131,7 +131,8 @@ test('delete refuses a service that was applied while the agents answered', asyn
 test('delete refuses while a rollout may return to a revision that uses the volume', async () => {
   const { agents, context } = await cluster();
   const created_at = '2026-11-01T00:00:00Z';
-  const [from_revision, revision] = ['0000000000000001', '0000000000000002'];
+  const from_revision = '0000000000000001';
+const revision = '0000000000000002';
   const spec = {
     ports: { tcp: 1 },
     protocol: 'tcp',

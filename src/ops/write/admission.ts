@@ -86,7 +86,9 @@ export async function checkQuotas(
   const after = [...before.filter(({ name }) => !replaced.has(name)), ...services];
   for (const name of stacks) {
     const isMember = ({ stack }: Service): boolean => stack === name;
-    const [quota, was, is] = [quotas.get(name), before.filter(isMember), after.filter(isMember)];
+    const quota = quotas.get(name);
+const was = before.filter(isMember);
+const is = after.filter(isMember);
     refuse(
       await compute(
         context,

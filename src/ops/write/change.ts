@@ -82,7 +82,8 @@ function inPlainWords({
   if (isInternal)
     return { is_internal: true, ...(kind === 'service' && { title: databaseTitleOf(record as Service) }) };
   if (kind !== 'service' || (base && !isValid)) return {};
-  const [before, after] = [base as Service | undefined, record as Service];
+  const before = base as Service | undefined;
+const after = record as Service;
   const summary = describeDatabases(before, after);
   return summary.length === 0
     ? {}

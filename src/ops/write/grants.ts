@@ -229,7 +229,8 @@ async function checkPolicies(records: GrantRecords, change: ServiceChange): Prom
 async function checkAuthors(context: OpContext, records: GrantRecords, subjects: readonly Subject[]): Promise<void> {
   for (const subject of subjects.filter(({ kind }) => kind === 'service')) {
     await context.giveWay?.();
-    const [before, after] = [subject.before as Service | undefined, subject.record as Service];
+    const before = subject.before as Service | undefined;
+const after = subject.record as Service;
     const service = isDeployer(context.person) ? withAuthor(after, before, 'deployer') : after;
     if (!service.run?.by_deployer || before?.run?.by_deployer) continue;
 

@@ -127,7 +127,8 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
         `$.environment: a policy for ${environment} has no effect here: this cluster is ${meta.environment}`,
       );
     else if (meta && !mayBeHidden(context, known, target)) {
-      const [own, called] = [meta.environment, known?.get(target)];
+      const own = meta.environment;
+const called = known?.get(target);
       remarkAnonymous(change, {
         environment: own,
         policies: all,
@@ -163,7 +164,8 @@ async function checkPorts(context: OpContext, changes: readonly Change[], change
     changed.every((change) => (serviceOf(change).upstreams ?? []).length === 0)
   )
     return;
-  const [all, names] = [await servicesWith(context, changes), new Set(changed.map((change) => serviceOf(change).name))];
+  const all = await servicesWith(context, changes);
+const names = new Set(changed.map((change) => serviceOf(change).name));
   for (const [name, caller] of all)
     for (const [at, { port, service }] of (caller?.upstreams ?? []).entries()) {
       const target = all.get(service);
@@ -231,7 +233,8 @@ async function remarkClosing(
     ...found.policies.map(({ policy }) => `${policy.source_service} → ${policy.target_service}`),
     ...found.anonymous.map(({ target }) => `callers without an identity → ${target}`),
   ];
-  const [count, some] = [calls.length, calls.slice(0, 10).join(', ')];
+  const count = calls.length;
+const some = calls.slice(0, 10).join(', ');
   if (count > 0)
     notes.push(
       `$.mesh_access: deny refuses calls that were seen in the last day: ${some}${count > 10 ? `, and ${count - 10} more` : ''}; to allow them: photoncloud-ctl policy suggest`,
@@ -388,7 +391,8 @@ async function checkProxyProtocol(context: OpContext, { base, record }: Change):
 
 /** Adds a note about existing data if a service is applied again, has fewer instances, or no longer uses a volume. */
 async function remarkData(context: OpContext, { base, notes, record }: Change): Promise<void> {
-  const [before, after] = [base as Service | undefined, record as Service];
+  const before = base as Service | undefined;
+const after = record as Service;
   notes.push(...(await compute(context, () => passwordWarnings(before, after))));
   const [had, has] = [before, after].map((service) => dataVolumes(service?.run).map(({ source }) => source)) as [
     string[],

@@ -18,7 +18,8 @@ export function writeWithGrant(
     const { key } = write;
     const parse = (value = '') =>
       parseEntry(context.clusterId, { key, value, createRevision: 0, modRevision: 0, lease: '0' });
-    const [before, after] = [parse(text), parse(write.value)];
+    const before = parse(text);
+const after = parse(write.value);
     if (!after?.ok) return commitChange(context, write, text);
     const subject = {
       kind: after.kind,

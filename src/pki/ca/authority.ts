@@ -49,7 +49,8 @@ export function createAuthorities({
 /** Returns the generation with these contents of its files. It checks nothing: `loadGeneration` does. */
 export function generationOf(rootPem: string, issuingPem: string, key: KeyObject): Authorities {
   const certificate = new X509Certificate(rootPem);
-  const [clusterId = '', caId] = [clusterOf(certificate), caIdOf(key)];
+  const clusterId = clusterOf(certificate) ?? '';
+const caId = caIdOf(key);
   const root = { certPem: rootPem, certificate, caId: rootIdOf(certificate) };
   if (anchoredCluster(certificate) === undefined) {
     const issuing = { certPem: issuingPem, certificate: new X509Certificate(issuingPem), key, caId };

@@ -18,7 +18,8 @@ after(() => Promise.all(dirs.map((dir) => rm(dir, { recursive: true, force: true
 
 const made = (days: number, cluster = clusterId): Authorities =>
   createAuthorities({ clusterId: cluster, now: clock.now() + days * dayMs });
-const [first, second] = [made(-1), made(0)];
+const first = made(-1);
+const second = made(0);
 
 async function opened(
   ...generations: Authorities[]

@@ -62,7 +62,8 @@ export async function writeRequest(place: Place, clusterId: string, file: string
       where: file,
       next: 'Name another file',
     });
-  const [keyFile, kept] = [keyFileOf(place), await readKey(place)];
+  const keyFile = keyFileOf(place);
+const kept = await readKey(place);
   const key = kept ?? generateKey().privateKey;
   makeDirectory(dirname(keyFile));
   if (!kept) await writeNew(keyFile, writePrivateKey(key, place.passphrase), 0o600);

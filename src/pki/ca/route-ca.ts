@@ -13,7 +13,8 @@ export function createRouteCa(clusterId: string, now: number): Buffer {
 }
 
 export function readRouteCa(value: Buffer): Authority {
-  const [certificate, key] = [new X509Certificate(value), readPrivateKey(value.toString())];
+  const certificate = new X509Certificate(value);
+const key = readPrivateKey(value.toString());
   return { certPem: certificate.toString(), certificate, key, caId: caIdOf(key) };
 }
 

@@ -76,7 +76,8 @@ export class StoreUsage {
 
   /** Checks whether a change can add to the usage of a stack. */
   grows({ after, before, key }: RecordChange): boolean {
-    const [previous, next] = [this.#chargeOf(key, before), this.#chargeOf(key, after)];
+    const previous = this.#chargeOf(key, before);
+const next = this.#chargeOf(key, after);
     if (!next || next.name !== previous?.name) return next !== undefined;
     return (
       totalOf(next) > totalOf(previous) ||

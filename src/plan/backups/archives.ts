@@ -67,7 +67,8 @@ export function windowsOf(archives: readonly Archive[], { backupTargets }: Targe
   for (const { at, has_failed: hasFailed, target, verified_until: verified, wal } of archives
     .flatMap(intactBasesOf)
     .sort((a, b) => msOf(a.at) - msOf(b.at))) {
-    const [last, until] = [windows.at(-1), hasFailed ? verified : wal[0]?.until];
+    const last = windows.at(-1);
+const until = hasFailed ? verified : wal[0]?.until;
     if (until === undefined || !backupTargets.has(target)) continue;
     if (!last || msOf(at) > msOf(last.until)) windows.push({ from: at, until });
     else if (msOf(until) > msOf(last.until)) last.until = until;
@@ -95,10 +96,8 @@ export const outsideWindow = 'the archive does not have that time';
 export function pointOf(archives: readonly Archive[], { backupTargets }: Targets, at: string): Point | undefined {
   const points = archives.flatMap((archive) =>
     intactBasesOf(archive).flatMap((base) => {
-      const [wal, target] = [
-        base.wal.findLast(({ until }) => msOf(until) >= msOf(at)),
-        backupTargets.get(base.target)?.record,
-      ];
+      const wal = base.wal.findLast(({ until }) => msOf(until) >= msOf(at));
+const target = backupTargets.get(base.target)?.record;
       return wal && target && msOf(base.at) <= msOf(at) ? { archive, base, wal: wal.id, target, at } : [];
     }),
   );

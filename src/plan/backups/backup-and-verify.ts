@@ -118,7 +118,8 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   if (isKnown && running.snapshot === undefined)
     return fail(attempt, 'the agent reported an earlier backup as the new one');
   const saved = { saved_at: running.started_at, saved_sources: order.record.volumes.map(({ source }) => source) };
-  const [{ nowMs }, target] = [context.snapshot, repository?.target ?? ''];
+  const { nowMs } = context.snapshot;
+const target = repository?.target ?? '';
   const listed = { ...entry.record, ...saved, snapshots: snapshotsAfter(attempt, order.record, status) };
   const record = withRecheck(
     withInheritedListed(context.snapshot.tables.meta?.record, listed, target, nowMs),
@@ -180,7 +181,8 @@ function hasMoved({ saved_sources: saved }: Backup, { repository }: VolumeOrder)
  * and their times. A backup that it lacks loses its check.
  */
 function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder, status: OrderStatus): Snapshot[] {
-  const [target, { nowMs }] = [order.repository?.target ?? '', context.snapshot];
+  const target = order.repository?.target ?? '';
+const { nowMs } = context.snapshot;
   const { snapshot: saved, snapshots: listed, total_bytes: bytes } = status;
   const isTrusted = !order.repository || !isRemote(order.repository);
   const forget = forgottenBy(entry.record, order, status);

@@ -11,7 +11,9 @@ import { foldersAfterRestore } from './repository.ts';
 
 const remote: BackupStorage = { type: 's3', location: 'https://s3.example/b' };
 const directory: BackupStorage = { type: 'directory', location: '/far' };
-const [first, original, dayS] = ['4bba301e', 'test-uid00000/_/db/0', 86_400];
+const first = '4bba301e';
+const original = 'test-uid00000/_/db/0';
+const dayS = 86_400;
 const damage = { state: 'failed', problem: 'it is damaged', is_damaged: true, inconclusive: false } as const;
 
 /** It has the readable backup `first`, and keeps only its last backups. */
@@ -80,7 +82,8 @@ class Cluster extends RestoringCluster {
   /** As `install --restore`. Returns the path of the slot's new repository. */
   restoreCluster(nonce: string, more: Partial<ClusterMeta['restore']> = {}): string {
     this.pass(60);
-    const [meta, now] = [this.tables.meta?.record ?? assert.fail(), timestamp(this.nowMs)];
+    const meta = this.tables.meta?.record ?? assert.fail();
+const now = timestamp(this.nowMs);
     const restore = { backup_at: now, restored_at: now, confirmed: true, ...foldersAfterRestore(meta, nonce) };
     this.put('cluster', { ...meta, restore: { ...restore, ...more } });
     this.settle();

@@ -9,7 +9,8 @@ export type Snapshot = Backup['snapshots'][number];
 type Keep = NonNullable<BackupSettings['keep']>;
 type Retention = { keep: Keep; minDays: number };
 
-const [hourMs, dayMs] = [3_600_000, 86_400_000];
+const hourMs = 3_600_000;
+const dayMs = 86_400_000;
 
 /** In UTC. Weeks begin on Monday, and 1970 began on a Thursday. */
 const periodOf: Record<keyof Keep, (atMs: number, index: number) => number | string> = {

@@ -248,10 +248,8 @@ function nextRun(
 ): string | undefined {
   const lastMs = parseTimestamp(last ?? '');
   if (!record || lastMs === undefined) return undefined;
-  const [known, key] = [
-    nextRuns.get(record) ?? new Map<string, string>(),
-    `${schedule.cron} ${schedule.time_zone} ${last}`,
-  ];
+  const known = nextRuns.get(record) ?? new Map<string, string>();
+const key = `${schedule.cron} ${schedule.time_zone} ${last}`;
   const next = known.get(key) ?? timestamp(snapshot.schedules.nextRun(schedule, lastMs) ?? lastMs + 86_400_000);
   nextRuns.set(record, known.set(key, next));
   return next;

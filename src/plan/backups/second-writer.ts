@@ -83,7 +83,9 @@ export function surplusOfArchive(
   all: readonly Linked[],
   work: Sighting & { keep: readonly string[]; since: string },
 ): { surplus: string[]; hasSecondWriter: boolean } {
-  const [sinceMs, kept, own] = [msOf(work.since), new Set(work.keep), withAncestors(work.keep, all)];
+  const sinceMs = msOf(work.since);
+const kept = new Set(work.keep);
+const own = withAncestors(work.keep, all);
   const unknown = new Set(all.flatMap(({ id }) => (own.has(id) ? [] : id)));
   // Retention takes no WAL of the last day out of the record.
   const unseenMs = Math.max(sinceMs - dayMs, msOf(work.second_writer_at));

@@ -47,7 +47,8 @@ export function backupSettingsOf(
   service: Pick<Service, 'backup' | 'metadata' | 'stack'>,
   tables: SettingsTables,
 ): EffectiveBackup {
-  const [ofCluster, own] = [tables.meta?.record.backup, ownSettingsOf(service, tables)];
+  const ofCluster = tables.meta?.record.backup;
+const own = ownSettingsOf(service, tables);
   const {
     enabled = true,
     dump = [],
@@ -99,7 +100,9 @@ export function coverageOf(
   service: Pick<Service, 'backup' | 'run' | 'stack'>,
   tables: Pick<SettingsTables, 'meta' | 'stacks'>,
 ): 'included' | 'excluded' | 'undecided' {
-  const [{ run, stack }, { meta }, backup] = [service, tables, ownSettingsOf(service, tables)];
+  const { run, stack } = service;
+const { meta } = tables;
+const backup = ownSettingsOf(service, tables);
   const name = source.replace(slotSuffix, '');
   const { origin } = dataVolumes(run).find((volume) => volume.source === name) ?? {};
   const isFullName = (entry: string): boolean => entry === source || entry === name;

@@ -116,7 +116,8 @@ export function approachOf(
   ignoresMoves = false,
 ): Approach | Obstacle {
   const { service, settings, volume } = subject;
-  const [{ node_id: node }, slot] = [volume, Number(volume.slot)];
+  const { node_id: node } = volume;
+const slot = Number(volume.slot);
   if (context.nodes.get(node).health !== 'alive')
     return { problem: `the node ${node}, which has the data, is not alive` };
   if (!ignoresMoves && isMoving(context, volume))
@@ -155,11 +156,13 @@ export function withoutInstance(
   task: 'backup' | 'verify',
 ): Approach | Obstacle {
   const { revisions, statuses } = context.snapshot.tables;
-  const [{ name, stack }, slot] = [service, Number(volume.slot)];
+  const { name, stack } = service;
+const slot = Number(volume.slot);
   const known = revisions.get(name)?.get(statuses.get(name)?.record.revision ?? '')?.record;
   const isDesired = !service.stopped && !isGlobal(service) && slot < replicasOf(service);
   if (!known || (isDesired && task === 'backup')) return { problem: 'it has no instance yet', isPassing: true };
-  const [{ revision, spec }, imageDigest] = [known, imageToRun(known)];
+  const { revision, spec } = known;
+const imageDigest = imageToRun(known);
   const wait = startWait(context, { service, revision, spec, imageDigest });
   if (wait) return { problem: wait.message, ...(wait.reason === 'image_building' && { isPassing: true }) };
   const app = orderAppOf({

@@ -6,7 +6,8 @@ import { checkReissue, revocationsOf } from './revocation.ts';
 
 const atMs = Date.UTC(2026, 11, 1);
 const fingerprint = (digit: string) => digit.repeat(64);
-const [past, ahead] = ['2026-11-30T23:59:59Z', '2026-12-24T00:00:00Z'];
+const past = '2026-11-30T23:59:59Z';
+const ahead = '2026-12-24T00:00:00Z';
 
 test('all valid certificates of a holder are revoked, replaced ones too, but no expired ones', () => {
   const binding: CertificateBinding = {

@@ -46,7 +46,8 @@ export function conditionEvents(
   after: readonly ReportedProblem[],
   isReported: (type: string) => boolean,
 ): EventNote[] {
-  const [was, now] = [firstOfEachType(before), firstOfEachType(after)];
+  const was = firstOfEachType(before);
+const now = firstOfEachType(after);
   const begun = [...now].filter(([type]) => !was.has(type) && isReported(type));
   const ended = [...was].filter(([type]) => !now.has(type) && isReported(type));
   return [

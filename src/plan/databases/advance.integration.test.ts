@@ -362,7 +362,8 @@ test('a request without the jobs that its writer may write, or for another stack
 
 const database = { server: 'main', name: 'web' };
 const job = jobNameOf(database);
-const [logins, url] = ['database.main.app_web.logins', 'database.main.web.url'];
+const logins = 'database.main.app_web.logins';
+const url = 'database.main.web.url';
 
 /** The apps run with version 1 of each secret. The rotation has the logins 2 and 4, and the URL 3. */
 function clusterWithApps(apps: Service[], grants = false): ModelCluster {
@@ -473,7 +474,8 @@ test('a failed rollout or a cancellation ends a rotation while the server accept
 
 test('if an app is written with the previous URL, the rotation fails while the server accepts both passwords', () => {
   const cluster = clusterWithApps([serviceOf('web')]);
-  const [record, previous] = [serviceIn(cluster, 'web'), cluster.instances('web')[0]?.instance_id];
+  const record = serviceIn(cluster, 'web');
+const previous = cluster.instances('web')[0]?.instance_id;
   cluster.becomesReady = ({ instance_id: id, service }) => service !== 'web' || id === previous;
   requestRotation(cluster);
   cluster.settle();

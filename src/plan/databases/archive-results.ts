@@ -120,7 +120,8 @@ function afterFind({ base: _failure, ...record }: Archive, { all, epoch, nowMs, 
 // Its failures count until it has WAL, so that a spool that never continues does not cause one base backup after
 // another.
 function afterBase({ prune: _due, ...record }: Archive, { nowMs, order, status, work }: Done): Archive {
-  const [id, segment] = [status.snapshot?.id, status.archive?.segment];
+  const id = status.snapshot?.id;
+const segment = status.archive?.segment;
   if (id === undefined || segment === undefined || record.bases.some((base) => base.id === id))
     return failed(record, 'base', 'the agent reported no new backup', nowMs);
   const bases = [{ ...newBase(order, id, nowMs), segment }, ...record.bases];
@@ -131,9 +132,11 @@ function afterBase({ prune: _due, ...record }: Archive, { nowMs, order, status, 
 
 function afterWal({ is_large: _wasLarge, ...before }: Archive, { nowMs, order, status, work }: Done): Archive {
   const record = { ...before, wal: { at: work.since } };
-  const [id, { is_large: isLarge, until } = {}] = [status.snapshot?.id, status.archive];
+  const id = status.snapshot?.id;
+const { is_large: isLarge, until } = status.archive ?? {};
   if (id === undefined || until === undefined) {
-    const [{ problem }, { last_order: _last, ...ended }] = [status, closed(record)];
+    const { problem } = status;
+const { last_order: _last, ...ended } = closed(record);
     if (problem === undefined) return ended;
     const hasWal = record.bases.some((base) => isOpen(base) && base.wal.length > 0);
     return hasWal ? { ...ended, gap: { at: timestamp(nowMs), problem } } : failed(ended, 'base', problem, nowMs);

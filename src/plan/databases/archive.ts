@@ -78,7 +78,8 @@ export interface ArchivedSlot extends Subject {
 /** Returns why a server has no archive, if it has none. */
 export function whyNoArchive(server: Server, tables: ClusterTables): string | undefined {
   const { engine, service, version } = server;
-  const [{ archives, schedule, target }, data] = [backupSettingsOf(service, tables), dataVolumeOf(server)];
+  const { archives, schedule, target } = backupSettingsOf(service, tables);
+const data = dataVolumeOf(server);
   if (engine.dumps !== 'postgres' || (version[0] ?? 0) < oldestVersion)
     return `only PostgreSQL ${oldestVersion} and newer has an archive`;
   if (!target) return 'it has no backup target';
@@ -139,7 +140,8 @@ export function planArchives(context: PlanContext): void {
   for (const name of [...tables.volumes.keys()].sort()) {
     const server = serverOf(tables.services.get(name)?.record);
     for (const volume of server ? archivedVolumesOf(context, server) : []) {
-      const [id, slot] = [volume.slot, server && archivedSlotOf(tables, server, volume)];
+      const id = volume.slot;
+const slot = server && archivedSlotOf(tables, server, volume);
       if (!slot || (whyNoArchive(slot.server, tables) !== undefined && !tables.archives.get(name)?.has(id))) continue;
       owners.add(ownerOf(slot.volume));
       if (!tables.invalid.has(context.key('archive', name, id)) && !hasInvalidStack(context, slot.service))
@@ -163,9 +165,11 @@ export function planArchives(context: PlanContext): void {
  * no data yet. The target of a restore searches for all slots, as their nodes may be lost.
  */
 function archivedVolumesOf({ nodes, snapshot: { tables } }: PlanContext, server: Server): Volume[] {
-  const [{ service }, epoch] = [server, tables.meta?.record.epoch];
+  const { service } = server;
+const epoch = tables.meta?.record.epoch;
   const own = recordsIn(tables.volumes.get(service.name)).sort((a, b) => (a.slot < b.slot ? -1 : 1));
-  const [[first], searching] = [own, searchingMoveOf(tables, service.name)];
+  const [first] = own;
+const searching = searchingMoveOf(tables, service.name);
   if (first && searching)
     return unsearchedArchivesOf(tables, service.name).map(({ slot }) => ({ ...first, slot, node_id: searching.to }));
   const host = own.find(({ node_id: id }) => nodes.get(id).health === 'alive');
@@ -200,10 +204,8 @@ function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<
   const { nowMs, tables } = context.snapshot;
   const { server, service, settings, volume } = slot;
   if (hasInvalidChange(tables, service.name)) return;
-  const [key, entry] = [
-    context.key('archive', service.name, volume.slot),
-    tables.archives.get(service.name)?.get(volume.slot),
-  ];
+  const key = context.key('archive', service.name, volume.slot);
+const entry = tables.archives.get(service.name)?.get(volume.slot);
   const ids = {
     service: service.name,
     slot: volume.slot,
@@ -290,7 +292,8 @@ function advance(turn: Turn, entry: Entry<VolumeOrder>): void {
     const isRefuted = (base: Base): boolean =>
       base.id === order.snapshot && status?.state === 'failed' && !status.inconclusive;
     const bases = record.bases.map((base) => (isRefuted(base) ? { ...base, has_failed: true } : base));
-    [next, result] = [failed({ ...record, bases }, work.work, problem, nowMs), { problem }];
+    next = failed({ ...record, bases }, work.work, problem, nowMs);
+result = { problem };
   }
   const answers = result
     ? resultWrites(context, { ...record, slot: record.slot + archiveSuffix }, work.requests ?? [], result)
@@ -356,7 +359,8 @@ function give(turn: Turn, approach: Approach, target: BackupTarget, fields: Fiel
 function startWork(turn: Turn, target: BackupTarget | undefined): void {
   const { context, slot } = turn;
   const { backupTargets, meta } = context.snapshot.tables;
-  const [reading, isDrill] = [approachOf(context, slot, 'verify', true), whyReadOnly(meta?.record) !== undefined];
+  const reading = approachOf(context, slot, 'verify', true);
+const isDrill = whyReadOnly(meta?.record) !== undefined;
   const found = approachOf(context, slot, 'backup', true);
   const beside = 'problem' in found || found.revision !== undefined ? found : { problem: 'it has no instance' };
   if ('problem' in beside && turn.record.active_since !== undefined)
@@ -400,7 +404,9 @@ function nextRunMs({ context }: Turn, schedule: Schedule | undefined, afterMs: n
 function save(turn: Turn, target: BackupTarget, approach: Approach): void {
   const { record, slot } = turn;
   const open = record.bases.filter(isOpen);
-  const [[newest], oldest, after = ''] = [open, open.at(-1), record.last_order];
+  const [newest] = open;
+const oldest = open.at(-1);
+const after = record.last_order ?? '';
   if (!newest || !oldest?.segment) {
     if (!runs(turn, 'wal') && isDue(turn, 'base', 0, record.base))
       give(turn, approach, target, { archive: { work: 'base' } });
@@ -437,7 +443,8 @@ function verify(turn: Turn, approach: Approach | Obstacle): void {
   // Another cluster may delete an inherited base backup.
   const own = intactBasesOf(record).filter(({ repository }) => repository === undefined);
   const points = own.flatMap((base): Point[] => {
-    const [[wal], target] = [base.wal, tables.backupTargets.get(base.target)?.record];
+    const [wal] = base.wal;
+const target = tables.backupTargets.get(base.target)?.record;
     const isReplayable =
       wal && target && !('problem' in approach) && whyNotReplayed(context, approach, base) === undefined;
     return isReplayable ? [{ archive: record, base, wal: wal.id, target, at: wal.until }] : [];
@@ -477,10 +484,8 @@ function prune(turn: Turn, target: BackupTarget, approach: Approach | Obstacle):
   if (orders.length > 0 || !saved || 'problem' in approach) return false;
   const uploadedMs = record.wal?.problem === undefined ? msOf(record.wal?.at) : 0;
   if (since === undefined && uploadedMs - msOf(record.prune?.at) < hourMs) return false;
-  const [began, keep] = [
-    since ?? timestamp(nowMs),
-    [...new Set(own.flatMap(({ id, wal }) => [id, ...wal.map((snapshot) => snapshot.id)]))],
-  ];
+  const began = since ?? timestamp(nowMs);
+const keep = [...new Set(own.flatMap(({ id, wal }) => [id, ...wal.map((snapshot) => snapshot.id)]))];
   const id = `${key} ${began}`;
   const result: PruneResult | undefined =
     memory.pruned?.get(id) ??

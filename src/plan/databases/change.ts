@@ -74,7 +74,8 @@ export function progressOfService(
   { modRevision, record }: Entry<Service>,
 ): Progress {
   const { name } = record;
-  const [status, instances] = [tables.statuses.get(name)?.record, recordsIn(tables.instances.get(name))];
+  const status = tables.statuses.get(name)?.record;
+const instances = recordsIn(tables.instances.get(name));
   const replicas = requestedReplicas(record);
   const unreadable = invalid.partsOf.get(name)?.length ?? 0;
   const observed = { service: modRevision, ...(replicas !== undefined && { replicas }), status, instances, unreadable };
@@ -115,7 +116,8 @@ const ageMs = ({ since }: DatabaseChange, nowMs: number): number => Math.max(0, 
 
 /** Describes a change that is under way, or that has succeeded within the last day. */
 export function describeChange(change: DatabaseChange, nowMs: number): string | undefined {
-  const [{ message }, ms] = [explainChange(change), ageMs(change, nowMs)];
+  const { message } = explainChange(change);
+const ms = ageMs(change, nowMs);
   if (change.outcome === undefined) return message;
   return change.outcome === 'done' && ms < outcomeShownMs ? `${message}, ${age(ms)} ago` : undefined;
 }

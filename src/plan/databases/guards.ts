@@ -44,7 +44,8 @@ const isUndoneInPart = (before: Service | undefined, after: Service): boolean =>
 export function membersRefusal(before: Service | undefined, after: Service, hasBegun: boolean): Objection | undefined {
   if (!before || !isServer(before) || !replicatedVolumeOf(before.run) || (!hasBegun && mostInstances(after) === 1))
     return undefined;
-  const [had, has] = [mostInstances(before), mostInstances(after)];
+  const had = mostInstances(before);
+const has = mostInstances(after);
   if (replicatedVolumeOf(after.run) && (has === had || (has > had && memberCounts.includes(has)))) return undefined;
   return {
     service: after.name,
@@ -170,7 +171,8 @@ export function checkRenames(
 function isLeft(database: Database, stored: readonly Service[], desired: readonly Service[]): boolean {
   const consumers = (services: readonly Service[]): string[] =>
     services.filter((service) => asksFor(service, database)).map(({ name }) => name);
-  const [before, after] = [consumers(stored), consumers(desired)];
+  const before = consumers(stored);
+const after = consumers(desired);
   if (after.length === 0) return before.length > 0;
   const namesake = `${database.stack}-${database.name}`;
   return before.includes(namesake) && !after.includes(namesake) && after.every((name) => before.includes(name));

@@ -44,6 +44,7 @@ export function withKeptImage(service: Service, revisions: readonly ServiceRevis
  * Checks whether a service is a database server whose tag may move to any major version, as `latest` and `alpine` do.
  */
 export function hasUnversionedTag(service: Service): boolean {
-  const [{ run = {} }, image] = [service, registryTagOf(service)];
+  const { run = {} } = service;
+const image = registryTagOf(service);
   return image !== undefined && runsDatabase(run) && !/^(pg)?\d/.test(referenceOf(image).tag);
 }

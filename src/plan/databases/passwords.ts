@@ -8,10 +8,8 @@ import { isOfDatabase } from './records.ts';
 
 const sql = (client: string, accounts: string) => (service: string) =>
   `photoncloud-ctl exec ${service} ${client} -u root -p, with root's old password, and there: ALTER USER ${accounts}`;
-const [ofRoot, ofUser] = [
-  "IF EXISTS root@'%' IDENTIFIED BY 'NEW', root@localhost IDENTIFIED BY 'NEW';",
-  "NAME IDENTIFIED BY 'NEW';",
-];
+const ofRoot = "IF EXISTS root@'%' IDENTIFIED BY 'NEW', root@localhost IDENTIFIED BY 'NEW';";
+const ofUser = "NAME IDENTIFIED BY 'NEW';";
 
 /** How to change each password in the database. The images of MariaDB also read the variables of MySQL. */
 const steps: Readonly<Record<string, (service: string) => string>> = {
@@ -34,7 +32,8 @@ function fingerprintOf({ env = {}, secrets = [] }: Run, name: string): string | 
     env[variable] ??
     secrets.flatMap((use) => (use.env === variable ? use.version : use.variables?.[variable]) ?? [])[0];
   if (valueOf(`${name}_FILE`) === undefined) return valueOf(name);
-  const [path, files] = [env[`${name}_FILE`], secrets.filter((use) => secretPathOf(use) !== undefined)];
+  const path = env[`${name}_FILE`];
+const files = secrets.filter((use) => secretPathOf(use) !== undefined);
   if (path !== undefined) return files.find((use) => secretPathOf(use) === normalizePath(path))?.version ?? '';
   // The path is encrypted, as in each compose file, so it may be that of any file.
   const likely = files.filter((use) => /pass|pw|root/i.test(`${use.name} ${use.target}`));
@@ -43,7 +42,8 @@ function fingerprintOf({ env = {}, secrets = [] }: Run, name: string): string | 
 
 /** Returns a warning for each password that the change gives a database server whose data keeps the old one. */
 export function passwordWarnings(before: Service | undefined, after: Service): string[] {
-  const [had, has] = [before?.run, after.run];
+  const had = before?.run;
+const has = after.run;
   if (!had || !has || !holdsDatabase(after) || isOfDatabase(after)) return [];
   const [old, next] = [had, has].map((run) => dataVolumes(run).map(({ source }) => source)) as [string[], string[]];
   if (next.length > 0 ? !next.some((source) => old.includes(source)) : old.length > 0) return [];

@@ -163,12 +163,14 @@ function primarySlotOf({ snapshot }: PlanContext, { service }: Server): string |
 function followOrder(context: PlanContext, at: Restoring, database: string): Step {
   const { change, restore, server } = at;
   const { tables } = context.snapshot;
-  const [owner, id] = [`database-change/${change.service}`, `restore-${change.request_id}`];
+  const owner = `database-change/${change.service}`;
+const id = `restore-${change.request_id}`;
   const kept = keptNameOf(change.request_id, database);
   const order = entriesOf(tables.orders).find(({ record }) => record.owner === owner && record.order_id === id);
   if (order) {
     const { node_id: node, status } = order.record;
-    const [problem, writes] = [orderProblemOf(order.record), [remove(order)]];
+    const problem = orderProblemOf(order.record);
+const writes = [remove(order)];
     const backup = tables.backups.get(change.service)?.get('0');
     if (status?.state === 'done' && backup?.record.missing)
       writes.push(replace(backup, afterRestoreOf(backup.record, database, restore.at)));

@@ -58,7 +58,8 @@ export function nextOfRotation(context: PlanContext, change: DatabaseChange, rot
   const current = rotation.databases[rotation.done];
   if (!current) return ending(change);
   const database = { server: change.service, stack: current.stack, name: current.name };
-  const [job, title] = [jobNameOf(database), sqlNameOf(database)];
+  const job = jobNameOf(database);
+const title = sqlNameOf(database);
   const fail = (why: string): Step =>
     ending(change, `could not replace the password of ${title}: ${why.slice(0, 800)}. Its apps can still log in`);
   if (change.cancelled) return fail('it was cancelled');

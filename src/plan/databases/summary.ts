@@ -20,7 +20,8 @@ function hasVariable(service: Service | undefined, name: string): boolean {
 
 /** Returns a sentence for each database that a service gets or loses. Without `before`, the service is new. */
 export function describeDatabases(before: Service | undefined, after: Service): string[] {
-  const [had, has] = [before ? requestedDatabasesOf(before) : [], requestedDatabasesOf(after)];
+  const had = before ? requestedDatabasesOf(before) : [];
+const has = requestedDatabasesOf(after);
   const missingIn = (others: typeof has, from: typeof has) =>
     from.filter((database) => !others.some((other) => sameJson(database, other)));
   const restarts = before !== undefined && restartsForPassword(after) && !updateSettingsOf(after).paused;

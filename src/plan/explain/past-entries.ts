@@ -125,7 +125,8 @@ export function diffProblems<O extends Pick<ProblemEntry, 'key'> & Pick<ClusterP
   problems: readonly ClusterProblem[],
   open: readonly O[],
 ): { changed: { key: string; problem: ClusterProblem }[]; ended: O[] } {
-  const [causes, known] = [Map.groupBy(problems, causeKeyOf), new Map(open.map((problem) => [problem.key, problem]))];
+  const causes = Map.groupBy(problems, causeKeyOf);
+const known = new Map(open.map((problem) => [problem.key, problem]));
   const changed = [...causes].flatMap(([key, [problem]]) => {
     const before = known.get(key);
     return problem && (!before || bySeverity(problem, before) < 0) ? { key, problem } : [];

@@ -10,7 +10,8 @@ const previous = new WeakMap<ClusterTables['grants'], Reserved>();
  * compare it.
  */
 export function reservedIn({ grants }: ClusterTables): Reserved {
-  const [before, reserved] = [previous.get(grants), reservedBy([...grants.values()].map(({ record }) => record))];
+  const before = previous.get(grants);
+const reserved = reservedBy([...grants.values()].map(({ record }) => record));
   if (before && sameJson(before, reserved)) return before;
   previous.set(grants, reserved);
   return reserved;

@@ -150,7 +150,8 @@ async function follow<Mount extends TargetMount>(
   // runc resolves it both before and after links.
   if (names.includes('..')) return 'has .. in its path';
   const way: string[] = [];
-  let [place, links] = ['/', 0];
+  let place = '/';
+let links = 0;
   const isAllowed = (path: string): boolean => (mount.isGranted && links === 0) || !isRuntimePath(path);
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
     const path = normalizePath(`${place}/${name}`);

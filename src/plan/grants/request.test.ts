@@ -5,7 +5,8 @@ import { workloadOfService } from './grants.ts';
 import { accessRequestOf } from './request.ts';
 import { nothingReserved } from './reserved.ts';
 
-const [url, token] = ['database.main.web.url', 'token'];
+const url = 'database.main.web.url';
+const token = 'token';
 
 function idOf(versions: Record<string, string>, supplied: string[], image = 'web:1'): string {
   const secrets = [url, token].map((name, at) => ({ name, env: `S${at}`, version: versions[name] ?? 'a' }));

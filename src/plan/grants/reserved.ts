@@ -43,7 +43,9 @@ type Holder = Pick<Grant, 'service' | 'access' | 'later_revisions' | 'previous'>
 export function reservedBy(grants: readonly Holder[]): Reserved {
   if (grants.length === 0) return nothingReserved;
   const open = new Set(grants.map(claimOf));
-  const [volumes, callers, joined] = [new Set<string>(), new Set<string>(), new Set<string>()];
+  const volumes = new Set<string>();
+const callers = new Set<string>();
+const joined = new Set<string>();
   const names: [string, string[]][] = [];
   // Two services can be in the same stack only if their names begin with the same word.
   const mayBeCalled = (service: string): boolean =>

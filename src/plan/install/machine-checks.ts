@@ -35,7 +35,8 @@ export interface MachineRole {
 
 export const daemonJson = '/etc/docker/daemon.json';
 const withoutRoutes = 'or serve no routes here: --no-ingress, or node add without the role ingress';
-const [leastBytes, fewBytes] = [2 ** 29, 5 * 2 ** 30];
+const leastBytes = 2 ** 29;
+const fewBytes = 5 * 2 ** 30;
 
 const portsOf: Partial<Record<UnitProgram, number[]>> = {
   'photoncloud-chainfire': [installPorts.store],
@@ -137,7 +138,8 @@ export function checkLxc({ dockerError, firewallError, gidMap, uidMap }: LxcFact
   const troubles: Trouble[] = [];
   const add = (message: string, setting: string): number =>
     troubles.push(trouble(message, `on the host, ${setting}. Then restart this container. See docs/guides/lxc.md`));
-  const [uids, gids] = [readIdMap(uidMap), readIdMap(gidMap)];
+  const uids = readIdMap(uidMap);
+const gids = readIdMap(gidMap);
   if (!uids.hasOwnIds || !gids.hasOwnIds)
     add(
       `this LXC container lacks the user and group ids ${ownIds.from} to ${ownIds.to - 1}, so Caddy and the sidecar would run as root`,
@@ -221,7 +223,8 @@ function checkVersions({ caddyVersion, docker, podman }: MachineFacts, { isIngre
     Caddy: isIngress ? caddyVersion : undefined,
   };
   return (Object.keys(testedVersions) as TestedProgram[]).flatMap((program) => {
-    const [version, { newest, oldest }] = [found[program], testedVersions[program]];
+    const version = found[program];
+const { newest, oldest } = testedVersions[program];
     if (version === undefined || isTested(program, version)) return [];
     const message = `${program} ${version} is outside the tested range, ${oldest} to ${newest}`;
     return warning(

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sshAdvice } from './ssh-advice.ts';
 
-const [hostKey, denied] = ['Host key verification failed.', 'root@b: Permission denied (publickey).'];
+const hostKey = 'Host key verification failed.';
+const denied = 'root@b: Permission denied (publickey).';
 
 test('without an SSH agent, a refused login leads to ssh -A, and under sudo to the option that keeps the agent', () => {
   assert.match(sshAdvice('root@b', denied, {}), /with ssh -A\. .*: ssh root@b$/);

@@ -66,7 +66,8 @@ export function missedEvents(
   const next = after.next_run_at;
   // After an edit of the service, its old schedule does not count.
   if (missed === undefined || next === undefined || observed !== after.observed_mod_revision) return [];
-  const [missedMs, nextMs] = [parseTimestamp(missed) ?? 0, parseTimestamp(next) ?? 0];
+  const missedMs = parseTimestamp(missed) ?? 0;
+const nextMs = parseTimestamp(next) ?? 0;
   const runId = scheduledRunId(service, missedMs);
   const runs = tables.jobRuns.get(service);
   if (nextMs <= missedMs || runs?.has(runId) || tables.invalid.has(keyOf(tables.clusterId, 'job-run', service, runId)))

@@ -209,7 +209,8 @@ function specOfRun({ pass, run }: Step): InstanceSpec | undefined {
 }
 
 function specNow(service: Service): InstanceSpec | undefined {
-  const [revision, spec] = [revisionOfStored(service), revisionSpecOf(service)];
+  const revision = revisionOfStored(service);
+const spec = revisionSpecOf(service);
   return revision !== undefined && spec ? { service, revision, spec, imageDigest: undefined } : undefined;
 }
 

@@ -79,7 +79,8 @@ function limitsOf({
   stopped_at: stoppedAt = '',
   switched_at: switchedAt = '',
 }: Move): number[] {
-  const [stoppedMs, switchedMs] = [parseTimestamp(stoppedAt), parseTimestamp(switchedAt)];
+  const stoppedMs = parseTimestamp(stoppedAt);
+const switchedMs = parseTimestamp(switchedAt);
   if (switchedMs !== undefined) return [switchedMs + startLimitMs];
   return stoppedMs === undefined
     ? []
@@ -141,7 +142,8 @@ function whyFailed(
   if (failed) return orderProblemOf(failed);
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
   if (rival) return `the move ${rival.move_id} of the same data is under way`;
-  const [source, target] = [context.nodes.get(group.node), context.nodes.get(move.to)];
+  const source = context.nodes.get(group.node);
+const target = context.nodes.get(move.to);
   const replaced = [source, target].find(
     (node, at) => move.machines && move.machines[at] !== machineNow(context, node),
   );

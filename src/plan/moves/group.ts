@@ -159,7 +159,8 @@ export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean)
 
 /** Returns why its node can't send a group, whatever the target. */
 export function obstacleOf(tables: ClusterTables, group: Group, withPaths = false): Obstacle | undefined {
-  const [{ node }, tie] = [group, whyTied(tables, group, withPaths)];
+  const { node } = group;
+const tie = whyTied(tables, group, withPaths);
   if (tie) return tie;
   if (tables.nodes.has(node) && tables.nodes.get(node)?.record.api_port === undefined)
     return {

@@ -55,7 +55,8 @@ export function backupOf({ backups, services }: ClusterTables, { service, slot }
  * released slot.
  */
 function savedSourcesOf(tables: ClusterTables, id: SlotId): string[] {
-  const [service, volume] = [tables.services.get(id.service), tables.volumes.get(id.service)?.get(String(id.slot))];
+  const service = tables.services.get(id.service);
+const volume = tables.volumes.get(id.service)?.get(String(id.slot));
   const { saved_sources: saved, sources = [] } = backupOf(tables, id) ?? {};
   return service && volume
     ? usedSourcesOf(volume.record, service.record).filter((source) => (saved?.length ? saved : sources).includes(source))
@@ -176,7 +177,8 @@ export function requestRestore(
 
 /** Returns the restore of a database server from its archive, if that has later writes than the dump. */
 export function fromArchive(tables: ClusterTables, move: Move): Move {
-  const [point, [part, other] = []] = [pointAfterDump(tables, move.service), move.restore?.parts];
+  const point = pointAfterDump(tables, move.service);
+const [part, other] = move.restore?.parts ?? [];
   if (!point || !part || other || part.sources.length > 1) return move;
   const { archive, at, target } = point;
   const parts = [{ ...part, target: target.name }];
@@ -236,10 +238,8 @@ function whyNested(
   sources: readonly string[],
 ): Obstacle | undefined {
   for (const { record } of records) {
-    const [id, service] = [
-      { service: record.service, slot: Number(record.slot) },
-      tables.services.get(record.service)?.record,
-    ];
+    const id = { service: record.service, slot: Number(record.slot) };
+const service = tables.services.get(record.service)?.record;
     if (!service || slotName(id) === slotName(request)) continue;
     for (const inner of usedSourcesOf(record, service).filter(
       (source) => !sources.includes(source) && !isSingleFile(source, service.run),

@@ -87,7 +87,9 @@ test('a database that a restore leaves out is missing for its app, until an earl
     cluster.wait(60);
     return ['shop', 'wiki'].map((name) => cluster.status(name)?.conditions[0]?.type);
   };
-  const [earlier, none, ofShop] = [timestamp(cluster.nowMs), [undefined, undefined], ['database_missing', undefined]];
+  const earlier = timestamp(cluster.nowMs);
+const none = [undefined, undefined];
+const ofShop = ['database_missing', undefined];
   assert.deepEqual(restore(earlier, ['app_shop'], { as: 'copy' }), none);
   assert.deepEqual(restore(earlier, ['app_shop']), ofShop);
   assert.deepEqual(restore(timestamp(cluster.nowMs), []), ofShop, 'a later backup lacks it too');

@@ -183,7 +183,8 @@ function orderOf(
   const { as, at, revision } = restore;
   const { tables } = context.snapshot;
   const { slot, snapshot, sources } = part;
-  const [service, target] = [tables.services.get(part.service)?.record, tables.backupTargets.get(part.target)?.record];
+  const service = tables.services.get(part.service)?.record;
+const target = tables.backupTargets.get(part.target)?.record;
   if (!service?.run || !tables.meta) return `the service ${part.service} is deleted or invalid`;
   if (!target) return `the target ${part.target} is deleted or invalid`;
   const named = part.service === move.service ? revision : undefined;

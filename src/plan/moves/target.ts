@@ -50,7 +50,8 @@ function needsOf(context: PlanContext, group: Group) {
     const affinities = context
       .affinitiesOf(service)
       .filter((other) => !group.slots.some((slot) => slot.service === other.service));
-    const [architectures, senders] = [next.image_architectures, sendersFor(tables, name, next.spec.run.image)];
+    const architectures = next.image_architectures;
+const senders = sendersFor(tables, name, next.spec.run.image);
     return [placementRequestOf(service, next.spec, { slot, claims, affinities, architectures, senders })];
   };
   const all = [

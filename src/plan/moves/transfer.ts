@@ -70,7 +70,8 @@ function imagesOf(tables: ClusterTables, { assignments }: Group): NonNullable<Vo
   return [...new Set(assignments.map(({ service }) => service))].slice(0, 64).flatMap((name) => {
     const service = tables.services.get(name)?.record;
     const next = service && nextRevisionOf(tables, service);
-    const [image, digest] = [next?.spec.run.image, imageToRun(next)];
+    const image = next?.spec.run.image;
+const digest = imageToRun(next);
     return image === undefined ? [] : { service: name, image, ...(digest !== undefined && { image_digest: digest }) };
   });
 }

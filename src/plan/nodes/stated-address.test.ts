@@ -5,7 +5,12 @@ import { timestamp } from '#model/core/time.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import type { AddressFacts } from './stated-address.ts';
 
-const [own, other, store, controller, free, port] = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4', '10.0.0.7', 9102];
+const own = '10.0.0.1';
+const other = '10.0.0.2';
+const store = '10.0.0.3';
+const controller = '10.0.0.4';
+const free = '10.0.0.7';
+const port = 9102;
 
 /** Node `a` with these fields, beside another node and a controller. */
 function begin(fields: Partial<Node> = {}): ModelCluster {

@@ -105,7 +105,8 @@ test('the reason of a draining instance is shown without its code', () => {
   of.settle();
   const [instance] = of.instances('web');
   assert.ok(instance);
-  const [service, id] = ['web', instance.instance_id];
+  const service = 'web';
+const id = instance.instance_id;
   const messageOf = (reason: ReasonFields): string =>
     whyStillOnNode(of.tables, {
       service,

@@ -40,7 +40,8 @@ test('a published port is given once on each node, and a new revision stops its 
 test('two services share the number of a port only with different protocols or addresses', () => {
   const shares = (first: Service, second: Publication): boolean =>
     settled(['a'], first, publishing('second', second)).instances('second').length === 1;
-  const [udp, here] = [{ ...web, protocol: 'udp' } as const, { ...web, address: '192.0.2.1' }];
+  const udp = { ...web, protocol: 'udp' } as const;
+const here = { ...web, address: '192.0.2.1' };
   assert.ok(shares(publishing('first', web), udp));
   assert.ok(shares(publishing('first', here), { ...web, address: '192.0.2.2' }));
   assert.ok(shares(publishing('first', { port: 80 }), { port: 80 }));

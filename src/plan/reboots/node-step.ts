@@ -184,7 +184,8 @@ function afterReturn(tables: ClusterTables, node: Node, { intent, ready = {} }: 
   const fault = faultAfterReboot(node);
   if (fault) return waiting(`returned, but ${fault.message}`);
   const missing = Object.entries(ready).flatMap(([name, before]) => {
-    const [service, now] = [tables.services.get(name)?.record, readyInstancesOf(tables, name)];
+    const service = tables.services.get(name)?.record;
+const now = readyInstancesOf(tables, name);
     if (!service) return [];
     if (isGlobal(service))
       return intent === 'draining' || now.some(({ node_id: id }) => id === node.node_id) ? [] : name;

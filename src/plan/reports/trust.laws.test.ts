@@ -205,7 +205,8 @@ function decidedOf({ app_addr, intent, labels, machine_id, port_range, roles }: 
 test('no writes of a node change what others run, which image is used, where anything is placed, or who gets a certificate', () => {
   fc.assert(
     fc.property(fc.array(stepArb, { minLength: 4, maxLength: 15 }), (steps) => {
-      const [attacked, quiet] = [begin(), begin()];
+      const attacked = begin();
+const quiet = begin();
       const before = decidedOf(attacked.node(evil) ?? assert.fail());
       for (const step of steps) {
         take(attacked, step);

@@ -67,7 +67,8 @@ export function usersIn(
   const parsedSpecs = new Map<string, ParsedEntry | undefined>();
   const users = stored.flatMap((kv): SecretUser[] => {
     const { ids, kind: found } = parseKey(clusterId, kv.key) ?? {};
-    const [kind, service = ''] = [userKinds.find((kind) => kind === found), ids?.['service'] ?? ids?.['name']];
+    const kind = userKinds.find((kind) => kind === found);
+const service = ids?.['service'] ?? ids?.['name'] ?? '';
     if (kind === 'stack' || kind === 'deployment') {
       const usersOf = kind === 'stack' ? usersInStack : usersInDeployment;
       return ids?.['stack'] === scope ? usersOf(clusterId, kv, scope).filter(({ name }) => names.includes(name)) : [];

@@ -25,12 +25,16 @@ export class Redactor {
     // The values with the prefix of a node are neighbours too: from `from` to `to`. A list for each node would cost
     // seconds for a megabyte.
     const sorted = values.toSorted();
-    const [from, to] = [new Uint32Array(maxNodes), new Uint32Array(maxNodes)];
+    const from = new Uint32Array(maxNodes);
+const to = new Uint32Array(maxNodes);
     to[root] = sorted.length;
 
     let nodeCount = 1;
     for (let node = root, depth = 0, levelEnd = 1; node < nodeCount; node++) {
-      if (node === levelEnd) [depth, levelEnd] = [depth + 1, nodeCount];
+      if (node === levelEnd) {
+depth = depth + 1;
+levelEnd = nodeCount;
+}
       this.#firstChild[node] = nodeCount;
       let previous: number | undefined;
       for (let at = from[node] ?? 0; at < (to[node] ?? 0); at++) {

@@ -91,7 +91,8 @@ test('a new migration blocks the rollback once it has begun, and must not begin 
     { ...app, kind: 'job' },
     { ...newApp, kind: 'job' },
   ] as const;
-  const [earlier, waiting] = [runOf('app', { revision: revisionOf(job) ?? '' }), runOf('app')];
+  const earlier = runOf('app', { revision: revisionOf(job) ?? '' });
+const waiting = runOf('app');
   assert.deepEqual(decide(job, newJob, {}, { runs: [earlier, waiting] }), { mustNotChange: [waiting] });
   assert.ok('blockedBy' in decide(job, newJob, {}, { runs: [earlier] }), 'its run was deleted');
   assert.deepEqual(decide(job, newJob, {}, { runs: [runOf('app', { revision: revisionOf(newJob) ?? '' })] }), {

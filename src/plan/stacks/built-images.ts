@@ -21,7 +21,8 @@ export function imageNameOf({ metadata, run }: Pick<Service, 'metadata' | 'run'>
 export function builtImagesOf(services: readonly Service[]): Map<string, string> {
   return new Map(
     services.flatMap(({ metadata, run }) => {
-      const [name, id = ''] = [metadata?.[builtAs], run?.image];
+      const name = metadata?.[builtAs];
+const id = run?.image ?? '';
       return name !== undefined && isImageId(id) ? [[name, id] as const] : [];
     }),
   );

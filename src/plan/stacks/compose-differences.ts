@@ -182,7 +182,8 @@ function compare(key: string, had: readonly Setting[], has: readonly Setting[]):
   const added = has.filter(({ text }) => !had.some((setting) => setting.text === text));
 
   if (removed.length === 1 && added.length === 1) {
-    const [from, to] = [side('before', removed[0]?.text), side('after', added[0]?.text)];
+    const from = side('before', removed[0]?.text);
+const to = side('after', added[0]?.text);
     return [...changed, from.before === to.after ? { key, ...to, words: 'changed' } : { key, ...from, ...to }];
   }
   return [

@@ -93,7 +93,8 @@ function fieldsOfRun({ run: { env, secrets = [], ...run } = {} }: Service): obje
 }
 
 function changedFields(before: object, after: object): string[] {
-  const [had, has] = [new Map(Object.entries(before)), new Map(Object.entries(after))];
+  const had = new Map(Object.entries(before));
+const has = new Map(Object.entries(after));
   return [...new Set([...had.keys(), ...has.keys()])].filter((name) => !sameJson(had.get(name), has.get(name)));
 }
 

@@ -176,10 +176,8 @@ export function decideExisting(facts: ExistingFacts, answers: Answers): Existing
   const missing = facts.relative.filter(
     ({ isWritten, kind, path }) => isWritten && !kind && !existing.places.has(path),
   );
-  const [lost, other] = [
-    missing.find((relative) => decidePlace(relative, { ...facts, desired: existing.desired }).state === 'new'),
-    ofCompose[0],
-  ];
+  const lost = missing.find((relative) => decidePlace(relative, { ...facts, desired: existing.desired }).state === 'new');
+const other = ofCompose[0];
   if (lost && other)
     throw refusal(
       `Docker Compose has left ${listed([other])}, but ${lost.name} was found neither there nor here`,
@@ -438,7 +436,8 @@ function recorded(mount: Mount, facts: ExistingFacts): Finding[] {
   return facts.desired
     .flatMap((service) => recordsOf(service, facts))
     .flatMap(({ node_id: id, origins = {} }) => {
-      const [source, node] = [origins[originOf(mount)], facts.nodes.find((node) => node.node_id === id)];
+      const source = origins[originOf(mount)];
+const node = facts.nodes.find((node) => node.node_id === id);
       if (source === undefined || isPath(source) || !node || facts.ignoreDataOn?.includes(id)) return [];
       return { node, data: { source, is_empty: false, writers: [], uses: [] }, isExact: source === mount.source };
     });

@@ -53,7 +53,8 @@ export interface Followed {
  * it is known.
  */
 export function dueCommit({ record, revision, status }: Followed, head: string | undefined): string | undefined {
-  const [git, attempt] = [record.source?.git, status?.attempt];
+  const git = record.source?.git;
+const attempt = status?.attempt;
   if (!git || git.paused) return undefined;
   if (attempt?.request !== git.request || (head ?? attempt.commit) !== attempt.commit) return head;
   // An approval is a deployment, and so changes the record.

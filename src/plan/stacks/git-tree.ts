@@ -45,7 +45,8 @@ export function parseTree(listing: string): GitTree {
   let bytes = 0;
   for (const line of lines) {
     const [, mode = '', id = '', size = '', name = ''] = /^(\d+) \w+ (\w+) +(\d+|-)\t(.*)$/s.exec(line) ?? [];
-    const [path, kind] = [`${repositoryRoot}/${name}`, kinds[mode] ?? 'file'];
+    const path = `${repositoryRoot}/${name}`;
+const kind = kinds[mode] ?? 'file';
     const entry = { path, kind, isExecutable: mode === '100755', id, size: Number(size) || 0 };
     const isTooLong = Math.max(name.length, kind === 'symlink' ? entry.size : 0) > longestPath;
     if (
@@ -110,7 +111,8 @@ export function checkLink(path: string, target: string, mounted: string | undefi
  * slash.
  */
 export function matchesPattern(path: string, pattern: string): boolean {
-  const [names, parts] = [path.split('/'), pattern.split('/')];
+  const names = path.split('/');
+const parts = pattern.split('/');
   const matches = (name: string, at: number): boolean => {
     const part = parts[at] ?? '';
     const star = part.indexOf('*');

@@ -9,7 +9,8 @@ import type { OrderStatus } from '#model/volumes/orders.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { takeoverFailure } from './takeover-steps.ts';
 
-const [db, web] = [serviceOf('shop-db', { stack: 'shop' }), serviceOf('shop-web', { stack: 'shop' })];
+const db = serviceOf('shop-db', { stack: 'shop' });
+const web = serviceOf('shop-web', { stack: 'shop' });
 
 class TakenCluster extends ModelCluster {
   /** What the agent reports about an order; undefined: nothing yet. */
@@ -90,7 +91,9 @@ test('the old containers stop after all records are written, and the stack start
 
 test('without a record, a grant or a usable node, the takeover ends and has stopped nothing', () => {
   const privileged = { ...web, run: { image: 'app:1', privileged: true } };
-  const [interrupted, ungranted, cordoned] = [new TakenCluster(), new TakenCluster([privileged]), new TakenCluster()];
+  const interrupted = new TakenCluster();
+const ungranted = new TakenCluster([privileged]);
+const cordoned = new TakenCluster();
   cordoned.put('node', { ...(cordoned.node('a') ?? assert.fail()), intent: 'cordoned' });
   const phases = [interrupted.after(300, db), ungranted.after(0, privileged), cordoned.after(300, db, web)];
   assert.deepEqual(phases, ['returned', 'returned', 'returned']);
@@ -143,7 +146,8 @@ test('an app that crashes soon after it was ready ends the takeover', () => {
 });
 
 test('a restart between two reports begins the ten seconds again', () => {
-  const [steady, restarted] = [new TakenCluster(), new TakenCluster()];
+  const steady = new TakenCluster();
+const restarted = new TakenCluster();
   for (const cluster of [steady, restarted]) assert.equal(cluster.after(4, db, web), 'starting');
   restarted.restart('shop-web');
   assert.deepEqual([steady.after(6), restarted.after(6), restarted.after(4)], ['running', 'starting', 'running']);
@@ -184,7 +188,8 @@ test('the old containers start only after the last instance has ended, and a fai
 });
 
 test('after a stop that has failed or was cancelled, the stack never starts', () => {
-  const [failed, cancelled] = [new TakenCluster(), new TakenCluster()];
+  const failed = new TakenCluster();
+const cancelled = new TakenCluster();
   failed.answer = ({ task }) =>
     task === 'take_over' ? { state: 'failed', problem: 'it was removed' } : { state: 'done' };
   assert.deepEqual(

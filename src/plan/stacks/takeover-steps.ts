@@ -178,7 +178,8 @@ function prepare(context: PlanContext, takeover: Takeover): Step {
 
 function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress {
   const { tables } = context.snapshot;
-  const [{ name }, awaited] = [entry.record, awaitedOf(entry.record)];
+  const { name } = entry.record;
+const awaited = awaitedOf(entry.record);
   if (awaited === 'instances') return progressOfService(context, entry);
   if (awaited === 'schedule')
     return (

@@ -217,7 +217,8 @@ export function withOldImage(
   files: FileImages,
   digest: string | undefined,
 ): Service {
-  const [container, image = ''] = [containerOf(old, service, files), service.run?.image];
+  const container = containerOf(old, service, files);
+const image = service.run?.image ?? '';
   const isBuilt = files.built.includes(image);
   if (!container && isBuilt) throw refusal(`${service.name} is built, and has no container with its image`, matchFiles);
   if (!container) return service;
@@ -237,7 +238,8 @@ export function withOldImage(
  * another one.
  */
 export function withTakenImage(service: Service, stored: Service | undefined, { containers }: Takeover): Service {
-  const [name, id] = [service.run?.image ?? '', stored?.run?.image ?? ''];
+  const name = service.run?.image ?? '';
+const id = stored?.run?.image ?? '';
   const isTaken = containers.some((container) => container.image === id);
   return stored && isTaken && name !== id && imageNameOf(stored) === name
     ? withBuiltImage(service, new Map([[name, id]]))

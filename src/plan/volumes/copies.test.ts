@@ -15,10 +15,8 @@ const expectedBy = (cluster: Pick<MovingCluster, 'assignments'>, service: string
 
 function report(cluster: MovingCluster, copies: CopyIds): void {
   const { tables } = cluster;
-  const [[assignment], [before]] = [
-    tables.assignments.get('db')?.values() ?? [],
-    tables.instances.get('db')?.values() ?? [],
-  ];
+  const [assignment] = tables.assignments.get('db')?.values() ?? [];
+const [before] = tables.instances.get('db')?.values() ?? [];
   assert.ok(assignment && before);
   const writes = reportedDataWrites(tables, { assignment, before, after: { ...before.record, copies } }, cluster.nowMs);
   if (writes.length > 0)
@@ -105,7 +103,8 @@ test('a report adds that the recorded copy holds a database, and none takes that
 
 test('an instance waits for a directory that it only reads until an operator abandons it', () => {
   const cluster = started();
-  const [[assignment], [instance]] = [cluster.assignments('db'), cluster.tables.instances.get('db')?.values() ?? []];
+  const [assignment] = cluster.assignments('db');
+const [instance] = cluster.tables.instances.get('db')?.values() ?? [];
   assert.ok(assignment && instance);
   const isReplaced = (source: string, id: string): boolean =>
     awaitsAbandonedCopy(

@@ -101,7 +101,8 @@ export function withReportedCopies(
   assignment: Assignment,
   instance: ServiceInstance,
 ): Volume {
-  const [own, assigned] = [copiesOf(record), copiesOf(assignment)];
+  const own = copiesOf(record);
+const assigned = copiesOf(assignment);
   const open = [...copiesOf(instance)].filter(
     ([source, id]) => record.sources.includes(source) && refines(id, own.get(source)),
   );

@@ -45,7 +45,8 @@ export function isSameCopy(expected: string, found: FoundCopy | undefined): bool
   if (expected.endsWith(databaseSuffix))
     return found.hasFiles !== false && isSameCopy(expected.slice(0, -databaseSuffix.length), found);
   if (expected === anyCopy || found.id === anyCopy || found.id === expected) return true;
-  const [[machine, birth], [machineNow, birthNow]] = [expected.split('.'), found.id.split('.')];
+  const [machine, birth] = expected.split('.');
+const [machineNow, birthNow] = found.id.split('.');
   // A disk may outlive its system, and operators replace directories by copies and checkouts.
   return birth !== undefined && (birth === birthNow || (machine === machineNow && found.hasFiles === true));
 }

@@ -156,7 +156,8 @@ function holdOfRestore(
 /** Checks whether two volumes have files in common. */
 export function overlaps(source: string, other: string): boolean {
   if (!source.startsWith('/') || !other.startsWith('/')) return source === other;
-  const [a, b] = [`${normalizePath(source)}/`, `${normalizePath(other)}/`];
+  const a = `${normalizePath(source)}/`;
+const b = `${normalizePath(other)}/`;
   return a.startsWith(b) || b.startsWith(a);
 }
 

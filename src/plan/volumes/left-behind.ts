@@ -69,7 +69,8 @@ export function leftByPath({ after, before }: ServiceChange, volumes: readonly V
     .flatMap((record) =>
       record.sources.flatMap((source) => {
         const slot = Number(record.slot);
-        const [had, has] = [pathsOf(before, source, slot), pathsOf(after, source, slot)];
+        const had = pathsOf(before, source, slot);
+const has = pathsOf(after, source, slot);
         const isKept = [before, after].every((service) => mounts(service, source, slot));
         if (!isKept || !isCopyOfDatabase(record, source)) return [];
         const hasMoved = had.length > 0 && has.length > 0 && !had.some((path) => has.includes(path));
@@ -134,7 +135,8 @@ export function leftByRename(
     run?.image?.replace(/(^|\/)([^/:@]*)[:@][^/]*$/, '$1$2');
   const paths = [...declared, ...(after.run?.volume_paths ?? [])];
   const isAlike = ({ record, source }: LeftData): boolean => {
-    const [prefix = '', slot] = [volumePrefixOf(source), Number(record.slot)];
+    const prefix = volumePrefixOf(source) ?? '';
+const slot = Number(record.slot);
     const previous = present.find(({ name }) => name === record.service);
     if (previous) return repositoryOf(previous) === repositoryOf(after) && mounts(previous, source, slot);
     return prefix.startsWith(`${after.stack}_`) && namesAt(prefix, paths, slot).includes(source);

@@ -21,7 +21,8 @@ export function writeSameData(first: Mounting, second: Mounting): boolean {
   const prefix = first.run?.image_volumes;
   if (prefix !== undefined && prefix === second.run?.image_volumes && first.slot === second.slot) return true;
 
-  const [a, b] = [withOnlyData(first), withOnlyData(second)];
+  const a = withOnlyData(first);
+const b = withOnlyData(second);
   return mountsOf(a).some((source) => usesCopy(b, source)) || mountsOf(b).some((source) => usesCopy(a, source));
 }
 

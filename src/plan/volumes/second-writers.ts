@@ -32,7 +32,8 @@ export function writtenByOthers(
   return added.flatMap(({ source, target }) =>
     volumes.flatMap((record) => {
       if (names.includes(record.service) || !record.sources.includes(source)) return [];
-      const [writer, slot] = [stored.find(({ name }) => name === record.service), Number(record.slot)];
+      const writer = stored.find(({ name }) => name === record.service);
+const slot = Number(record.slot);
       const mounts = dataVolumes(runOfSlot(writer?.run, slot)).filter((volume) => volume.source === source);
       // A record keeps the volumes of all previous revisions.
       if (

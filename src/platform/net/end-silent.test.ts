@@ -13,7 +13,9 @@ test('a websocket ends within a minute of silence, but not while one side only d
       ping: () => undefined,
       terminate: () => void ended++,
     }) as unknown as WebSocket;
-  const [unread, slow, silent] = [open(true), open(false), open(false)];
+  const unread = open(true);
+const slow = open(false);
+const silent = open(false);
   for (const socket of [unread, slow, silent]) endSilent(socket);
   for (let at = 0; at < 10; at++) {
     context.mock.timers.tick(30_000);

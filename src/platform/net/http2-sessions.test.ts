@@ -68,8 +68,10 @@ const streamIds = (count: number) => Array.from({ length: count }, (_, at) => 2 
 test('a destroyed response is an error for its client, and other streams continue', async (t) => {
   const { nth, open } = await start(t);
   const session = open();
-  const [cut, whole] = [ask(session), ask(session)];
-  const [first, second] = [await nth(0), await nth(1)];
+  const cut = ask(session);
+const whole = ask(session);
+  const first = await nth(0);
+const second = await nth(1);
   first.response.write('half');
   await once(cut, 'response');
   first.response.destroy();
@@ -128,8 +130,10 @@ test('a slow body ends its stream, a long response does not, and pings keep no i
     if (ms === patienceMs) timers.push(callback);
     return real(callback, ms);
   });
-  const [busy, pinging] = [open(), dial({ allowHalfOpen: true })];
-  const [slow, long] = [ask(busy, { ':method': 'POST' }), ask(busy, { ':method': 'POST' }).end('body')];
+  const busy = open();
+const pinging = dial({ allowHalfOpen: true });
+  const slow = ask(busy, { ':method': 'POST' });
+const long = ask(busy, { ':method': 'POST' }).end('body');
   const { request, response } = await nth(1);
   await Promise.all([text(request), once(pinging, 'data')]);
   pinging.write(preface);

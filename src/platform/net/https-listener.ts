@@ -183,7 +183,8 @@ interface Party {
  */
 function limitConnections(server: Server, { clientOf, most }: HttpsOptions) {
   const turns = new PQueue({ interval: 10, intervalCap: 4 });
-  const [strangers, clients] = [new ConnectionRoom(most), new ConnectionRoom(most)];
+  const strangers = new ConnectionRoom(most);
+const clients = new ConnectionRoom(most);
   /** By the other side's address and port. */
   const parties = new Map<string, Party>();
   const [shake] = server.listeners('connection');

@@ -51,7 +51,9 @@ for (const [version, program] of Object.entries(versions)) {
 
   void describe(`restic ${version} saves`, () => {
     test('files and a text, restores them, and forgets one snapshot', async () => {
-      const [restic, from, to] = [open(s3.location), directory(), directory()];
+      const restic = open(s3.location);
+const from = directory();
+const to = directory();
       await assert.rejects(restic.open('read'), { code: 'not_found' });
       await restic.open('write');
       writeFileSync(join(from, 'kept'), 'rows');
@@ -72,7 +74,9 @@ for (const [version, program] of Object.entries(versions)) {
     });
 
     test('files whose restore ends at its own signal, while the client stays usable', async () => {
-      const [restic, from, full] = [open(directory()), directory(), new AbortController()];
+      const restic = open(directory());
+const from = directory();
+const full = new AbortController();
       writeFileSync(join(from, 'kept'), 'rows');
       await restic.open('write');
       const { id } = await restic.backup([from]);
@@ -84,7 +88,8 @@ for (const [version, program] of Object.entries(versions)) {
     });
 
     test('no snapshot if it cannot read a file', async () => {
-      const [restic, from] = [open(directory()), directory()];
+      const restic = open(directory());
+const from = directory();
       writeFileSync(join(from, 'closed'), 'rows', { mode: 0 });
       await restic.open('write');
       const confine = (command: string[]): string[] => [
@@ -116,7 +121,8 @@ for (const [version, program] of Object.entries(versions)) {
     });
 
     test('a wrong password, and damaged data', async () => {
-      const [place, from] = [directory(), directory()];
+      const place = directory();
+const from = directory();
       const restic = open(place, 'r');
       await restic.open('write');
       await failsWith(

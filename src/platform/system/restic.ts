@@ -452,7 +452,8 @@ export class Restic {
       .find((line) => line.startsWith(id));
     if (name === undefined) return;
 
-    const [{ server }, path] = [this.#options, `/snapshots/${name}`];
+    const { server } = this.#options;
+const path = `/snapshots/${name}`;
     if (!server) return rm(resticLocation(this.#repository) + path);
     const response = await server({ method: 'DELETE', path });
     await contentOf(response);

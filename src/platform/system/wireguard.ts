@@ -95,10 +95,8 @@ export async function readWireguardFacts(): Promise<WireguardFacts> {
 
 async function findMissing(): Promise<Pick<WireguardFacts, 'lacksTun' | 'missing'>> {
   if (!(await hasTool('wg'))) return { missing: 'wireguard-tools' };
-  const [hasProgram, hasTun] = [
-    await hasTool('wireguard-go'),
-    await succeeds(open('/dev/net/tun', 'r+').then((file) => file.close())),
-  ];
+  const hasProgram = await hasTool('wireguard-go');
+const hasTun = await succeeds(open('/dev/net/tun', 'r+').then((file) => file.close()));
   if (hasProgram && hasTun) return { missing: undefined };
   const trial = await runTool('unshare', ['--net', 'ip', 'link', 'add', name, 'type', 'wireguard']);
   return {

@@ -332,7 +332,8 @@ export class Credentials {
   }
 
   async #commit(writes: Write[], record: Credential, what: 'created' | 'deleted', actor: string, reason: string) {
-    const [{ type }, subject] = [record, subjectOf(record)];
+    const { type } = record;
+const subject = subjectOf(record);
     const outcome = await this.#options.audit.commit({ writes }, [
       { actor, action: actions[type][what], subject, reason, result: 'done' },
     ]);

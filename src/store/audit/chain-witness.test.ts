@@ -18,7 +18,9 @@ test("controllers record the ends of each other's chains once, without causing e
     const options = { store: server.client(name), clusterId: 'demo', clock, name, key: generateKey().privateKey };
     return { name, options, chain: openAuditChain(options), writer: writerIdOf(publicKeyInfo(options.key)) };
   };
-  const [ctl, a, b] = [open('ctl'), open('a'), open('b')];
+  const ctl = open('ctl');
+const a = open('a');
+const b = open('b');
   const act = { actor: 'anna@ops-1', action: 'token_created', subject: 'token/x', result: 'done' } as const;
   const records = async (writer: string) =>
     (await server.client('reader').list(prefixOf('demo', 'audit-record', writer))).kvs.map(

@@ -246,7 +246,8 @@ class Chain implements AuditChain {
     const tip = this.#tip;
     if (!tip || (clock.monotonic() < this.#pruneMs && tip.seq - tip.first < maxRecords)) return;
     const removed: Write[] = [];
-    let [first, gone] = [tip.first, 0];
+    let first = tip.first;
+let gone = 0;
     for (let seq = tip.first; seq < Math.min(tip.seq, tip.first + pruneBatch); seq++) {
       const { kv } = await store.get(keyOf(clusterId, 'audit-record', this.#writer, formatSeq(seq)));
       if (kv) removed.push({ key: kv.key, expect: kv.modRevision });
@@ -255,7 +256,8 @@ class Chain implements AuditChain {
       if (!record) continue;
       const ageMs = clock.now() - (parseTimestamp(record.at) ?? 0);
       if (ageMs < maxAgeMs && tip.seq - seq < maxRecords) break;
-      [first, gone] = [seq + 1, removed.length];
+      first = seq + 1;
+gone = removed.length;
     }
     this.#pruneMs = first - tip.first < pruneBatch ? clock.monotonic() + pruneEveryMs : Number.NEGATIVE_INFINITY;
     if (first === tip.first) return;
@@ -283,7 +285,8 @@ function pack(waiting: readonly Pending[]): { batch: Pending[]; later: Pending[]
   const later: Pending[] = [];
   const written = new Set<string>();
   const touched = new Set<string>();
-  let [keys, bytes] = [0, 0];
+  let keys = 0;
+let bytes = 0;
   for (const pending of waiting) {
     const { group, acts } = pending;
     const writes = group.writes.map(({ key }) => key);

@@ -53,7 +53,8 @@ const readMetrics: Call<Status | undefined> = async (
   const values = gauges.map((name) => Number(new RegExp(`^etcd_${name} (\\S+)$`, 'm').exec(text)?.[1]));
   if (version === undefined || values.some(Number.isNaN)) return undefined;
   const [bytes, current, hasLeader, isLeader] = values;
-  const [known, revision] = [{ version, dbSize: String(bytes) }, String(current)];
+  const known = { version, dbSize: String(bytes) };
+const revision = String(current);
   // The alarms need a quorum.
   if (!hasLeader) return { ...known, header: { member_id: '', revision }, leader: '0', errors: [] };
   const { alarms, header } = await maintenance.alarm(readAlarms, limit);

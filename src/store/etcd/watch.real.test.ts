@@ -92,7 +92,8 @@ describe('a watch that is cancelled', { concurrency: true }, () => {
 
   test('receives no further events', () =>
     withStore(async (store) => {
-      const [heard, witness] = [await openWatch(store, 'late/'), await openWatch(store, 'late/')];
+      const heard = await openWatch(store, 'late/');
+const witness = await openWatch(store, 'late/');
       heard.cancel();
       await put(store, 'late/1');
       await waitFor('the event on the other watch', () => witness.keys.length === 1);

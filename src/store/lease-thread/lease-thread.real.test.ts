@@ -31,7 +31,8 @@ function storeOptions(): StoreOptions {
 const block = (ms: number): unknown => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 
 async function startLeader(t: TestContext, ttlS: number, deadlineMs?: number) {
-  const [options, log] = [storeOptions(), new TestLog()];
+  const options = storeOptions();
+const log = new TestLog();
   const store = openEtcd(options);
   const leaseThread = new LeaseThread(options, log, deadlineMs);
   const deposals: string[] = [];

@@ -24,7 +24,9 @@ const password = 'photoncloud';
 const name = 'cluster.age';
 const path = '_cluster';
 const maxSavedIds = 10_000;
-const [dailyTag, clusterTag, targetTag] = ['daily', 'cluster=', 'target='];
+const dailyTag = 'daily';
+const clusterTag = 'cluster=';
+const targetTag = 'target=';
 
 interface Sending extends ClusterStore {
   vault: Vault;
@@ -52,7 +54,8 @@ export async function sendClusterBackup(
     });
   };
   const meta = (await read(keyOf(clusterId, 'cluster'))) as ClusterMeta;
-  const [cluster, refusal] = [clusterTag + folderOf(meta), whyReadOnly(meta)];
+  const cluster = clusterTag + folderOf(meta);
+const refusal = whyReadOnly(meta);
   if (refusal) throw new PhotonError('conflict', refusal, { next: 'Omit --target' });
   const repository = repositoryOf(
     { repository: path },
@@ -61,7 +64,8 @@ export async function sendClusterBackup(
   const onDamage = (error: unknown): void => daily?.onKept(error);
   const restic = new Restic(repository, { ...(await targetKeysOf(vault, target)), password }, { signal, onDamage });
   await restic.open('write');
-  const [content, tags] = [await readFile(file), [cluster, targetTag + target, ...(daily ? [dailyTag] : [])]];
+  const content = await readFile(file);
+const tags = [cluster, targetTag + target, ...(daily ? [dailyTag] : [])];
   const { id } = await whenUnlocked(() => withRepair(restic, () => restic.backup({ name, content }, { tags })), signal);
   if (daily)
     await noteSaved(daily.savedFile, id)

@@ -20,7 +20,8 @@ const code = (expected: string) => (error: unknown) => error instanceof PhotonEr
 test('a refused client fails its transactions at once and its reads after a while; other clients continue', async () => {
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
-  const [one, two] = [server.client('one'), server.client('two')];
+  const one = server.client('one');
+const two = server.client('two');
   const ends: string[] = [];
   one.watch('', 1, { onEvents: () => {}, onEnd: (end) => ends.push(end.reason) });
   one.setPartition('refused');
@@ -43,7 +44,8 @@ test('a refused client fails its transactions at once and its reads after a whil
 test('watches and calls notice a silent connection after their timeout, and get no late responses', async () => {
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
-  const [one, two] = [server.client('one'), server.client('two')];
+  const one = server.client('one');
+const two = server.client('two');
   const ends: string[] = [];
   let events = 0;
   one.watch('', 1, { onEvents: (heard) => (events += heard.length), onEnd: (end) => ends.push(end.reason) });
@@ -64,7 +66,8 @@ test('watches and calls notice a silent connection after their timeout, and get 
 test('a watch that was silent for less than its timeout catches up', async () => {
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
-  const [one, two] = [server.client('one'), server.client('two')];
+  const one = server.client('one');
+const two = server.client('two');
   const values: string[] = [];
   one.watch('', 1, {
     onEvents: (events) => values.push(...events.map((event) => event.kv.value)),
@@ -98,7 +101,8 @@ test("a stalled transaction arrives after its sender has timed out, and is repor
   const server = new MemoryStore(clock);
   const written: string[] = [];
   server.onWritten = (client, revision) => written.push(`${client} ${revision}`);
-  const [one, two] = [server.client('one'), server.client('two')];
+  const one = server.client('one');
+const two = server.client('two');
   await two.transact([], [{ type: 'put', key: 'b', value: '1' }]);
   one.faults.stallMs = 20_000;
   const given = one.transact([{ key: 'a', modRevision: 0 }], [{ type: 'put', key: 'a', value: '1' }]);

@@ -43,7 +43,8 @@ async function* framesOf(path: string, format: Format, isClosed: () => boolean):
       const lines = new LogLines(Math.max(0, first - batchBytes), first, format);
       // At its limit, Podman replaces the file.
       for (let isReplaced = false; ; await systemClock.sleep(againMs)) {
-        const [own, named] = [await file.stat(), await stat(path).catch(() => undefined)];
+        const own = await file.stat();
+const named = await stat(path).catch(() => undefined);
         isReplaced = named?.ino !== own.ino || own.size < lines.end;
         while (lines.end < own.size) {
           const chunk = await readAt(file, lines.end, chunkBytes);

@@ -20,7 +20,8 @@ const image = 'localhost/postgis/postgis:15-3.5';
 const sql = (text: string): string => psql(text, 'postgres://postgres:own@127.0.0.1');
 
 test('a hook that deletes all rows and keep.last of 1 leave the good backup of a database whose PGDATA is in a compose file', async () => {
-  const [{ admin, first }, on] = [cluster, backupCommands(cluster)];
+  const { admin, first } = cluster;
+const on = backupCommands(cluster);
   await first.must(
     `docker tag ${postgres(15)} ${image}; mkdir /srv/backups; photoncloud-ctl backup target add near /srv/backups`,
   );

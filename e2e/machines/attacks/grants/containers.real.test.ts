@@ -126,7 +126,9 @@ describe('a confined container', () => {
   test('raw frames take no address of another service, and reach neither its ports nor loopback, also with VLAN tags', async () => {
     const [thief, shop, control] = await Promise.all([networkOf('thief'), networkOf('shop'), controlOf('shop')]);
     const { dns, virtual } = await lookUp('thief', 'shop');
-    const [own, own6, port] = [thief.IPAddress, thief.GlobalIPv6Address, Number(control.port)];
+    const own = thief.IPAddress;
+const own6 = thief.GlobalIPv6Address;
+const port = Number(control.port);
     const attacks: Record<string, Opening> = {
       'a call as its container': { protocol: 'tcp', source: shop.IPAddress, target: virtual, port: 80 },
       'a call as a process': { protocol: 'tcp', source: virtual, target: virtual, port: 80 },

@@ -299,10 +299,8 @@ if (hasOldRunc) {
     await deployer.apply([{ ...scripted('swapper', swap, { volumes: [app] }), replicas: 0 }]);
 
     // `give` could have passed an open directory of its volume to `keep`, through a socket in `pipe`.
-    const [pipe, given] = [
-      { source: 'pipe', target: '/pipe' },
-      { source: 'given', target: '/app' },
-    ];
+    const pipe = { source: 'pipe', target: '/pipe' };
+const given = { source: 'given', target: '/app' };
     await deployer.apply([
       scripted('keep', 'echo runs; echo end', { volumes: [pipe] }),
       scripted('give', 'echo runs; echo end', { volumes: [pipe, given] }),

@@ -66,7 +66,9 @@ test('an image that cosign 3 has signed runs, in the bundle format and in the ea
 });
 
 test('an image without a signature, with that of another key or with only an attestation is refused, and why says which', async () => {
-  const [unsigned, foreign, attested] = [await push('unsigned'), await push('foreign'), await push('attested')];
+  const unsigned = await push('unsigned');
+const foreign = await push('foreign');
+const attested = await push('attested');
   await cosign(`sign --key other.key ${offline} ${foreign}`);
   await cosign(`attest --key trusted.key ${offline} --type custom --predicate /etc/hostname ${attested}`);
   const cases = [

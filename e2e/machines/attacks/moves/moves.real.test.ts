@@ -17,7 +17,8 @@ const directory = directoryOf('data');
 
 before(async () => {
   cluster = await installCluster({ name: 'attacks-moves', machines: [{}, {}] });
-  [target, source] = [cluster.first, cluster.machine(2)];
+  target = cluster.first;
+source = cluster.machine(2);
   await startOn(cluster, source, holderOf('data'));
 });
 afterEach((t) => cluster?.explainFailure(t));

@@ -164,7 +164,8 @@ test("with Caddy's user, ingress reaches only the ports that have a route", asyn
 });
 
 test('no other user reaches the admin sockets of Caddy and the sidecar, or the control port of a service', async () => {
-  const [tool, echoing] = [await uidOf('tool'), await uidOf('echo')];
+  const tool = await uidOf('tool');
+const echoing = await uidOf('echo');
   const sockets = [
     `${dataDir}/caddy/admin.sock -H 'Host;' http://x/config/`,
     `${dataDir}/mesh/admin.sock http://x/services`,

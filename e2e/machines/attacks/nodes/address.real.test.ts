@@ -14,7 +14,9 @@ import type { Node, NodeReport } from '#model/core/generated.ts';
 import type { Store } from '#platform/ports.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 
-const [appPort, relayPort, agentPort] = [7777, 7778, 9102];
+const appPort = 7777;
+const relayPort = 7778;
+const agentPort = 9102;
 
 let cluster: InstalledCluster;
 let lost: Machine;
@@ -135,7 +137,8 @@ test('a node cannot move to loopback or to the address of another machine, in an
 });
 
 test('a machine cannot join at loopback, and gets no instance at the address of another machine until it moves to its own', async () => {
-  const [machine, { gateway }] = [cluster.machine(3), cluster.net];
+  const machine = cluster.machine(3);
+const { gateway } = cluster.net;
   const join = `${await joinCommand(cluster.admin, '--labels=zone=c')} --no-start --ip`;
   assert.match((await machine.run(`${join} ::ffff:127.0.0.1`)).stderr, /cannot reach this one at 127\.0\.0\.1/);
   // If the agent can bind any address, it has no objection itself.
@@ -155,7 +158,8 @@ test('a machine cannot join at loopback, and gets no instance at the address of 
 });
 
 test('a node cannot move to an address where another agent answers; it can move to its own, and the audit log has the move', async () => {
-  const [foreign, own] = [cluster.net.address(103), cluster.net.address(102)];
+  const foreign = cluster.net.address(103);
+const own = cluster.net.address(102);
   await cluster.machine(3).must(`ip address add ${foreign}/24 dev eth0`);
   await reportMove(foreign, agentPort);
   assert.equal(await waitForRefusalCause('node-2', foreign), 'not_there');

@@ -47,7 +47,8 @@ function open(remote: GitRemote) {
 const byName = (url: string): string => url.replace(cluster.net.gateway, 'git.example');
 
 test('the first machine is a builder, and fetches by name over HTTPS with a CA of the machine, and over SSH', async () => {
-  const [commit, key] = [await git.push('shop', { a: '1' }), await git.newKey()];
+  const commit = await git.push('shop', { a: '1' });
+const key = await git.newKey();
   git.allowKeys(key.publicKey);
   const url = byName(git.sshUrl('shop'));
   const { host_key } = await (await open({ url })).scanHostKey();

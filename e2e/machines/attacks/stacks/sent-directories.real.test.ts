@@ -34,10 +34,8 @@ test("a deployer's image changes no file of a read-only directory that an operat
     cd /root/image; mkdir .photoncloud-fill elsewhere scripts empty bin; cp /bin/busybox bin; ln -s /elsewhere .photoncloud-fill/data
     echo 'echo deployer' | tee scripts/run >empty/run
     tar -c . | docker import - localhost/links:1; tar -c . | docker import --change 'WORKDIR /bin/busybox' - localhost/invalid:1`);
-  const [command, volumes] = [
-    ['/bin/busybox', 'sleep', '9999'],
-    ['./scripts:/scripts:ro', './empty:/empty:ro'],
-  ];
+  const command = ['/bin/busybox', 'sleep', '9999'];
+const volumes = ['./scripts:/scripts:ro', './empty:/empty:ro'];
 
   // Docker creates the volume before it refuses this image.
   await deploy(deployer, { image: 'localhost/invalid:1', command, volumes }, '--detach');

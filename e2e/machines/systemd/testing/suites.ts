@@ -15,7 +15,8 @@ import type { UnitSpec } from '#platform/ports.ts';
 import { processesWith } from '#platform/system/procfs.ts';
 
 /** The agent chooses the first, and a record names the second. */
-const [user, namedUser] = ['66123:66123', '65533:65533'];
+const user = '66123:66123';
+const namedUser = '65533:65533';
 const app = `process.on('SIGTERM', () => process.env.DEAF || process.exit());
   require('http').createServer((_, response) => response.end()).listen(process.env.PORT, '127.0.0.1')`;
 

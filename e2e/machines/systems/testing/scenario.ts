@@ -111,7 +111,8 @@ export function scenarioOn(system: SystemName): void {
   });
 
   test("a container calls another one's address, which sees the caller's", async () => {
-    const [web, db] = [(await exec('web', 'hostname -i')).trim(), (await exec('db', 'hostname -i')).trim()];
+    const web = (await exec('web', 'hostname -i')).trim();
+const db = (await exec('db', 'hostname -i')).trim();
     await exec('db', 'nc -ll -p 5000 -e netstat -tn </dev/null >/dev/null 2>&1 &');
     for (const host of [db, 'db'])
       await waitFor(`the call to ${host}`, async () =>

@@ -271,7 +271,8 @@ const withData = (more: Partial<ComposeBundle> = {}): ComposeBundle =>
   });
 
 test("a bundle that names the controller's files gets none of them", async () => {
-  const [env, other] = [write('own.env', 'LEAK=sesame'), write('own.yaml', 'services: {b: {image: sesame}}')];
+  const env = write('own.env', 'LEAK=sesame');
+const other = write('own.yaml', 'services: {b: {image: sesame}}');
   const levels = Array.from({ length: 12 }, (_, at) => `x-${at + 1}: &a${at + 1} [${`*a${at},`.repeat(9)}]`);
   const node = JSON.parse(readFileSync(new URL('../../../../schemas/node.json', import.meta.url), 'utf8')).examples[0];
   await api.put(keyOf('demo', 'node', node.node_id), { ...node, machine_id: 'a'.repeat(32) });

@@ -14,7 +14,8 @@ import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 let api: TestApi;
 let scratch: Scratch;
-let [admin, bob] = ['', ''];
+let admin = '';
+let bob = '';
 
 async function ctl(token: string, line: string) {
   const login = {

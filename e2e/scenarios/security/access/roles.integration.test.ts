@@ -86,7 +86,8 @@ function openSocket(path: string, options: WebSocket.ClientOptions): Promise<str
 }
 
 test('the relay takes a certificate, also for a websocket, and the agent learns the name of the person', async () => {
-  const [viewer, operator] = [await api.token([{ role: 'viewer' }]), await api.certificate('operator', 'anna')];
+  const viewer = await api.token([{ role: 'viewer' }]);
+const operator = await api.certificate('operator', 'anna');
   const logs = await api.send(`/v1/nodes/n/logs/blog-web/${instanceOf('blog-web')}`, { headers: viewer });
   assert.match(await text(logs), /output of blog-web/);
   assert.equal(
@@ -124,7 +125,8 @@ interface Rule {
   stacks: readonly string[];
 }
 
-const [anyStack, ownStack] = [['shop', 'blog'], ['shop']];
+const anyStack = ['shop', 'blog'];
+const ownStack = ['shop'];
 
 /** One connection for all: a handshake for each request would take most of the time. */
 function sessionOf(t: TestContext): ClientHttp2Session {

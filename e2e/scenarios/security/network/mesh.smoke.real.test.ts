@@ -251,7 +251,8 @@ test('a strict policy accepts only valid service certificates of this cluster, o
 /** A plaintext connection for repeated requests. `closed` returns whether the peer has closed it. */
 function liveConnection(): { answers(): number; closed(): boolean; ask(): void; end(): void } {
   const socket: Socket = connect({ host: target.ip, port: target.mesh_port ?? 0 });
-  let [count, closed] = [0, false];
+  let count = 0;
+let closed = false;
   socket.setEncoding('utf8').on('data', (text: string) => (count += text.split('HTTP/1.1 200').length - 1));
   socket.on('error', () => undefined);
   socket.on('close', () => (closed = true));
@@ -398,7 +399,8 @@ test("photoncloud-ctl shows the endpoints, policies and connections of a node's 
 });
 
 test('a container reaches only the control port of its own service', async () => {
-  const [a, b] = [await controlOf('a'), await controlOf('b')];
+  const a = await controlOf('a');
+const b = await controlOf('b');
   assert.notEqual(a.network, b.network, 'each service has a bridge of its own');
   const inside = await (await containerOn(engine, benchImage))
     .withNetworkMode(a.network)

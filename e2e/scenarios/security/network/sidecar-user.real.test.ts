@@ -89,7 +89,8 @@ async function replaced(previous: number, uid: number): Promise<void> {
 
 /** Restarts the agent with other settings of the mesh, and waits for its next sidecar. */
 async function configure(change: (text: string) => string, uid: number): Promise<void> {
-  const [config, previous] = [join(cluster.dir, `${agent.nodeId}.toml`), sidecarPid()];
+  const config = join(cluster.dir, `${agent.nodeId}.toml`);
+const previous = sidecarPid();
   writeFileSync(config, change(readFileSync(config, 'utf8')));
   await agent.program.stop();
   agent.start();

@@ -357,10 +357,8 @@ test('a compromised node reports wrong states of itself and its own instances', 
   await reportNode({ conditions: [{ type: 'disk_full', reason: 'disk_full', message: 'invented', since }] });
   await reportInstance('own', own.instance_id, { state: 'unhealthy' });
   await eventually(cluster, 'both reports to be copied', async () => {
-    const [node, instance] = [
-      await read<Node>('nodes/node-2'),
-      await read<ServiceInstance>(`instances/own/${own.instance_id}`),
-    ];
+    const node = await read<Node>('nodes/node-2');
+const instance = await read<ServiceInstance>(`instances/own/${own.instance_id}`);
     return node?.conditions?.some(({ message }) => message === 'invented') && instance?.state === 'unhealthy';
   });
 });

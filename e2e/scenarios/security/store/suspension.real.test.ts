@@ -25,7 +25,8 @@ before(async () => {
   await apply(cluster, ...nodesOf(cluster));
   await nodesActive(cluster);
   await secureStore(cluster);
-  [asNode, asOperator] = [storeAs(cluster, lost), storeAsOperator(cluster)];
+  asNode = storeAs(cluster, lost);
+asOperator = storeAsOperator(cluster);
 });
 
 after(async () => {

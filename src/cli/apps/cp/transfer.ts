@@ -130,7 +130,8 @@ function transfer(
       `could not copy ${copy.action.startsWith('read') ? 'from' : 'to'} ${instance.instance_id}: ${plainText(why)}`,
     );
   return withDebugChannel(context, instance, async (channel) => {
-    const [stdin, stdout] = [new PassThrough(), new PassThrough()];
+    const stdin = new PassThrough();
+const stdout = new PassThrough();
     let message = '';
     const stderr = new Writable({
       write: (bytes: Buffer, _encoding, done) => {

@@ -39,7 +39,8 @@ async function archiveOf(entries: readonly Entry[]): Promise<Buffer> {
 function placeOf(t: TestContext) {
   const base = mkdtempSync(join(tmpdir(), 'photoncloud-cp-'));
   t.after(() => rmSync(base, { recursive: true }));
-  const [target, outside] = [join(base, 'target'), join(base, 'outside')];
+  const target = join(base, 'target');
+const outside = join(base, 'outside');
   mkdirSync(outside);
   writeFileSync(join(outside, 'secret'), 'mine');
   const skipped: string[] = [];
@@ -122,7 +123,8 @@ test('a link as the source is not created, and an archive that ends early replac
 });
 
 test('a header without an end is refused before it fills the memory', async (t) => {
-  const [pax, longName] = ['x', 'L'];
+  const pax = 'x';
+const longName = 'L';
   for (const type of [pax, longName]) {
     const header = (await archiveOf([file('f')])).subarray(0, 512);
     header.write('77777777777', 124);

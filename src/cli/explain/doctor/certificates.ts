@@ -86,7 +86,8 @@ async function certificateOf(
     const chain = readCertificates(cert);
     const [leaf, issuer] = chain.map((bytes) => new X509Certificate(bytes));
     if (!leaf) return undefined;
-    const [notBefore, notAfter] = [leaf.validFromDate.getTime(), leaf.validToDate.getTime()];
+    const notBefore = leaf.validFromDate.getTime();
+const notAfter = leaf.validToDate.getTime();
     const verdict = verifyPeer(chain, {
       anchors,
       clusterId: identity.clusterId,

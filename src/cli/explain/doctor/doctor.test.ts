@@ -278,7 +278,8 @@ test('only a local store with --same-user counts as a store for one user', async
     (await answering(url)).close();
     return port;
   };
-  const [own, open] = [await start('own', '--same-user'), await start('open')];
+  const own = await start('own', '--same-user');
+const open = await start('open');
   assert.equal(await servesOneUser([`http://127.0.0.1:${own}`]), true);
   for (const other of [`http://127.0.0.1:${open}`, `http://10.0.0.1:${own}`, `https://127.0.0.1:${own}`])
     assert.equal(await servesOneUser([`http://127.0.0.1:${own}`, other]), false, other);

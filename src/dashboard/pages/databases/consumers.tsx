@@ -67,7 +67,9 @@ export function CreateDatabase(given: { service?: Service; server?: string }) {
   // A server that allows a stack stays hidden from the deployers of that stack, so they type its name.
   const isLimited = useOwnStack() !== undefined;
   const server = given.server ?? (values.server || (names.length === 1 && !isLimited ? names.join() : ''));
-  const [service, name, { env }] = [given.service?.name ?? values.service, values.name || undefined, values];
+  const service = given.service?.name ?? values.service;
+const name = values.name || undefined;
+const { env } = values;
   const hint = `${[...names, 'a server that an operator has opened to your stack'].join(', or ')}.`;
   return (
     <Action

@@ -80,7 +80,8 @@ function CreateServer({ isFirst }: { isFirst: boolean }) {
   };
   const { bind, reset, set, values } = useFields(blank);
   const { cpu, engine, memory, name } = values;
-  const [image, stack] = [values.image.trim(), values.stack || undefined];
+  const image = values.image.trim();
+const stack = values.stack || undefined;
   const server = stack === undefined ? name : `${stack}-${name}`;
   const notes = ['its data is in a volume, with daily backups if the cluster has a backup target'];
   return (

@@ -83,7 +83,8 @@ export function KeptDatabases({ members, restore, server, windows }: Server) {
 }
 
 /** Values of the field "Restore" that no database has as its name. */
-const [whole, copy] = ['*', '+'];
+const whole = '*';
+const copy = '+';
 
 function changeFor(server: Server, scope: string, as: string): Change {
   const target = server.stack === undefined ? as : `${server.stack}-${as}`;
@@ -125,10 +126,8 @@ function Restore(listed: Server) {
       ? []
       : [{ path: 'data as of', after: new Date(at).toLocaleString(undefined, { timeZoneName: 'longOffset' }) }];
   const mayBeLost = scope === whole && state !== 'ready';
-  const [as, database] = [
-    scope === copy ? values.as : undefined,
-    scope === whole || scope === copy ? undefined : scope,
-  ];
+  const as = scope === copy ? values.as : undefined;
+const database = scope === whole || scope === copy ? undefined : scope;
   const isMachineOff = mayBeLost && isOff;
   const scopes = [
     { value: '', label: 'Choose…' },

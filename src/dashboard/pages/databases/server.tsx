@@ -176,7 +176,8 @@ function ServerActions(listed: Server) {
 
 function AddReplicas({ image, server, stack }: Server) {
   const { bind, reset, values } = useFields({ count: '3' });
-  const [name, replicas] = [stack === undefined ? server : server.slice(stack.length + 1), Number(values.count)];
+  const name = stack === undefined ? server : server.slice(stack.length + 1);
+const replicas = Number(values.count);
   const notes = [
     'a node installs Patroni and etcd into the image, so it must reach the package mirrors. Then the server restarts once, with its data',
     'afterwards, the number of members cannot be reduced',

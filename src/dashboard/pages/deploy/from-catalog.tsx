@@ -124,7 +124,8 @@ function CatalogActions({ name }: { name: string }) {
 
 function AddCatalog() {
   const { values, bind, reset } = useFields({ url: '', name: '' });
-  const [url, name] = [values.url.trim(), values.name.trim()];
+  const url = values.url.trim();
+const name = values.name.trim();
   return (
     <Action
       label="Add a catalog"

@@ -54,7 +54,8 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   const { values, bind } = useFields(textsOf(name, git));
   const [variables, setVariables] = useState<Variables>([]);
   const [prune, setPrune] = useState(false);
-  const [url, host] = [values.url.trim(), hostOf(values.host)];
+  const url = values.url.trim();
+const host = hostOf(values.host);
   const isSsh = url !== '' && !/^https?:/.test(url);
   const given = (field: keyof typeof values): string | undefined => values[field].trim() || undefined;
   const routes = [

@@ -21,7 +21,8 @@ export default function Install({ template }: { template: string }) {
   });
   const [variables, setVariables] = useState<Record<string, string>>({});
   const [seed] = useState(newSeed);
-  const [stack, host] = [values.stack.trim(), hostOf(values.host)];
+  const stack = values.stack.trim();
+const host = hostOf(values.host);
   const { page, callbacks } = useProgress(stack);
   const form = ({ missing, routes }: Shown) => (
     <Section title="Install">

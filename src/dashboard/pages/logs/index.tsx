@@ -49,7 +49,8 @@ function Logs({ name, subject, parts }: LogsProps) {
   const { kind = '', label, ids = [] } = parts ?? {};
   const [parameters, setParameters] = useSearchParams();
   const [range] = useTimeRange();
-  const [grep, part] = [parameters.get('search') ?? '', parameters.get(kind) ?? ''];
+  const grep = parameters.get('search') ?? '';
+const part = parameters.get(kind) ?? '';
   const set = (key: string, value: string): void => {
     const entries = Object.entries({ ...Object.fromEntries(parameters), [key]: value });
     setParameters(new URLSearchParams(entries.filter(([, chosen]) => chosen !== '')), { replace: true });
@@ -104,7 +105,8 @@ function Logs({ name, subject, parts }: LogsProps) {
 
 function Lines({ selection, prefix }: { selection: Selection; prefix: string }) {
   const { grep = '', previous, since, until } = selection;
-  const [follow, isSearch] = [until === undefined && !previous, grep !== '' || (since ?? until) !== undefined];
+  const follow = until === undefined && !previous;
+const isSearch = grep !== '' || (since ?? until) !== undefined;
   const { lines, missing, isDone, error } = useLines({ ...selection, follow, tail: isSearch ? mostLines : liveTail });
   const view = useRef<HTMLDivElement>(null);
   const isAtEnd = useRef(true);

@@ -42,8 +42,10 @@ export function useLines(input: Selection): Reading {
   const [state, setState] = useState<Reading>({ lines: [], missing: [] });
   useEffect(() => {
     const stop = new AbortController();
-    let [lines, missing] = [[] as Line[], [] as string[]];
-    let [number, drawn] = [0, 0];
+    let lines = [] as Line[];
+let missing = [] as string[];
+    let number = 0;
+let drawn = 0;
     const draw = (end?: Partial<Reading>): void => {
       drawn = number;
       setState({ lines: lines.slice(-mostLines), missing: [...missing], ...end });
@@ -56,7 +58,8 @@ export function useLines(input: Selection): Reading {
       number++;
     };
     const read = (): void => {
-      [lines, missing] = [[], []];
+      lines = [];
+missing = [];
       draw();
       call('readLogs', input, { onProgress, signal: stop.signal }).then(
         () => stop.signal.aborted || draw({ isDone: true }),

@@ -113,7 +113,8 @@ function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>;
 
 function Add({ service: { name, stack } }: OfService) {
   const { values, bind, reset } = useFields({ host: '', port: '' });
-  const [host, port] = [hostOf(values.host), Number(values.port) || undefined];
+  const host = hostOf(values.host);
+const port = Number(values.port) || undefined;
   const settled = useSettled(host);
   return (
     <Action

@@ -112,7 +112,8 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
   const blank = { name: '', format: 'slack' as Channel['format'], url: '', from: '', to: '', minutes: '1' };
   const { bind, reset, values } = useFields(blank);
   const { format, minutes, name } = values;
-  const [url, delayS] = [values.url.trim(), Math.round(Number(minutes) * 60)];
+  const url = values.url.trim();
+const delayS = Math.round(Number(minutes) * 60);
   const { from, to } = format === 'email' ? { from: values.from, to: values.to.split(/[ ,]+/).filter(Boolean) } : {};
   const before = channels.find((channel) => channel.name === name);
   const change = changeOf(`alert-channel/${name}`, before, {

@@ -86,7 +86,8 @@ function LoginActions({ registry, stack }: Login) {
 function AddLogin({ logins }: { logins: readonly Login[] }) {
   const own = useOwnStack();
   const { bind, reset, values } = useFields({ registry: '', stack: own ?? '', username: '', password: '' });
-  const [registry, stack] = [values.registry.trim().replaceAll(/^https?:\/\/|\/$/g, ''), values.stack || undefined];
+  const registry = values.registry.trim().replaceAll(/^https?:\/\/|\/$/g, '');
+const stack = values.stack || undefined;
   const exists = logins.some((login) => login.registry === registry && login.stack === stack);
   const notes = [
     `it is for the images of ${stack === undefined ? 'all stacks without a login of their own' : `the stack ${stack}`}`,

@@ -70,7 +70,9 @@ export default function CallMap({
       <div style={{ ...size, zoom: Math.max(leastZoom, Math.min(1, room / size.width)) }}>
         <svg {...size} aria-hidden="true">
           {calls.map((call, at) => {
-            const [edge, from, to] = [edges[at], places.get(call.source), places.get(call.target)];
+            const edge = edges[at];
+const from = places.get(call.source);
+const to = places.get(call.target);
             if (!edge || !from || !to) return null;
             const side = Math.sign(to.x - from.x);
             return (

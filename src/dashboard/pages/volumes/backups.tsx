@@ -96,7 +96,8 @@ const started = (title: string, progress: string) => () => (
 function Actions({ backups, warning }: { backups: Backups; warning: string | undefined }) {
   const [chosen, setChosen] = useState<string>();
   const { damaged = [], incomplete, snapshots, stack } = backups;
-  const [slots, snapshot] = [slotOf(backups), chosen ?? snapshots[0]?.id];
+  const slots = slotOf(backups);
+const snapshot = chosen ?? snapshots[0]?.id;
   const skipDamaged = damaged.some(({ id }) => id === snapshot);
   const common = (note: string) => ({
     stack,

@@ -55,7 +55,8 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
   const rows = [...byService.values()].map((target) => {
     const { service } = target;
     const crashLoop = crashLoopChecker(clusterId, service, names);
-    const [checkStarts, checkImage] = [startChecker(), imageChecker(clusterId, service)];
+    const checkStarts = startChecker();
+const checkImage = imageChecker(clusterId, service);
     const evaluate = (mirror: Mirror): Progress => {
       const observed = observe(clusterId, mirror, service);
       const { instances, status } = observed;

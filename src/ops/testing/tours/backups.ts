@@ -36,10 +36,8 @@ export const tour: Tour = async (ops, context) => {
   assert.deepEqual(await context.store.list(''), before);
   await ops.addBackupTarget(context, { ...target, minRetentionDays: 30 });
   await ops.addBackupTarget(context, target);
-  const [kept, keys] = [
-    { name: 'far', location: target.location, keepKeys: true },
-    await readRecords(context, 'secret'),
-  ];
+  const kept = { name: 'far', location: target.location, keepKeys: true };
+const keys = await readRecords(context, 'secret');
   await ops.addBackupTarget(context, { ...kept, region: 'eu' });
   assert.deepEqual(await readRecords(context, 'secret'), keys);
   const regionAfter = async (input: Parameters<typeof ops.addBackupTarget>[1]) => {
@@ -75,10 +73,8 @@ export const tour: Tour = async (ops, context) => {
   await putAs(context, keyOf('demo', 'backup', 'deleted', '0'), recordOf('deleted'));
   const [listed, ...others] = await ops.listBackups(context, { slots: 'deleted/0' });
   assert.deepEqual([listed?.snapshots, listed?.verified_backup_at, others], [snapshots, at, []]);
-  const [own, other] = [
-    await ops.readBackupAccess(context, { slots: 'db' }),
-    await ops.readBackupAccess(context, { slots: 'deleted' }),
-  ];
+  const own = await ops.readBackupAccess(context, { slots: 'db' });
+const other = await ops.readBackupAccess(context, { slots: 'deleted' });
   assert.equal(own.repository, 's3:https://s3.example/bucket/demo/_/db/0');
   assert.notEqual(own.password, other.password);
   assert.ok(!JSON.stringify(await context.store.list('')).includes(own.password));

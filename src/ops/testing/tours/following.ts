@@ -7,7 +7,10 @@ import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, cluster) => {
-  const [git, stack, url, since] = [new MemoryGit(), 'shop', 'git@git.example:shop.git', '2026-12-01T00:00:00Z'];
+  const git = new MemoryGit();
+const stack = 'shop';
+const url = 'git@git.example:shop.git';
+const since = '2026-12-01T00:00:00Z';
   const context = {
     ...cluster,
     directories: noDirectories,

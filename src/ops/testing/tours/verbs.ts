@@ -6,7 +6,8 @@ import { memorySecrets } from '#ops/testing/secrets.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, context) => {
-  const [stack, name] = ['shop', 'shop-db'];
+  const stack = 'shop';
+const name = 'shop-db';
   const spec = { ports: {}, protocol: 'tcp', run: { image: 'db:1' } } as const;
   await putAs(context, keyOf('demo', 'cluster'), {
     cluster_id: 'demo',

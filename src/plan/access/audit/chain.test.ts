@@ -9,7 +9,8 @@ import { appendActs, type Finding, formatSeq, noRecord, signedText, verifyChain,
 import type { Act } from '#plan/core/cluster/actions.ts';
 
 const keyPair = () => generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
-const [own, other] = [keyPair(), keyPair()];
+const own = keyPair();
+const other = keyPair();
 const ownInfo = own.publicKey.export({ type: 'spki', format: 'der' });
 const writer = writerIdOf(ownInfo);
 const nowMs = Date.UTC(2026, 11, 1);
@@ -86,7 +87,8 @@ test('verification finds exactly the records that were removed, changed or reord
       assert.deepEqual(verify(heads.at(-1), records), []);
       const here = at % records.length;
       const there = (here + 1 + (to % (records.length - 1))) % records.length;
-      const [one, two] = [records[here], records[there]];
+      const one = records[here];
+const two = records[there];
       assert.ok(one && two);
       const changed = [...records];
       let expected = [`changed ${one.seq}`];

@@ -73,7 +73,9 @@ const leastPauseMs = 2000;
  * passes there.
  */
 export function earlyCheckOf(snapshot: NodeSnapshot, work: LocalInstance): EarlyCheckTarget | undefined {
-  const [unit, driver, check] = [joinableUnitOf(work), driverOf(work.assignment), containerCheckOf(work.assignment)];
+  const unit = joinableUnitOf(work);
+const driver = driverOf(work.assignment);
+const check = containerCheckOf(work.assignment);
   const { late } = unit?.health ?? {};
   if (!unit || !late || !driver || !check || work.memory.probe?.ready) return undefined;
   const ageMs = snapshot.nowMs - (unit.startedAt ?? snapshot.nowMs);

@@ -22,7 +22,8 @@ function inStack(service: string, run: Run = {}, change: Partial<Assignment> = {
 }
 
 const join = { service: 's-vpn', network: true, pid: true };
-const [vpn, app] = [inStack('s-vpn'), inStack('s-app', { join })];
+const vpn = inStack('s-vpn');
+const app = inStack('s-app', { join });
 const vpnUnit = (change: Partial<Unit> = {}): Unit => unit('s-vpn', change, 's-vpn');
 const appUnit = (change: Partial<Unit> = {}): Unit =>
   unit('s-app', { joined: 'u-s-vpn', startedAt: 2, ...change }, 's-app');
@@ -97,7 +98,8 @@ test('the agent joins no target of another stack, of the machine, with its own n
 });
 
 test('if one of the two has a grant, the agent starts the joiner only if both have one', () => {
-  const [strongVpn, strongApp] = [inStack('s-vpn', { privileged: true }), inStack('s-app', { join, privileged: true })];
+  const strongVpn = inStack('s-vpn', { privileged: true });
+const strongApp = inStack('s-app', { join, privileged: true });
   const next = (assignments: Assignment[], grants: Grant[]): string =>
     nextOf(nodeOf(assignments, [vpnUnit(), appUnit({ state: 'exited' })], { grants }));
   assert.match(next([strongVpn, app], [grantOf(strongVpn)]), /namespaces:s-vpn/);
@@ -113,10 +115,8 @@ test('if one of the two has a grant, the agent starts the joiner only if both ha
 });
 
 test('a granted joiner waits until a joiner without a grant has stopped', () => {
-  const [strongApp, spy] = [
-    inStack('s-app', { join, privileged: true }),
-    inStack('s-spy', { join }, { desired: 'draining' }),
-  ];
+  const strongApp = inStack('s-app', { join, privileged: true });
+const spy = inStack('s-spy', { join }, { desired: 'draining' });
   const grants = [vpn, strongApp].map((assignment) => grantOf(assignment, ['s-vpn']));
   const units = [vpnUnit(), unit('s-spy', { joined: 'u-s-vpn', startedAt: 2 }, 's-spy')];
   assert.match(nextOf(nodeOf([vpn, strongApp, spy], units, { grants })), /s-spy must stop first/);

@@ -48,7 +48,8 @@ function joinTargetOf(joiner: Local, service: string, work: readonly Local[]): U
     )
     .filter((instance) => unitOf(instance)?.state === 'running')
     .sort((a, b) => isJoined(b) - isJoined(a) || (a.assignment.slot ?? 0) - (b.assignment.slot ?? 0));
-  const [unit, other = {}] = [found && unitOf(found), found?.assignment.run];
+  const unit = found && unitOf(found);
+const other = found?.assignment.run ?? {};
   if (!found || !unit) return 'it has no running container on this node';
   if (stack === undefined || found.assignment.stack !== stack) return 'it belongs to another stack';
   if (found.refusal?.code === 'grant_missing') return 'no grant covers it';

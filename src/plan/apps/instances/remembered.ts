@@ -94,7 +94,8 @@ export function desiredStateAfter(
   const resting = { ...(before?.isFromLastBoot && atRest(added)), ...before?.resting };
   const sinceThen = new Set(before?.untouched);
   const untouched = [...seen.assignments, ...leaving.values()].flatMap((assignment) => {
-    const [driver, name] = [driverOf(assignment), instanceName(assignment)];
+    const driver = driverOf(assignment);
+const name = instanceName(assignment);
     return driver && !drivers.has(driver) && (!known.has(name) || sinceThen.has(name)) ? [name] : [];
   });
   return {

@@ -49,7 +49,8 @@ function positionOf(snapshot: NodeSnapshot, work: LocalInstance): Position | und
 
 /** Adds the steps that an instance's secrets need to `steps`, and removes a start that must wait for them. */
 export function withSecrets(snapshot: NodeSnapshot, work: LocalInstance, steps: Steps): Steps {
-  const [at, driver] = [positionOf(snapshot, work), driverOf(work.assignment)];
+  const at = positionOf(snapshot, work);
+const driver = driverOf(work.assignment);
   const isDesired =
     snapshot.trustLevel !== 'waiting' && !work.refusal && phaseOf(work, snapshot.monotonicMs) === 'desired';
   if (!at || !driver || !isDesired) return steps;

@@ -116,7 +116,8 @@ export function storedNodesOf(lastNodes: LastNodes): Stored {
 /** Returns the node to which the next instance of a slot is bound; undefined if it may run elsewhere. */
 export function bindingOf({ context, decision, lastNodes, service }: Observed, slot: number): Binding | undefined {
   const { run } = decision.target.spec;
-  const [last, use] = [lastNodes.get(slot), machineUseOf(run)];
+  const last = lastNodes.get(slot);
+const use = machineUseOf(run);
   // A joiner runs where its target does.
   if (!last?.isBound || use === undefined || run.join || whyReleased(context, service, last.node) !== undefined)
     return undefined;

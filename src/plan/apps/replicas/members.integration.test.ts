@@ -55,12 +55,10 @@ class Members extends RestoringCluster {
 
   /** Makes the present members of these slots unhealthy for good. */
   damage(...slots: number[]): void {
-    const [before, ids] = [
-      this.becomesReady,
-      this.instances('db')
+    const before = this.becomesReady;
+const ids = this.instances('db')
         .filter(({ slot = 0 }) => slots.includes(slot))
-        .map(({ instance_id: id }) => id),
-    ];
+        .map(({ instance_id: id }) => id);
     this.becomesReady = (instance) => !ids.includes(instance.instance_id) && before(instance);
     for (const slot of slots) this.change(slot, { state: 'unhealthy', started: true });
   }
@@ -150,7 +148,8 @@ test('an update replaces one member at a time, the primary last, and none is a s
 
 test('without a spare, a drain stops a member and copies nothing; a second drain waits for its return', () => {
   const cluster = new Members(3);
-  const [one, two] = [cluster.nodeOf(1), cluster.nodeOf(2)];
+  const one = cluster.nodeOf(1);
+const two = cluster.nodeOf(2);
   cluster.intend(one, 'draining');
   cluster.intend(two, 'draining');
   assert.deepEqual(
@@ -442,7 +441,8 @@ function checkLaws(cluster: Members, { key, kind, reason, writes }: ClusterActio
 
 test('the guarantees hold under random faults, releases and updates, and the server recovers', () => {
   for (let seed = 1; seed <= 10; seed++) {
-    const [cluster, random] = [new Members(3 + (seed % 2)), seededRandom(seed)];
+    const cluster = new Members(3 + (seed % 2));
+const random = seededRandom(seed);
     const pick = <T>(all: readonly T[]): T | undefined => all[Math.floor(random.next() * all.length)];
     const nodes = [...cluster.tables.nodes.keys()];
     const faults: ((node: string, step: number) => unknown)[] = [

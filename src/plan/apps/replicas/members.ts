@@ -47,7 +47,8 @@ const readyOf = (managed: ManagedService): InstanceView[] =>
 
 /** Checks whether a member runs on a copy that no record names. An unreadable record may name it. */
 function isReleased({ context, service }: ManagedService, view: InstanceView): boolean {
-  const [{ invalid, volumes }, slot] = [context.snapshot.tables, String(view.record.slot)];
+  const { invalid, volumes } = context.snapshot.tables;
+const slot = String(view.record.slot);
   const isRecorded = volumes.get(service.name)?.get(slot)?.record.node_id === view.node.id;
   return isMember(view) && !isRecorded && !invalid.has(context.key('volume', service.name, slot));
 }
@@ -219,7 +220,8 @@ export function rebuildMember(managed: ManagedService, hasSpare: (slot: number) 
     a.key < b.key ? -1 : 1,
   );
   for (const entry of records) {
-    const [slot, node] = [Number(entry.record.slot), context.nodes.get(entry.record.node_id)];
+    const slot = Number(entry.record.slot);
+const node = context.nodes.get(entry.record.node_id);
     if (
       !hasPrimary(managed, slot) ||
       context.moves.underWay.some((move) => concerns(move, { service: service.name, slot }))

@@ -89,7 +89,8 @@ function advanceBuild(
     .filter(({ record }) => record.owner === owner && mayBuild(context, request, record.node_id))
     .filter(({ record }) => lost === undefined || record.status?.image !== lost)
     .sort((a, b) => a.createRevision - b.createRevision);
-  const [orders, tried] = [entries.map(({ key }) => key), entries.map((entry) => checkedOrder(context, entry))];
+  const orders = entries.map(({ key }) => key);
+const tried = entries.map((entry) => checkedOrder(context, entry));
   const hopeful = tried.filter(({ status }) => status?.problem === undefined);
   const open = hopeful.find(({ status }) => status?.image !== undefined) ?? hopeful[0];
   if (open) return { wait: followOrder(context, recorded, open), orders };
@@ -131,7 +132,9 @@ function chooseBuilder(
   request: PlacementRequest,
   tried: readonly VolumeOrder[],
 ): string | Explained {
-  const [{ tables }, { run, service }, fleet] = [context.snapshot, request, context.fleet()];
+  const { tables } = context.snapshot;
+const { run, service } = request;
+const fleet = context.fleet();
   const isNew = (node: string): boolean => !tried.some(({ node_id: id }) => id === node);
   const withData = [
     ...movesOf(tables).flatMap(({ record }) => (record.service === service && !record.ended_at ? record.to : [])),
@@ -185,10 +188,8 @@ function orderBuild(
     ...(base !== undefined && { image_digest: base }),
   };
   const id = `build-${sha256Hex(`${context.snapshot.nonce}/${at.owner}`).slice(0, 16)}`;
-  const [key, record] = [
-    context.key('volume-order', at.node_id, id),
-    { ...at, order_id: id, task: 'build' as const, volumes: [], app },
-  ];
+  const key = context.key('volume-order', at.node_id, id);
+const record = { ...at, order_id: id, task: 'build' as const, volumes: [], app };
   planAction(context, 'build_advance', key, `no node has the image of ${at.owner}`, [{ key, record, expect: 0 }]);
 }
 

@@ -34,7 +34,8 @@ export function replacementOf(
   status: ServiceStatus,
   now: { replicas?: number; isUnmanaged?: boolean },
 ): string | undefined {
-  const [{ revision }, { replicas }] = [request, now];
+  const { revision } = request;
+const { replicas } = now;
   if (revision !== undefined && now.isUnmanaged) return 'a service without run';
   // An image that `update.follow` has added belongs to the same spec.
   if (

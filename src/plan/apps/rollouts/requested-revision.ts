@@ -67,7 +67,8 @@ export function nextPlace(
   service: Service,
   revisions: readonly ServiceRevision[],
 ): Pick<ServiceRevision, 'based_on' | 'number' | 'order'> {
-  const [number, order] = [1 + Math.max(0, ...revisions.map((revision) => revision.number ?? 0)), nextOrder(service, revisions)];
+  const number = 1 + Math.max(0, ...revisions.map((revision) => revision.number ?? 0));
+const order = nextOrder(service, revisions);
   const last = revisions.toSorted((a, b) => orderOf(b) - orderOf(a))[0]?.number;
   return {
     number,

@@ -101,7 +101,8 @@ export function reservedAfter(
  */
 export function grantsDuring(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Grant[] {
   const current = grants.map(({ previous: _previous, ...grant }) => grant);
-  const [before, after] = [reservedBy(current), reservedAfter(current, services, laterRevisions)];
+  const before = reservedBy(current);
+const after = reservedAfter(current, services, laterRevisions);
   const isKept = (access: string): boolean => isReserved(access, before) || !isReserved(access, after);
   return grants.map((grant) => (grant.later_revisions ? { ...grant, access: grant.access.filter(isKept) } : grant));
 }

@@ -56,7 +56,8 @@ export function admitRequest(context: PlanContext, { record: service }: Entry<Se
   const requested = workloadOfService(service, context.reserved);
   const wait = grantWait(context, service.name, requested, (grant) => requestGap(grant, service, requested));
   const { grants, revisions } = context.snapshot.tables;
-  const [grant, tag] = [grants.get(service.name), service.run?.image];
+  const grant = grants.get(service.name);
+const tag = service.run?.image;
   if (wait || !grant || requested.access.length === 0 || tag === undefined) return wait;
   const revision = requestedIn(context.snapshot.tables, service);
   // The id of a revision is short: a deployer can find another spec with the same one.

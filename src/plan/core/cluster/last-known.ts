@@ -14,11 +14,9 @@ export class LastKnownRecords implements LastKnown {
   /** Runs `change`, which updates the tables for a key, and keeps the valid record that it removes. */
   around(tables: ClusterTables, key: string, change: () => void): void {
     const parsed = parseKey(tables.clusterId, key);
-    const [service, id, node] = [
-      parsed?.ids['service'] ?? '',
-      parsed?.ids['instance_id'] ?? '',
-      parsed?.ids['node_id'] ?? '',
-    ];
+    const service = parsed?.ids['service'] ?? '';
+const id = parsed?.ids['instance_id'] ?? '';
+const node = parsed?.ids['node_id'] ?? '';
     if (parsed?.kind === 'instance') {
       const stood = (): ServiceInstance | undefined => tables.instances.get(service)?.get(id)?.record;
       const before = stood() ?? this.instances.get(key);

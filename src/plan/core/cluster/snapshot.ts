@@ -399,7 +399,9 @@ function setRecord(
   entry: Entry<AnyRecord> | undefined,
 ): void {
   touch(tables, kind, ids);
-  const [single, flat, nested] = [singleTables[kind], flatTables[kind], nestedTables[kind]];
+  const single = singleTables[kind];
+const flat = flatTables[kind];
+const nested = nestedTables[kind];
   const path = Object.values(ids);
   if (single) Object.assign(tables, { [single]: entry });
   else if (flat) setIn(tables[flat], path.join('/'), entry);

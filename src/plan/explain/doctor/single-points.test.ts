@@ -147,7 +147,8 @@ test('without a load balancer the address is listed, and without routes and ingr
 });
 
 test('a floating address counts once two machines can hold it', () => {
-  const [cluster, address] = [redundant(), '10.0.0.100'];
+  const cluster = redundant();
+const address = '10.0.0.100';
   changeMeta(cluster, { ingress: undefined, floating_address: address });
   const since = '2026-12-01T00:00:00Z';
   changeNode(cluster, 'a', { floating: { address, state: 'holding', since } });
@@ -162,7 +163,8 @@ test('a floating address counts once two machines can hold it', () => {
 });
 
 test('a floating address without a holder is listed, also without ingress nodes', () => {
-  const [cluster, address] = [redundant(), '10.0.0.100'];
+  const cluster = redundant();
+const address = '10.0.0.100';
   changeMeta(cluster, { floating_address: address });
   for (const fields of [
     { floating: { address, state: 'moving', since: '2026-12-01T00:00:00Z' } } as const,

@@ -169,7 +169,8 @@ function certificatePoints(
 }
 
 function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
-  const [meta, nodes] = [tables.meta?.record, [...tables.nodes.values()].map(({ record }) => record)];
+  const meta = tables.meta?.record;
+const nodes = [...tables.nodes.values()].map(({ record }) => record);
   const state = floatingStateOf(meta, nodes, tables.liveness, nowMs);
   if (!state) {
     if (!nodes.some(isIngress) || meta?.ingress?.trusted_proxies.length) return [];
@@ -250,7 +251,8 @@ function dataPoints(tables: ClusterTables, services: readonly Service[]): Single
 
 function memberPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
   return services.flatMap((service): SinglePoint[] => {
-    const [{ kind, name }, replicas] = [service, replicasOf(service)];
+    const { kind, name } = service;
+const replicas = replicasOf(service);
     const machines = readyInstancesOf(tables, name).map(({ node_id: id }) => machineOf(tables, id));
     const fewest = Math.min(machines.length, ...machines.map((lost) => machines.filter((machine) => machine !== lost).length));
     if (kind === 'job' || replicas === 0) return [];

@@ -75,7 +75,8 @@ function checkUse({ access, nodes, people, isOwn, isNode, voters }: StoreFacts):
  */
 function checkSpace(access: StoreAccessFacts, nodes: StoreFacts['nodes']): Finding[] {
   const suspensions = (isKnown(nodes) ? nodes.value : []).map((record) => {
-    const [node, condition] = [record.node_id, suspensionOf(record)];
+    const node = record.node_id;
+const condition = suspensionOf(record);
     return (
       condition && {
         result: 'fail' as const,

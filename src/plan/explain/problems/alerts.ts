@@ -76,7 +76,8 @@ function incidentsOf({ channel, nowMs, problems }: AlertInput): Map<string, Firi
   const counts = new Map<string, number>();
   for (const problem of problems) {
     const { advice, message, reason, severity, since = timestamp(nowMs), stack, subject } = problem;
-    const [key, count] = [plainText(incidentKeyOf(problem), 200), counts.get(subject) ?? 0];
+    const key = plainText(incidentKeyOf(problem), 200);
+const count = counts.get(subject) ?? 0;
     if (severity === 'notice' || found.has(key) || subject === `alert-channel/${channel.name}`) continue;
     if (subject.startsWith('node/') && count >= most.ofNode) continue;
     counts.set(subject, count + 1);

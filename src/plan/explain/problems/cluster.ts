@@ -68,7 +68,8 @@ export function controllerProblems(facts: ProblemFacts): ClusterProblem[] {
  * or that fails as `backup_failed`.
  */
 export function uncopiedProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  const [controllers, targets] = [validRecordsOf(all, 'controller'), validRecordsOf(all, 'backup-target')];
+  const controllers = validRecordsOf(all, 'controller');
+const targets = validRecordsOf(all, 'backup-target');
   if (
     targets.length === 0 ||
     targets.some(isRemote) ||
@@ -155,7 +156,8 @@ export function dashboardProblems({ all }: ProblemFacts): ClusterProblem[] {
 
 /** Finds a floating address without a holder, or with several. */
 export function floatingProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  const [nodes, alive] = [validRecordsOf(all, 'node'), byId(all, 'liveness')];
+  const nodes = validRecordsOf(all, 'node');
+const alive = byId(all, 'liveness');
   const state = floatingStateOf(validRecordsOf(all, 'cluster')[0], nodes, alive, nowMs);
   const problem = state && floatingProblemOf(state, nodes, alive);
   return problem ? [clusterProblemOf('cluster', explainReason(problem))] : [];

@@ -232,7 +232,8 @@ test('a backup of the cluster that stays on its machine is a notice, if all targ
 
 test('while a restored cluster is frozen, its silent nodes are no problem', () => {
   const cluster = running();
-  const [at, meta] = [timestamp(cluster.nowMs), cluster.tables.meta?.record ?? assert.fail()];
+  const at = timestamp(cluster.nowMs);
+const meta = cluster.tables.meta?.record ?? assert.fail();
   cluster.die('node-1');
   for (const confirmed of [false, true]) {
     cluster.put('cluster', { ...meta, restore: { backup_at: at, restored_at: at, confirmed } });
@@ -273,7 +274,9 @@ test('a stack that is not wholly on one deployment has a problem, once that depl
 
 test('damaged backups are a warning, and critical if no other backup of their slot is left', () => {
   const cluster = running();
-  const [target, repository, at] = ['nas', 'test-uid00000/shop/shop-web/0', timestamp(0)];
+  const target = 'nas';
+const repository = 'test-uid00000/shop/shop-web/0';
+const at = timestamp(0);
   const ids = ['00000001', '00000002'];
   const linesWith = (damaged: string[]): string[] => {
     const record = {

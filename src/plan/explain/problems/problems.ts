@@ -88,8 +88,10 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
   // Records of another format may look invalid here, and must not be repaired.
   const misfit = formatRefusal(formatOf(all.find((entry) => entryKindOf(entry) === 'cluster')));
   if (misfit) return [clusterProblemOf('store', explainReason(misfit))];
-  const [services, statuses] = [byId(all, 'service'), byId(all, 'service-status')];
-  const [[meta], stackRecords] = [validRecordsOf(all, 'cluster'), byId(all, 'stack')];
+  const services = byId(all, 'service');
+const statuses = byId(all, 'service-status');
+  const [meta] = validRecordsOf(all, 'cluster');
+const stackRecords = byId(all, 'stack');
   let dataFacts: DataFacts | undefined;
   const data = (): DataFacts => (dataFacts ??= dataFactsIn(facts));
   const found = new Map<string, ClusterProblem>();
@@ -114,7 +116,8 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
 }
 
 function adviceOnMissingData({ all }: ProblemFacts, service: string, { details, reason }: ClusterProblem): string {
-  const [[meta], backups] = [validRecordsOf(all, 'cluster'), validRecordsOf(all, 'backup')];
+  const [meta] = validRecordsOf(all, 'cluster');
+const backups = validRecordsOf(all, 'backup');
   return adviceOn(reason, { service, hasNoBackup: hasNoBackup(meta, backups, service) }, details);
 }
 

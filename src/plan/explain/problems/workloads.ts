@@ -56,12 +56,15 @@ function conditionReader({
 
 /** Finds lost nodes, and the conditions of all nodes. */
 export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
-  const [liveness, ofCondition] = [byId(facts.all, 'liveness'), conditionReader(facts)];
+  const liveness = byId(facts.all, 'liveness');
+const ofCondition = conditionReader(facts);
   // No agent reports to a frozen cluster, which is a problem of its own.
   const isFrozen = validRecordsOf(facts.all, 'cluster')[0]?.restore?.confirmed === false;
   return validRecordsOf(facts.all, 'node').flatMap((record) => {
     const { conditions = [], node_id: node } = record;
-    const [subject, about, state] = [`node/${node}`, { node, edit: editCommand('node', node) }, nodeStateOf(record)];
+    const subject = `node/${node}`;
+const about = { node, edit: editCommand('node', node) };
+const state = nodeStateOf(record);
     const lost = conditions.find(({ type }) => type === 'node_lost');
     const absence = explain(state === 'failed' ? 'node_failed' : lost ? 'node_lost' : 'node_doubt', { node });
     const closing = new Set(faultsOf(record).flatMap(({ closes, condition }) => (closes ? condition : [])));
@@ -103,11 +106,13 @@ const leftShownMs = 86_400_000;
 
 /** Finds the conditions of services, what blocks them, failed rollouts, and bound slots that have recently moved. */
 export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
-  const [ofCondition, services] = [conditionReader(facts), byId(facts.all, 'service')];
+  const ofCondition = conditionReader(facts);
+const services = byId(facts.all, 'service');
   return [...byId(facts.all, 'service-status')].flatMap(([service, status]) => {
     if (!status) return [];
     const { blocked, conditions, rollout } = status;
-    const [subject, about] = [`service/${service}`, { service, edit: editCommand('service', service) }];
+    const subject = `service/${service}`;
+const about = { service, edit: editCommand('service', service) };
     const found = conditions.flatMap((condition) => ofCondition(subject, condition, about));
     for (const node of leftNodesOf(status))
       if (facts.nowMs - (parseTimestamp(node.since) ?? 0) < leftShownMs)
@@ -175,10 +180,13 @@ function outdatedMembers(service: Service): ClusterProblem[] {
 export function memberProblems({ all }: ProblemFacts): ClusterProblem[] {
   const services = validRecordsOf(all, 'service').filter((record) => replicatedVolumeOf(record.run) && replicasOf(record) > 0);
   if (services.length === 0) return [];
-  const [silent, statuses, backups] = [silentNodes(all), byId(all, 'service-status'), byId(all, 'backup')];
+  const silent = silentNodes(all);
+const statuses = byId(all, 'service-status');
+const backups = byId(all, 'backup');
   const instancesOf = Map.groupBy(validRecordsOf(all, 'instance'), ({ service }) => service);
   return services.flatMap((record) => {
-    const [{ name: service, stack }, members] = [record, replicasOf(record)];
+    const { name: service, stack } = record;
+const members = replicasOf(record);
     const instances = instancesOf.get(service) ?? [];
     const ready = instances.filter(({ node_id: id, state }) => state === 'ready' && !silent.has(id));
     const absent = [
@@ -243,7 +251,8 @@ function startsNormally(record: ServiceInstance, service: Service | undefined, n
 
 /** Finds why instances are not ready, once for each service and reason. A lost node has a problem of its own. */
 export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  const [services, statuses] = [byId(all, 'service'), byId(all, 'service-status')];
+  const services = byId(all, 'service');
+const statuses = byId(all, 'service-status');
   const stuck = validRecordsOf(all, 'instance').filter(
     (instance) =>
       ['starting', 'unhealthy'].includes(instance.state) &&

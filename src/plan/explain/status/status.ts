@@ -44,7 +44,9 @@ export interface ClusterStatus {
 export function summarizeCluster(facts: ProblemFacts & { revision: number }): ClusterStatus {
   const { all, leader, revision } = facts;
   const [meta] = validRecordsOf(all, 'cluster');
-  const [nodes, services, statuses] = [byId(all, 'node'), byId(all, 'service'), byId(all, 'service-status')];
+  const nodes = byId(all, 'node');
+const services = byId(all, 'service');
+const statuses = byId(all, 'service-status');
   for (const [name, service] of services) if (service && isInternalJob(service)) services.delete(name);
   const liveness = byId(all, 'liveness');
   const silent = silentNodes(all);
@@ -54,10 +56,8 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
   const { known = [], unknown = [] } = Object.groupBy(marked, ({ node_id: id }) =>
     silent.has(id) ? 'unknown' : 'known',
   );
-  const [knownOf, unsure] = [
-    Map.groupBy(known, ({ service }) => service),
-    new Set(unknown.map(({ service }) => service)),
-  ];
+  const knownOf = Map.groupBy(known, ({ service }) => service);
+const unsure = new Set(unknown.map(({ service }) => service));
   const misfit = formatRefusal(formatOf(all.find((entry) => entryKindOf(entry) === 'cluster')));
   return {
     meta: misfit ? 'unsupported' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',

@@ -62,7 +62,8 @@ test('replicas are added, a service that moves counts once, and an hour that has
 });
 
 test('while the node that counts the requests is down, they are unknown, even if another node measures', () => {
-  const [idle, busy] = [{ minutes: 1 }, { minutes: 1, requests: 6 }];
+  const idle = { minutes: 1 };
+const busy = { minutes: 1, requests: 6 };
   const { points } = merge(
     3 * minuteMs,
     nodeWith(minuteMs, busy, undefined, idle),

@@ -94,7 +94,8 @@ export function queryFor(firstMs: number, lastMs: number, nowMs: number): Histor
   if (lastMs <= nowMs - historyMs) return undefined;
   const within = (ms: number): number =>
     Math.round(Math.min(Math.max(ms, nowMs - historyMs, 0), floorTo(nowMs, minuteMs)));
-  const [sinceMs, untilMs] = [within(firstMs), within(lastMs)];
+  const sinceMs = within(firstMs);
+const untilMs = within(lastMs);
   return { sinceMs, untilMs, stepMs: stepFor(untilMs - sinceMs) };
 }
 

@@ -47,7 +47,9 @@ export function continueReading(before: Reading | undefined, run: string, read: 
   const usage = { ...read };
   if (before?.run !== run) return { run, read, usage };
   for (const name of counters) {
-    const [total, last, now] = [before.usage[name], before.read[name], read[name]];
+    const total = before.usage[name];
+const last = before.read[name];
+const now = read[name];
     if (total !== undefined && last !== undefined && now !== undefined) usage[name] = total + Math.max(0, now - last);
   }
   return { run, read, usage };

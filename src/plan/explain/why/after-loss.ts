@@ -57,7 +57,8 @@ function describeCopies(facts: DataFacts, name: string): string[] {
     if (!why) return [];
     const [condition, flag] = why === 'silent' ? [`, and ${record.node_id} is off`, ' --machine-is-off'] : ['', ''];
     return facts.liveNodes.flatMap((node) => {
-      const [volumes, id] = [adoptableOn(facts, record, node), node.node_id];
+      const volumes = adoptableOn(facts, record, node);
+const id = node.node_id;
       const command = `photoncloud-ctl volume bind ${name}/${record.slot} ${id}${flag}`;
       return volumes.length === 0
         ? []

@@ -32,7 +32,9 @@ export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedC
     networksOf,
     policies: validRecordsOf(all, 'policy'),
   };
-  const [services, nodes, instances] = [byId(all, 'service'), byId(all, 'node'), validRecordsOf(all, 'instance')];
+  const services = byId(all, 'service');
+const nodes = byId(all, 'node');
+const instances = validRecordsOf(all, 'instance');
   const places = new Set(instances.map(({ node_id: node, service }) => `${node}/${service}`));
   const containers = new Map(instances.map((instance) => [instance.container_address, instance]));
   const found = new Map<string, DeniedCall>();
@@ -59,7 +61,8 @@ export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedC
         needsSidecars(called) ||
         !mayCallLocally({ ...query, target }, source) ||
         nodes.get(node)?.policy?.local_calls === false;
-      const [from, to] = [nodes.get(node), nodes.get(other)];
+      const from = nodes.get(node);
+const to = nodes.get(other);
       const inMesh =
         from && to && obstacleOnNodes({ node: from, service: source }, { node: to, service: target })
           ? 'node'

@@ -262,7 +262,8 @@ function timesText(count: number): string {
 /** Returns the subjects that advice on an instance may name. */
 function aboutInstance(why: Why, record: ServiceInstance): Omit<About, 'run'> {
   const { instance_id: id, node_id: node, service } = record;
-  const [edit, release] = [editCommand('service', service), releaseCommandOf(why, record)];
+  const edit = editCommand('service', service);
+const release = releaseCommandOf(why, record);
   return {
     node,
     service,

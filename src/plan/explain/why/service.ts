@@ -419,7 +419,8 @@ function isOf(clusterId: string, key: string, service: string): boolean {
 function explainDatabaseChange(why: Why, name: string): void {
   const change = why.tables.databaseChanges.get(name)?.record;
   if (!change) return;
-  const [failure, text] = [changeFailure(change, why.snapshot.nowMs), describeChange(change, why.snapshot.nowMs)];
+  const failure = changeFailure(change, why.snapshot.nowMs);
+const text = describeChange(change, why.snapshot.nowMs);
   if (failure) why.block(`service ${name}`, { ...failure, since: change.since });
   if (text !== undefined) why.answer.actual.push(text);
   if (change.outcome === undefined)

@@ -99,7 +99,8 @@ function begin(input: WhyInput): Why {
   };
   const corrected = (name: string | undefined, reason: string, advice: string): string => {
     const service = tables.services.get(name ?? '')?.record;
-    const [meta, stack] = [tables.meta?.record, tables.stacks.get(service?.stack ?? '')?.record];
+    const meta = tables.meta?.record;
+const stack = tables.stacks.get(service?.stack ?? '')?.record;
     return service
       ? adviceAfterLoss({ meta, service, stack, data: () => dataFactsOf(tables) }, reason, advice)
       : advice;

@@ -23,7 +23,8 @@ export function settleFloatingAddress(
   const records = [...tables.nodes.values()].map(({ record }) => record);
   if (address === undefined || ownerOfAddress(address, records) !== undefined) return new Map();
   const isClaimed = nodes.some(({ entry, id }) => {
-    const [published, reported] = [publishedOn(id), entry?.record.floating];
+    const published = publishedOn(id);
+const reported = entry?.record.floating;
     return (
       (published?.address === address && published.is_claimed) ||
       (reported?.address === address && reported.state === 'holding')

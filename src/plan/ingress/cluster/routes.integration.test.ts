@@ -236,11 +236,9 @@ test('a service whose routes grow beyond the limit keeps no host that it has rel
 });
 
 type Routes = NonNullable<Service['routes']>;
-const [shop, admin, wildcard] = [
-  { host: 'www.shop.example' },
-  { host: 'www.shop.example', path: '/admin' },
-  { host: '*.shop.example' },
-];
+const shop = { host: 'www.shop.example' };
+const admin = { host: 'www.shop.example', path: '/admin' };
+const wildcard = { host: '*.shop.example' };
 const office = { allow: ['10.0.0.0/8'] };
 for (const [change, before, after, closed] of [
   ['a new allow', [shop], [{ ...shop, ...office }], [shop]],

@@ -100,12 +100,16 @@ export function fitIntoTable(
   let total = ranked.reduce((sum, { keptBytes }) => sum + keptBytes, 0);
   let ofLarge = ranked.reduce((sum, { isSmall, keptBytes }) => sum + (isSmall ? 0 : keptBytes), 0);
   for (const { bytes, isServed, isSmall, keptBytes, service } of ranked) {
-    const [growth, most] = [bytes - keptBytes, isSmall ? mostBytes : largeStackLimitBytes];
+    const growth = bytes - keptBytes;
+const most = isSmall ? mostBytes : largeStackLimitBytes;
     // Served routes do not give way to small stacks, but their secrets may have grown.
     const used = isServed && !isSmall ? ofLarge : total;
     if (growth > 0 && (used + growth > most || total + growth > mostBytes))
       refused.set(service, explain('routes_too_large', { service, bytes, most }));
-    else [total, ofLarge] = [total + growth, ofLarge + (isSmall ? 0 : growth)];
+    else {
+total = total + growth;
+ofLarge = ofLarge + (isSmall ? 0 : growth);
+}
   }
   const kept = ranked.flatMap((service) => (refused.has(service.service) ? closeOutdated(service.kept, service.own) : []));
   // If another service now claims the path of a kept route, it gets the path.

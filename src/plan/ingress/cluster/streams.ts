@@ -161,7 +161,8 @@ function isGranted(context: PlanContext, stream: Stream, published: StreamRoute 
 
 /** Takes a route's port on a node; returns false and reports it if an instance has the port on the node's machine. */
 function takePort(context: PlanContext, node: string, route: StreamRoute, reported: Reported): boolean {
-  const [use, port] = [context.fleet().use(node), machinePortOf(route)];
+  const use = context.fleet().use(node);
+const port = machinePortOf(route);
   if (!use) return false;
   const isFree = use.ports.isFree(port.addr, portKeyOf(port));
   if (isFree) use.ports.take(port.addr, portKeyOf(port));

@@ -51,7 +51,8 @@ export function passwordChecks(
   return ({ basic_auth: name, id: route, stack }) => {
     if (name === undefined) return undefined;
     const key = secretKey({ scope: secretScopeOf(stack), name });
-    const [id, text] = [`photoncloud-${route}-${sha256Hex(key).slice(0, 16)}`, secrets?.get(key)];
+    const id = `photoncloud-${route}-${sha256Hex(key).slice(0, 16)}`;
+const text = secrets?.get(key);
     if (text !== undefined) return checkOf(id, text);
     if (!table.secrets?.some((secret) => secretKey(secret) === key)) return { problem: 'it does not exist' };
     const handler = (loaded ??= handlersIn(running?.known && running.value)).get(id);

@@ -124,7 +124,8 @@ export function planKeepalived(snapshot: NodeSnapshot): Steps {
 export function keepalivedProblem(
   snapshot: NodeSnapshot,
 ): Reason<'floating_command_failed' | 'floating_failed' | 'floating_in_use'> | undefined {
-  const [desired, { keepalived, waits }] = [desiredOf(snapshot), snapshot];
+  const desired = desiredOf(snapshot);
+const { keepalived, waits } = snapshot;
   const address = snapshot.caddy.table?.floating?.address;
   if (!desired || 'outside' in desired || address === undefined || !keepalived?.process.known) return undefined;
   if ('problem' in desired) return reasonOf('floating_failed', { address, problem: desired.problem });
@@ -143,7 +144,8 @@ export function keepalivedProblem(
 
 /** Returns the part `floating` of the node's report. While the processes are unknown, it stays. */
 export function floatingReport(snapshot: NodeSnapshot, before: NodeReport['floating']): NodeReport['floating'] {
-  const [desired, { keepalived }] = [desiredOf(snapshot), snapshot];
+  const desired = desiredOf(snapshot);
+const { keepalived } = snapshot;
   const address = snapshot.caddy.table?.floating?.address;
   if (!desired || !keepalived || address === undefined) return undefined;
   if (!keepalived.process.known) return before;

@@ -268,7 +268,8 @@ function forwardAuth(
   door: Door,
 ): object[] {
   const copies = names.map(canonical).flatMap((name, at) => {
-    const [source, isSet] = [`{http.reverse_proxy.header.${name}}`, `{photoncloud.copied.${at}}`];
+    const source = `{http.reverse_proxy.header.${name}}`;
+const isSet = `{photoncloud.copied.${at}}`;
     return [
       { handler: 'map', source, destinations: [isSet], mappings: [{ input_regexp: '.', outputs: ['yes'] }] },
       when([{ vars: { [isSet]: ['yes'] } }], { handler: 'headers', request: { set: { [name]: [source] } } }),

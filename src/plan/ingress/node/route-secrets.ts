@@ -162,7 +162,8 @@ function isFor({ names }: RouteCertificate, { host }: SecuredHost): boolean {
 /** Returns why a host with `tls: internal` or `secret` lacks its current certificate. */
 export function certificateProblem({ caddy, waits }: NodeSnapshot, host: SecuredHost): string | undefined {
   if (caddy.mode !== 'managed') return `tls ${host.tls} needs a managed Caddy`;
-  const [failed, cached] = [waits.get(actionKey(certificateId(host))), cachedCertificate(caddy, host)];
+  const failed = waits.get(actionKey(certificateId(host)));
+const cached = cachedCertificate(caddy, host);
   if (!host.secret) return failed?.message;
   const title = secretTitle(host.secret);
   if (failed) return `${title}: ${failed.message}`;

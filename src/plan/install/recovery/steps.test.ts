@@ -17,7 +17,8 @@ const commandsOf = ({ tables }: RestoringCluster, states?: NodeState[]): string[
 /** n0 is lost, with the data of db and web, and the image that it has built for web. */
 function restored(confirmed = false): RestoringCluster {
   const cluster = new RestoringCluster([withData('db'), withData('shop-web', {}, ['uploads'])], 2);
-  const [at, meta] = [timestamp(cluster.nowMs), cluster.tables.meta?.record ?? assert.fail()];
+  const at = timestamp(cluster.nowMs);
+const meta = cluster.tables.meta?.record ?? assert.fail();
   cluster.put(
     'service',
     withBuiltImage(withData('shop-web', { stack: 'shop' }, ['uploads']), new Map([['app:1', image]])),

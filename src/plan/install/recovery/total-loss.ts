@@ -101,7 +101,8 @@ function volumeWrite(tables: ClusterTables, entry: Entry<Volume>, nodeId: string
     !owner && tables.backups.has(service)
       ? []
       : sources.filter((source) => isUnsavedPath(tables, source) || mayStartEmpty(tables, owner, source, 'total'));
-  const [isBare, record] = [unsaved.length === sources.length, withoutCopies(entry.record, unsaved)];
+  const isBare = unsaved.length === sources.length;
+const record = withoutCopies(entry.record, unsaved);
   if (
     sources.every((source) => isMachineFile(source) || mayStartEmpty(tables, owner, source, 'total')) ||
     (isBare && (!owner || isGlobal(owner)))
@@ -236,7 +237,8 @@ export interface Shortfall extends Obstacle {
 export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
   const { tables } = context.snapshot;
   const ofVolumes = lostVolumes(tables).map((volume): Shortfall => {
-    const [slot, next] = [slotOf(volume), requestFor(context, volume, nodeId, [])];
+    const slot = slotOf(volume);
+const next = requestFor(context, volume, nodeId, []);
     const name = slotName(slot);
     const { problem: failure = 'its restore has not started' } =
       movesOf(tables).findLast(({ record }) => concerns(record, slot))?.record ?? {};
@@ -281,7 +283,8 @@ function newerDatabases(tables: ClusterTables): Shortfall[] {
     const move = movesOf(tables).findLast(
       ({ record }) => record.restore?.snapshot && record.service === server.name,
     )?.record;
-    const [savedAt = '', restoredAt = ''] = [move?.restore?.snapshot?.at, move?.created_at];
+    const savedAt = move?.restore?.snapshot?.at ?? '';
+const restoredAt = move?.created_at ?? '';
     return databasesOn(server, services).flatMap((database) => {
       const ends = [...(tables.jobRuns.get(jobNameOf(database))?.values() ?? [])].map(
         ({ record }) => record.ended_at ?? '',

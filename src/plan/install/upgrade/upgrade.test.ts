@@ -18,7 +18,9 @@ const release = (version: string, format = 3): ReleaseInfo => ({
   format,
   arch: 'amd64',
 });
-const [oldest, old, next] = [release('0.8.0'), release('0.9.0'), release('0.10.0', 4)];
+const oldest = release('0.8.0');
+const old = release('0.9.0');
+const next = release('0.10.0', 4);
 
 function machine(id: string, current: ReleaseInfo, previous?: ReleaseInfo, ...facts: string[]): Installed {
   const lines = [`current=${JSON.stringify(current)}`, `previous=${previous ? JSON.stringify(previous) : ''}`];

@@ -607,7 +607,8 @@ test('an unreadable route table is written again, except for the routes of unrea
   const key = cluster.key('ingress', 'a');
   const hosts = (): string[] | undefined => cluster.tables.ingress.get('a')?.record.routes.map((route) => route.host);
   const upstreams = (): unknown => cluster.assignments('ingress')[0]?.mesh.upstreams;
-  const [before, binds] = [cluster.tables.ingress.get('a')?.record, upstreams()];
+  const before = cluster.tables.ingress.get('a')?.record;
+const binds = upstreams();
   cluster.putText(key, 'not JSON');
   cluster.settle();
   assert.deepEqual(hosts(), ['one.example', 'two.example']);

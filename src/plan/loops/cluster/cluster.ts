@@ -100,7 +100,8 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   forgetPeers(context);
   const ingress = planIngress(context);
   for (const name of serviceNames(context)) {
-    const [actionsBefore, blockedBefore] = [context.actions.length, context.blocked.length];
+    const actionsBefore = context.actions.length;
+const blockedBefore = context.blocked.length;
     try {
       planService(context, cache, ingress, name);
     } catch (thrown) {

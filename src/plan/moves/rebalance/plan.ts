@@ -83,8 +83,10 @@ function collectUnits(context: PlanContext, { options, services, withData }: Reb
   for (const { id } of withData ? context.nodes.known : [])
     for (const group of groupsOn(tables, id))
       for (const slot of group.slots) groups.set(`${id} ${slotName(slot)}`, group);
-  const [units, dataUnits] = [[] as Unit[], new Map<Group, Unit>()];
-  const [fixed, stays] = [[] as { unit: Unit; problem: string }[], new Map<string, string>()];
+  const units = [] as Unit[];
+const dataUnits = new Map<Group, Unit>();
+  const fixed = [] as { unit: Unit; problem: string }[];
+const stays = new Map<string, string>();
   const all = [...tables.services.values()].flatMap(({ record }) => (hasReplicas(record) ? record.name : []));
   for (const name of [...new Set(services ?? all)].sort()) {
     const of = find(name);
@@ -93,7 +95,8 @@ function collectUnits(context: PlanContext, { options, services, withData }: Reb
       continue;
     }
     for (const [slot, view] of [...of.views].sort(([a], [b]) => b - a)) {
-      const [unit, problem] = [slotUnitOf(context, of, slot), whyStays(context, of, view)];
+      const unit = slotUnitOf(context, of, slot);
+const problem = whyStays(context, of, view);
       const group = groups.get(`${unit.node} ${slotName({ service: name, slot })}`);
       const together = group && dataUnitOf(context, group, options, find);
       if (group && typeof together === 'object') dataUnits.set(group, together);

@@ -62,7 +62,8 @@ export function routedAddressOf(
   const own = packetFilter?.ranges?.own;
   if (!packetFilter || own === undefined || policy.local_calls === false) return {};
   if (!appAbilitiesOf(assignment)?.hasOwnNetwork || !needsMesh(snapshot, assignment)) return {};
-  const [{ view }, { address }] = [packetFilter, memory];
+  const { view } = packetFilter;
+const { address } = memory;
   if (!view.known || view.value.isDockerFlushed || (!unit.known && address === undefined)) return undefined;
   if (view.value.forwarding === undefined || address === undefined || !isInRange(own, address)) return {};
   return { container_address: address };

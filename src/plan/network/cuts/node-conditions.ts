@@ -15,7 +15,8 @@ interface FailingCall {
 }
 
 /** A node has room for 64 conditions, and each for 64 texts. */
-const [mostNodes, mostCalls] = [16, 64];
+const mostNodes = 16;
+const mostCalls = 64;
 
 /** Returns one reason for each node that calls do not reach. */
 export function unreachableNodes(snapshot: Seen): Reason<'node_unreachable'>[] {

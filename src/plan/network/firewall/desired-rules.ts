@@ -43,7 +43,8 @@ export function desiredRulesOf(observed: NodeSnapshot, packetFilter: PacketFilte
   const snapshot: NodeSnapshot = { ...observed, networks: { known: true, value: networks } };
   const { addresses, agentUid, exactAddresses = [], processUids, sidecarUid, view } = packetFilter;
   const { hasPodman = false, uplinkBridges = [] } = view.known ? view.value : {};
-  const [range, table] = [rangeOf(packetFilter), portTableOf(snapshot)];
+  const range = rangeOf(packetFilter);
+const table = portTableOf(snapshot);
   const callers = [...ownUsersOf(snapshot)].flatMap(([uid, service]) => {
     const caller = callerOf(snapshot, service);
     return caller ? [{ ...caller, uid }] : [];
@@ -111,8 +112,10 @@ function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[])
   );
   const rules = networks.flatMap(({ bridge, gateway, ipv6, service, subnet }): BridgeRule[] => {
     if (bridge === undefined) return [];
-    const [namesPort, sidecar] = [namesPortOf(snapshot, service), ipv6 && networkOf(snapshot, service)?.gateway];
-    const [isInternal, hasMetadata] = [internal.has(service), reachesMetadata(snapshot, service)];
+    const namesPort = namesPortOf(snapshot, service);
+const sidecar = ipv6 && networkOf(snapshot, service)?.gateway;
+    const isInternal = internal.has(service);
+const hasMetadata = reachesMetadata(snapshot, service);
     const ofBuilds = service === buildsService && { onlyPorts: portsForBuilds(snapshot) };
     return [{ bridge, subnet, gateway, ipv6, sidecar, namesPort, isInternal, hasMetadata, ...ofBuilds }];
   });
@@ -144,7 +147,8 @@ function namesPortOf({ mesh, nowMs, packetFilter }: NodeSnapshot, service: strin
 }
 
 function callerOf(snapshot: NodeSnapshot, service: string): NamedCaller | undefined {
-  const [address, namesPort] = [snapshot.packetFilter?.addresses.get(service), namesPortOf(snapshot, service)];
+  const address = snapshot.packetFilter?.addresses.get(service);
+const namesPort = namesPortOf(snapshot, service);
   return address === undefined || namesPort === undefined ? undefined : { address, namesPort };
 }
 

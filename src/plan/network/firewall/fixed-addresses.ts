@@ -29,9 +29,13 @@ export function withFixedAddresses(
   { addresses, fixedAddresses = [] }: PacketFilterSnapshot,
   { bridgesOf, sourcesOf }: Record<'bridgesOf' | 'sourcesOf', (service: string) => string[]>,
 ): LocalCallRules {
-  const [routes, redirects, fixedSources] = [[...rules.routes], [...rules.redirects], [...rules.fixedSources]];
+  const routes = [...rules.routes];
+const redirects = [...rules.redirects];
+const fixedSources = [...rules.fixedSources];
   for (const { address, members, service } of fixedAddresses) {
-    const [bridges, virtual, sources] = [members.flatMap(bridgesOf), addresses.get(service), sourcesOf(service)];
+    const bridges = members.flatMap(bridgesOf);
+const virtual = addresses.get(service);
+const sources = sourcesOf(service);
     if (bridges.length === 0 || virtual === undefined) continue;
     const route = rules.routes.find((route) => route.address === virtual);
     const callers = route?.callers.filter((bridge) => bridges.includes(bridge)) ?? [];

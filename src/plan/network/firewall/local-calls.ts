@@ -76,7 +76,8 @@ export function localCallRulesOf(
     if (sources.length === 0 || here.work.some(({ assignment }) => assignment.mesh.needs_sidecars)) continue;
     const remote = (elsewhere.get(service) ?? []).filter(({ ports }) => ports);
     const declared = [...here.work.map(containerPortsOf), ...remote.flatMap(({ ports }) => ports ?? [])];
-    const [sidecarPorts, callers] = [portsByRequest(declared), sources.flatMap(bridgesOf).sort()];
+    const sidecarPorts = portsByRequest(declared);
+const callers = sources.flatMap(bridgesOf).sort();
     const onlyPorts = here.work.some(hasGrantedPorts) ? portsOf(declared).map(({ port }) => port) : undefined;
     for (const bridge of bridgesOf(service)) {
       const remoteCallers = routed.has(bridge) ? sources.flatMap((source) => addressesOf(elsewhere.get(source))) : [];

@@ -653,7 +653,8 @@ test("a bridge reaches a cloud's metadata only while all its containers ask for 
     assert.fail();
   const isOpen = (rules: FirewallRules): boolean =>
     tableScript('t', rules).includes(`iifname "${bridge}" accept comment "metadata"`);
-  const [closed, open] = [rulesFor([asking('web-0', false)]), rulesFor([asking('web-0', true)], unit('web-0'))];
+  const closed = rulesFor([asking('web-0', false)]);
+const open = rulesFor([asking('web-0', true)], unit('web-0'));
   assert.match(tableScript('t', closed), /169\.254\.0\.0\/16.* reject\n.*fd00:ec2::254.* reject/);
   assert.deepEqual([closed, open].map(isOpen), [false, true]);
   assert.ok(!isOpen(rulesFor([asking('web-0', true), asking('web-1', false)])));

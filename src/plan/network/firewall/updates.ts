@@ -161,7 +161,8 @@ function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | 
  */
 function metadataGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const { run, service } = assignment;
-  const [view, bridge] = [snapshot.packetFilter?.view, containerNetworkOf(snapshot, assignment)?.bridge];
+  const view = snapshot.packetFilter?.view;
+const bridge = containerNetworkOf(snapshot, assignment)?.bridge;
   if (!view?.known || bridge === undefined) return undefined;
   const isOpen = writtenRuleOf(snapshot, bridge)?.hasMetadata === true;
   const willOpen = (): boolean =>

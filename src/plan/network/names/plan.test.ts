@@ -298,7 +298,8 @@ class AnyHistory {
     const { nowMs, tables } = this.names.cluster;
     const range = parseServiceRange(this.#range);
     assert.ok(range);
-    const [inUse, needed] = [this.names.inUse(), this.#needed()];
+    const inUse = this.names.inUse();
+const needed = this.#needed();
     for (const [user, address] of inUse) {
       const before = this.#users.get(address);
       if (before && before.name !== user)
@@ -406,7 +407,8 @@ test('policies that leave out their stack and name no existing service still use
   const names = new Names('10.211.0.0/21');
   names.cluster.put('service', serviceOf('my-shop-web', { stack: 'my-shop' }));
   for (let at = 0; at < 300; at++) {
-    const [source, target] = [`from${at}`, `my-shop-${at}`];
+    const source = `from${at}`;
+const target = `my-shop-${at}`;
     const id = at % 2 === 0 ? `${source}-to-${target}` : `my-shop-policy-${at}`;
     const fields = { environment: 'test', source_service: source, target_service: target, access: 'allow' } as const;
     names.cluster.put('policy', { policy_id: id, ...fields }, id);

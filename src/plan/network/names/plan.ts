@@ -164,7 +164,8 @@ function addressFactsOf(snapshot: ClusterSnapshot, confirmedMs: number): Address
  * no valid record, and keeps the names of its address.
  */
 function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean): Map<string, Naming> {
-  const [namings, reserved] = [new Map<string, Naming>(), reservedIn(tables)];
+  const namings = new Map<string, Naming>();
+const reserved = reservedIn(tables);
   const kept = [...tables.addresses.values()].flatMap(({ record }) =>
     isKept(record.service) ? [[record.service, { record }] as const] : [],
   );

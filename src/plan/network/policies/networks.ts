@@ -15,7 +15,8 @@ export function networksInAddresses(addresses: Iterable<ServiceAddress>): Joined
   for (const address of addresses) {
     if (address.port !== undefined || address.part !== undefined || address.released_at !== undefined) continue;
     // One of two addresses is outdated, such as the last valid version of an unreadable record.
-    const [joined, other] = [joinedNetworksOf(address), found.get(address.service)];
+    const joined = joinedNetworksOf(address);
+const other = found.get(address.service);
     found.set(address.service, other?.filter((network) => joined.includes(network)) ?? joined);
   }
   return new Map([...found].filter(([, networks]) => networks.length > 0));

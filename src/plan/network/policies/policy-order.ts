@@ -90,7 +90,8 @@ function rankOf({ source_service: source, target_service: target }: MTLSPolicy):
 /** Checks whether a policy precedes another: by rank, then the newest, those without updated_at last, then by policy_id. */
 function precedes(policy: MTLSPolicy, other: MTLSPolicy): boolean {
   if (rankOf(policy) !== rankOf(other)) return rankOf(policy) < rankOf(other);
-  const [at, otherAt] = [updatedAt(policy), updatedAt(other)];
+  const at = updatedAt(policy);
+const otherAt = updatedAt(other);
   return at === otherAt ? policy.policy_id < other.policy_id : at > otherAt;
 }
 

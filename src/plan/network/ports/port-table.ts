@@ -82,11 +82,9 @@ function appPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: Reado
   const isOnHost = run?.network === 'host';
   // The port of a process without ports was never checked, and may be that of another program.
   if (!isOnHost && !(app && listens(assignment) && appAbilitiesOf(assignment)?.usesMachineUsers)) return [];
-  const [address, started, driver] = [
-    app?.addr ?? snapshot.appAddr,
-    startedUnitsOf(snapshot, assignment),
-    driverOf(assignment),
-  ];
+  const address = app?.addr ?? snapshot.appAddr;
+const started = startedUnitsOf(snapshot, assignment);
+const driver = driverOf(assignment);
   const mayHaveStarted = started.length > 0 || !driver || snapshot.engines[driver]?.known === false;
   const state = started.some((unit) => unit.state === 'running') ? 'running' : mayHaveStarted ? 'claimed' : 'new';
   const uid = uidOf(snapshot, assignment);
@@ -109,13 +107,12 @@ function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): NodePor
   const { mesh, run, service } = assignment;
   const address = needsMesh(snapshot, assignment) ? localAddress(snapshot, service) : undefined;
   if (address === undefined) return [];
-  const [abilities, control, file] = [
-    appAbilitiesOf(assignment),
-    controlAddress(snapshot, service),
-    snapshot.mesh.files.get(service),
-  ];
+  const abilities = appAbilitiesOf(assignment);
+const control = controlAddress(snapshot, service);
+const file = snapshot.mesh.files.get(service);
   const binds = (mesh.upstreams ?? []).map(({ bind }) => bind);
-  const [configured, inUse] = [localAddressesIn(file?.config), addressesInUse(snapshot, meshKey(service))];
+  const configured = localAddressesIn(file?.config);
+const inUse = addressesInUse(snapshot, meshKey(service));
   const stateOf = (port: number): NodePort['state'] => {
     // The rules for a port of the sidecar would silence the cluster's program there.
     if (snapshot.ownPorts?.has(port) && portNeededByCluster(snapshot, assignment) !== undefined) return 'refused';

@@ -24,7 +24,8 @@ const lastSites = new WeakMap<ClusterTables, ReadonlyMap<string, string>>();
 
 /** Returns the site of each node, as the same object while no site changes. */
 function currentSites(tables: ClusterTables): ReadonlyMap<string, string> {
-  const [sites, last] = [sitesOf(tables), lastSites.get(tables)];
+  const sites = sitesOf(tables);
+const last = lastSites.get(tables);
   if (last?.size === sites.size && [...sites].every(([id, site]) => last.get(id) === site)) return last;
   lastSites.set(tables, sites);
   return sites;
@@ -62,7 +63,8 @@ interface Facts {
  * service.
  */
 function planIngressTarget({ invalid, sites, tables }: Facts): ClusterAction[] {
-  const [current, broken] = [tables.targets.get(reservedService), invalid.targets.get(reservedService)];
+  const current = tables.targets.get(reservedService);
+const broken = invalid.targets.get(reservedService);
   const part = sitePartOf(tables, invalid, sites, reservedService);
   const record = part.sites && { service: reservedService, ...part };
   if (!broken && sameJson(current?.record, record)) return [];
@@ -73,7 +75,9 @@ function planIngressTarget({ invalid, sites, tables }: Facts): ClusterAction[] {
 
 /** Plans the call target record of one service. `isAsked`: a route has it in `forward_auth`. */
 function planTarget({ invalid, sites, tables }: Facts, name: string, isAsked: boolean): ClusterAction[] {
-  const [service, current, broken] = [tables.services.get(name), tables.targets.get(name), invalid.targets.get(name)];
+  const service = tables.services.get(name);
+const current = tables.targets.get(name);
+const broken = invalid.targets.get(name);
   const isInvalid = invalid.services.has(name);
   const remains = isInvalid || tables.instances.has(name) || tables.assignments.has(name) || invalid.partsOf.has(name);
   // Sidecars remember the content of a record that became invalid, and nothing here can replace it.

@@ -75,7 +75,8 @@ export function servedStreams(
   previous: Readonly<Record<string, string>> = {},
 ): Record<string, string> | undefined {
   const routes = routesOf(snapshot);
-  const [loaded, answer] = [loadedConfigOf(snapshot.mesh, reservedService), snapshot.mesh.served.get(reservedService)];
+  const loaded = loadedConfigOf(snapshot.mesh, reservedService);
+const answer = snapshot.mesh.served.get(reservedService);
   const isServed = (route: StreamRoute): boolean =>
     loaded
       ? answer?.closedStreams?.[streamName(route)] === undefined &&

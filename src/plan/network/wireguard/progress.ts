@@ -35,7 +35,8 @@ export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: st
   const others = [...nodes.keys()].filter((other) => other !== id).sort();
   const isConnected = (other: string): boolean =>
     liveness.has(other) && areConnected(node, nodes.get(other)?.record ?? node);
-  const [connected, missing] = [others.filter(isConnected), others.filter((other) => !isConnected(other))];
+  const connected = others.filter(isConnected);
+const missing = others.filter((other) => !isConnected(other));
   const found = connected.length === 0 ? [] : [`connected to ${connected.join(', ')}`];
   if (missing.length > 0) {
     const text = [...found, `not connected to ${missing.join(', ')}`].join('; ');

@@ -10,7 +10,8 @@ import { driverContextOf } from '#agent/testing/driver-context.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { dockerCapabilities } from '#model/apps/run.ts';
 
-const [clusterId, image] = ['conformance', 'localhost/busybox:1'];
+const clusterId = 'conformance';
+const image = 'localhost/busybox:1';
 let port = 20_000;
 
 function driverOf(nodeId: string): Driver {

@@ -155,7 +155,7 @@ function embeddedDashboard(onBuilt: (metafile: Metafile) => void): Plugin {
 const ownWorker: Plugin = {
   name: 'own-worker',
   setup(build) {
-    build.onLoad({ filter: /\/controller\/api\/people\/parser\/program\.ts$/ }, () => ({
+    build.onLoad({ filter: /\/controller\/api\/users\/parser\/program\.ts$/ }, () => ({
       contents: "export const workerProgram=process.getBuiltinModule('fs').realpathSync(process.argv[1]);",
     }));
   },
@@ -288,7 +288,7 @@ const withoutReflection: Plugin = {
     build.onLoad({ filter: /\/proto-loader\/build\/src\/index\.js$/ }, async ({ path }) => {
       const source = await readFile(path, 'utf8');
       const loaded = /require\("protobufjs\/ext\/descriptor"\)/;
-const described = /\w+\.toDescriptor\('proto3'\)/g;
+      const described = /\w+\.toDescriptor\('proto3'\)/g;
       if (!loaded.test(source) || source.match(described)?.length !== 3)
         throw new Error(`${path} describes its messages in a way that build.ts does not know; adapt withoutReflection`);
       const contents = source.replace(loaded, 'undefined').replace(described, '{file:[],$type:{toObject:()=>({})}}');

@@ -98,7 +98,9 @@ for (const [own, other] of [
   ['node', 'cluster'],
 ]) {
   const ways = new Map(
-    sources.filter((source) => source.startsWith('src/plan/') && source.includes(`/${own}/`)).map((source) => [source, source]),
+    sources
+      .filter((source) => source.startsWith('src/plan/') && source.includes(`/${own}/`))
+      .map((source) => [source, source]),
   );
   for (const [file, way] of ways) {
     if (file.includes(`/${other}/`))

@@ -1,4 +1,4 @@
-// Finds the discouraged words of docs/words.md in everything that people read: documentation, schema descriptions,
+// Finds the discouraged words of docs/words.md in everything that users read: documentation, schema descriptions,
 // comments and strings, those of its second table only in what users read, and those of its last line in identifiers
 // and JSON keys.
 import { execFileSync } from 'node:child_process';
@@ -79,7 +79,7 @@ function withoutCodeBlocks(text: string): string {
 }
 
 /**
- * The part of a line that people read. In code these are comments, and strings of several words; in schemas,
+ * The part of a line that users read. In code these are comments, and strings of several words; in schemas,
  * descriptions.
  */
 function proseOf(file: string, line: string): string {

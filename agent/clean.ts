@@ -10,13 +10,13 @@ import { pullTableOf } from '#plan/network/nftables/pulls.ts';
 import type { Engine } from '#platform/ports.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { listTable, removeTable } from '#platform/system/packet-filter.ts';
+import { listTable, removeTable } from '#platform/system/nftables.ts';
 import { StateFiles } from '#platform/system/state-files.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { enginesOf, listEngines } from '#agent/core/engines.ts';
 import { openDrivers } from '#agent/loops/drivers.ts';
-import { createPacketFilter } from '#agent/network/firewall/nft.ts';
+import { createFirewall } from '#agent/network/firewall/nft.ts';
 import { LocalStarter } from './processes/supervisor.ts';
 import { openMemoryFiles } from '#agent/secrets/memory-directory.ts';
 import { removeWireguard } from '#platform/system/wireguard.ts';
@@ -35,7 +35,7 @@ export async function clean(
   say: (line: string) => void,
 ): Promise<void> {
   const clock = systemClock;
-const log = silentLog;
+  const log = silentLog;
   const files = new StateFiles(diskFiles, log, () => clock.now());
   const starter = new LocalStarter({ dataDir: config.data_dir, clock, files });
   await starter.endForgotten();
@@ -48,7 +48,7 @@ const log = silentLog;
   }
   for (const result of results) if (result.status === 'rejected') throw result.reason;
   const memory = openMemoryFiles(config.data_dir);
-const { secrets, secretsKey } = pathsOf(config.data_dir);
+  const { secrets, secretsKey } = pathsOf(config.data_dir);
   await Promise.all([memory.remove(memory.root), files.remove(secrets), files.remove(secretsKey)]);
   if (config.mesh.enabled && config.mesh.packet_filter)
     await removeRules(tableOf(config.cluster.cluster_id, config.node.node_id));
@@ -69,7 +69,7 @@ async function empty(engine: Engine, withVolumes: boolean, say: (line: string) =
 }
 
 async function removeRules(table: string): Promise<void> {
-  const filter = createPacketFilter(table);
+  const filter = createFirewall(table);
   const hosts = await filter.readHosts();
   if (hostsAfter(hosts, table, []) !== hosts) await filter.writeHosts(hostsAfter(hosts, table, []));
   await removeTable(pullTableOf(table));

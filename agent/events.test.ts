@@ -70,8 +70,8 @@ test('after a store outage, the agent reports when the store was lost and restor
     await bed.clock.advance(10_000);
     run.client.setPartition('none');
     const lost = await reported(bed, 'store_lost');
-const back = await reported(bed, 'store_back');
-const crashed = await reported(bed, 'crashed');
+    const back = await reported(bed, 'store_back');
+    const crashed = await reported(bed, 'crashed');
     assert.ok(Date.parse(lost.last_at) - wentMs < 60_000, lost.last_at);
     assert.ok(
       lost.last_at < crashed.last_at && crashed.last_at < back.last_at,

@@ -57,7 +57,7 @@ test('neither a heartbeat nor the wait for connections makes the agent observe i
     await bed.clock.advance(10_000);
     const lists = (): number => bed.host.gate.counts.get('engine.list') ?? 0;
     const listsBefore = lists();
-const revision = bed.store.revision;
+    const revision = bed.store.revision;
     await bed.clock.advance(240_000);
     // A full pass is due every 24 to 30 s.
     assert.ok(lists() - listsBefore <= 10, `${lists() - listsBefore} looks at the engine`);
@@ -287,9 +287,9 @@ for (const where of ['on a clone of the machine', 'on the same machine'])
       for (const path of copied)
         host.files.damage(path.replace('/node-1/', '/copy/'), { text: host.files.read(path) ?? '' });
       if (where !== 'on the same machine') {
-host.address = '10.0.0.2';
-host.bootId = 'boot-of-the-clone';
-}
+        host.address = '10.0.0.2';
+        host.bootId = 'boot-of-the-clone';
+      }
       for (let attempt = 1; attempt <= 3; attempt++) {
         const copy = bed.run('node-1', { data_dir: '/data/copy' });
         await bed.clock.until(() => copy.ended() !== undefined, 30_000, `refusal ${attempt}`);

@@ -69,7 +69,7 @@ import { rebootMachine } from '#agent/reboots/reboots.ts';
 import { openOsUpdater, runUpdateStep } from '#agent/reboots/updater.ts';
 import { openHandlers } from './order-handlers.ts';
 import { openPolicy } from '#agent/core/policy.ts';
-import { createPacketFilter } from '#agent/network/firewall/nft.ts';
+import { createFirewall } from '#agent/network/firewall/nft.ts';
 import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { createProber } from '#agent/apps/health/probe.ts';
 import { findCaddyUid, prepareCaddyUser } from '#agent/ingress/user.ts';
@@ -168,9 +168,9 @@ async function interfacesOf(config: AgentConfig, log: Log): Promise<MainInterfac
   const engines = enginesOf(drivers);
   const own = await openOwnStore(config, credentials, asking, { log, files });
   const policy = await openPolicy(config);
-const facts = await machineFacts();
+  const facts = await machineFacts();
   const usage = usageMeterOf(config, facts, drivers);
-const queue = new BuildQueue(systemClock);
+  const queue = new BuildQueue(systemClock);
   const api =
     asking &&
     (await openApi(config, {
@@ -246,7 +246,7 @@ const queue = new BuildQueue(systemClock);
     ...(caddy.mode !== 'off' && { hosts: hostChecks }),
     ...(config.mesh.enabled &&
       config.mesh.packet_filter && {
-        packetFilter: createPacketFilter(tableOf(cluster.cluster_id, node.node_id), config.docker.engine === 'podman'),
+        firewall: createFirewall(tableOf(cluster.cluster_id, node.node_id), config.docker.engine === 'podman'),
       }),
     sidecar: createSidecarAdmin,
     ...(sidecarUser && { sidecarUser }),

@@ -56,7 +56,8 @@ async function otherWork(bed: Bed, id: string): Promise<void> {
 
 /** Waits for the condition that names the key. */
 async function reported(bed: Bed, key: string): Promise<void> {
-  const named = async (): Promise<boolean> => (await bed.node()).conditions?.map((condition) => condition.key).join() === key;
+  const named = async (): Promise<boolean> =>
+    (await bed.node()).conditions?.map((condition) => condition.key).join() === key;
   await bed.clock.until(named, 10_000, `a condition to name ${key}`);
 }
 

@@ -152,7 +152,7 @@ const steps: Record<NodeActionKind, Step> = {
     config: joined,
     before: async (bed) => {
       await bed.join();
-      await bed.clock.until(() => bed.host.packetFilter.tables.size === 1, 60_000, 'the table');
+      await bed.clock.until(() => bed.host.firewall.tables.size === 1, 60_000, 'the table');
     },
     // Like `photoncloud-ctl node leave`.
     provoke: async (bed) => {
@@ -169,28 +169,28 @@ const steps: Record<NodeActionKind, Step> = {
       await bed.delete(keyOf(cluster, 'node', 'node-1'));
     },
     after: async (bed) => {
-      await bed.clock.until(() => bed.host.packetFilter.tables.size === 0, 60_000, 'the table to go');
-      assert.deepEqual([...bed.host.packetFilter.local], []);
+      await bed.clock.until(() => bed.host.firewall.tables.size === 0, 60_000, 'the table to go');
+      assert.deepEqual([...bed.host.firewall.local], []);
     },
   },
   allow_local_calls: {
     provoke: async (bed) => {
-      bed.host.packetFilter.forwarding = 'closed';
+      bed.host.firewall.forwarding = 'closed';
       await bed.assign('web-0');
     },
     after: async (bed) => {
       await up(bed);
-      assert.equal(bed.host.packetFilter.forwarding, 'open');
+      assert.equal(bed.host.firewall.forwarding, 'open');
     },
   },
   restore_docker_chains: {
     provoke: async (bed) => {
-      bed.host.packetFilter.isDockerFlushed = true;
+      bed.host.firewall.isDockerFlushed = true;
       await bed.assign('web-0');
     },
     after: async (bed) => {
       await up(bed);
-      assert.equal(bed.host.packetFilter.isDockerFlushed, false);
+      assert.equal(bed.host.firewall.isDockerFlushed, false);
     },
   },
   write_hosts: {
@@ -198,9 +198,9 @@ const steps: Record<NodeActionKind, Step> = {
     provoke: (bed) =>
       bed.put(keyOf(cluster, 'service-address', '10.211.0.9'), { address: '10.211.0.9', service: 'db' }),
     after: async (bed) => {
-      const { packetFilter } = bed.host;
-      await bed.clock.until(() => packetFilter.hosts.includes('10.211.0.9 db.mesh db.demo.mesh'), 60_000, 'the name');
-      assert.match(packetFilter.hosts, /^127\.0\.0\.1 localhost\n/);
+      const { firewall } = bed.host;
+      await bed.clock.until(() => firewall.hosts.includes('10.211.0.9 db.mesh db.demo.mesh'), 60_000, 'the name');
+      assert.match(firewall.hosts, /^127\.0\.0\.1 localhost\n/);
     },
   },
   write_resolv_conf: comesUp,
@@ -395,7 +395,7 @@ for (const [kind, step] of Object.entries(steps) as [NodeActionKind, Step][]) {
     withBed(async (bed) => {
       await bed.cluster('node-1');
       let armed = false;
-let kills = 0;
+      let kills = 0;
       const begin = (): void => void bed.run('node-1', step.config, mortal);
       // Restarts the agent once after a second, like systemd.
       const mortal = (life: Life): Log => ({

@@ -30,7 +30,7 @@ test('the new address of a moved store is kept over restarts, until the configur
 test('without its saved state, an agent configured with http still uses TLS', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-agent-'));
   const plain = ['http://127.0.0.1:1'];
-const secure = ['https://127.0.0.1:1'];
+  const secure = ['https://127.0.0.1:1'];
   const log = new TestLog();
   const interfaces = { log, files: new StateFiles(diskFiles, log, Date.now) };
   const endpoints = async (): Promise<readonly string[]> => {

@@ -42,7 +42,7 @@ export async function compareWith(commit: string, sections: readonly string[], r
 /** Returns the figures of this tree beside those of the other one; undefined if that lacks the section. */
 function compareSection(section: string, other: string, runs: number) {
   const here = [] as Row[];
-const there = [] as Row[];
+  const there = [] as Row[];
   const sides = [[other, there] as const, [root, here] as const];
   for (let run = 0; run < runs; run++)
     for (const [tree, rows] of run % 2 === 0 ? sides : sides.toReversed()) {

@@ -62,7 +62,9 @@ for (const { name: template } of apps) {
   try {
     const stack = labelOf(template);
     const { fixed, missing, readable } = await showApp(context, { template });
-    const variables = Object.fromEntries(missing.flatMap((variable) => (variable.is_required ? [[variable.name, 'answer']] : [])));
+    const variables = Object.fromEntries(
+      missing.flatMap((variable) => (variable.is_required ? [[variable.name, 'answer']] : [])),
+    );
     const events = diffApp(context, { stack, template, variables, hosts: [{ host: `${stack}.example.org` }] });
     let next = await events.next();
     for (; !next.done; next = await events.next())

@@ -42,7 +42,10 @@ function causeOf({ what, why }: Finding): string {
 
 function printCauses(effect: Effect, results: ReadonlyMap<string, readonly Finding[]>, listsFiles: boolean): void {
   const causes = [...results].flatMap(([file, findings]) =>
-    [...new Set(findings.filter((finding) => finding.effect === effect).map(causeOf))].map((cause) => ({ cause, file })),
+    [...new Set(findings.filter((finding) => finding.effect === effect).map(causeOf))].map((cause) => ({
+      cause,
+      file,
+    })),
   );
   console.log(`\n${effect}, by the number of files:`);
   for (const [cause, files] of [...Map.groupBy(causes, (cause) => cause.cause)].toSorted(

@@ -19,7 +19,7 @@ import { type Seen, type Timeline, timelineOf, timelineText } from '#bench/harne
 
 const rounds = 3;
 const appPort = 8080;
-const longestMs = 300_000;
+const maxMs = 300_000;
 const label = 'photoncloud.bench';
 const memoryBytes = 67_108_864;
 
@@ -140,7 +140,7 @@ async function ours(cluster: Cluster, size: number, timeline: Timeline): Promise
   const prefix = prefixOf(cluster.clusterId, 'instance', 'bench');
   const { revision } = await store.list(prefix);
   const placed = new Map<string, number>();
-const ready = new Map<string, number>();
+  const ready = new Map<string, number>();
   let writtenAt = 0;
   const { promise, resolve } = Promise.withResolvers<void>();
   const onEnd = (end: { message: string }): void => resolve(Promise.reject(new Error(end.message)));
@@ -174,12 +174,12 @@ const ready = new Map<string, number>();
     drain_s: 0,
   };
   const begin = performance.now();
-const beganAt = Date.now();
+  const beganAt = Date.now();
   const out = await cluster.ctl(['apply', '-f', '-'], JSON.stringify(service));
   if (out.code !== 0) throw new Error(out.stderr);
   const timer = setTimeout(
-    () => resolve(Promise.reject(new Error(`${ready.size} of ${size} are ready after ${longestMs / 1000} s`))),
-    longestMs,
+    () => resolve(Promise.reject(new Error(`${ready.size} of ${size} are ready after ${maxMs / 1000} s`))),
+    maxMs,
   );
   await promise;
   const taken = (performance.now() - begin) / 1000;
@@ -217,7 +217,7 @@ async function swarm(docker: Docker, size: number): Promise<number> {
 async function nomadJob(nomad: Nomad, docker: Docker, size: number): Promise<number> {
   const begin = performance.now();
   await runJob(nomad, 'bench', size, { image: benchImage, labels: [{ [label]: 'nomad' }] });
-  await waitFor('Nomad to converge', async () => (await running(docker, 'nomad')) >= size, longestMs);
+  await waitFor('Nomad to converge', async () => (await running(docker, 'nomad')) >= size, maxMs);
   const taken = (performance.now() - begin) / 1000;
   await nomad.ask('DELETE', 'job/bench?purge=true');
   await cleanedUp(docker, 'nomad');
@@ -231,7 +231,7 @@ async function cleanedUp(docker: Docker, value: string): Promise<void> {
   await waitFor(
     `${value} to clean up`,
     async () => (await docker.listContainers({ all: true, filters })).length === 0,
-    longestMs,
+    maxMs,
   );
 }
 

@@ -4,7 +4,7 @@
 // an app. Afterwards: how far the archive of that server falls behind.
 import { inNet } from '#e2e/harness/net.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { longestGapS, openShop, operatorOn } from '#e2e/machines/availability.ts';
+import { maxGapS, openShop, operatorOn } from '#e2e/machines/availability.ts';
 import { startS3 } from '#e2e/harness/servers/s3.ts';
 import { archiveLagS, s3Input } from '#e2e/machines/archives.ts';
 import { containerOf } from '#e2e/machines/databases.ts';
@@ -79,7 +79,7 @@ export async function databaseFailover(): Promise<Figure[]> {
       await waitFor('the standbys', async () => (await sql([primary], standbys)) === '2|1\n');
       await sql([primary], 'CREATE TABLE writes (id int)');
       const from = shop.writer.acknowledged.length;
-const byHand = [] as number[];
+      const byHand = [] as number[];
       const note = (): number => byHand.push(performance.now());
       const writing = setInterval(
         () => void sql(machines, 'INSERT INTO writes VALUES (1)').then(note, () => undefined),
@@ -93,7 +93,7 @@ const byHand = [] as number[];
       } finally {
         clearInterval(writing);
       }
-      gaps.push([shop.writer.acknowledged.slice(from).map(({ atMs }) => atMs), byHand].map(longestGapS));
+      gaps.push([shop.writer.acknowledged.slice(from).map(({ atMs }) => atMs), byHand].map(maxGapS));
       await primary.boot();
     }
     const [value = 0, peerValue = 0] = [0, 1].map((at) => median(gaps.map((gap) => gap[at] ?? 0)));

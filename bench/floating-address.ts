@@ -49,8 +49,8 @@ export async function floatingAddress(): Promise<Figure[]> {
   try {
     const { admin, first, machines, net } = cluster;
     const own = net.address(100);
-const byHand = net.address(101);
-const client = await net.addHost('client', 50);
+    const byHand = net.address(101);
+    const client = await net.addHost('client', 50);
     const fields = { replicas: 3, placement: { max_per_node: 1 }, routes: [{ host: 'web.example' }] };
     await admin.apply([serviceOf('web', fields, { image: busyboxImage })], `--wait=${patienceMs / 1000}s`);
     await setFloatingAddress(admin, own);

@@ -20,7 +20,7 @@ export async function move(): Promise<Figure[]> {
   const cluster = await installCluster({ name: 'bench-move', machines: [{}, {}] });
   try {
     const one = cluster.first;
-const two = cluster.machine(2);
+    const two = cluster.machine(2);
     await Promise.all([addDatabaseImages(cluster.machines, ['postgres']), trustSsh(one, [two]), trustSsh(two, [one])]);
     await moving.startOn(cluster, one, moving.postgresOf('db'));
     await moving.fillPostgres(one, await moving.containerOf(one, 'db'), scale);

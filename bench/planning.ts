@@ -225,7 +225,9 @@ export function placingByExpression(): Figure {
     if (created !== services * replicas) throw new Error(`placed ${created} of ${services * replicas}`);
     return created / ((performance.now() - begin) / 1000);
   };
-  const [value = 0, peerValue = 0] = [expression, undefined].map((rule) => median([rate(rule), rate(rule), rate(rule)]));
+  const [value = 0, peerValue = 0] = [expression, undefined].map((rule) =>
+    median([rate(rule), rate(rule), rate(rule)]),
+  );
   const name = 'placements planned with a constraint in CEL, 5000 nodes';
   return { name, value, unit: '1/s', peer: 'without it', peerValue, compared: 'value', target: { at_least: 5_000 } };
 }

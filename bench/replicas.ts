@@ -19,7 +19,7 @@ export async function replicas(): Promise<Figure[]> {
   const cluster = await installCluster({ name: 'bench-replicas', machines: [{ roles: 'ingress' }, { joins: false }] });
   try {
     const peer = cluster.machine(2);
-const lack = swarmLack();
+    const lack = swarmLack();
     if (!lack) await startSwarm(peer);
 
     const ours: Times[] = [];

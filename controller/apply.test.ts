@@ -36,7 +36,7 @@ test('a new run spec is written once, before all its assignments, in one pass', 
   const { actions, applier, stored } = begin();
   await applier.apply(actions, fence);
   const specs = await stored('run-spec');
-const assignments = await stored('assignment');
+  const assignments = await stored('assignment');
   assert.deepEqual([specs.map(({ version }) => version), assignments.length], [[1], 100]);
   assert.ok(
     assignments.every(

@@ -67,7 +67,7 @@ async function leading(run: Run, replicas: number) {
 test('the leader copies many reports in one transaction, and acts on them in the same pass', async () => {
   const { clock, controller, hand, instances, passes } = await leading({ image: 'app:1' }, 5);
   const before = passes.length;
-const at = timestamp(clock.now());
+  const at = timestamp(clock.now());
   const reports = (await instances()).map(({ value }) => {
     const { instance_id: id } = JSON.parse(value) as ServiceInstance;
     return {
@@ -110,7 +110,11 @@ test('the pass that copies the last report of an instance knows the data in it',
     written_volumes: ['web.at.data_0'],
     reported_at: at,
   });
-  await clock.until(async () => (await placed()).some((instance) => instance.instance_id !== id), 10_000, 'the successor');
+  await clock.until(
+    async () => (await placed()).some((instance) => instance.instance_id !== id),
+    10_000,
+    'the successor',
+  );
   assert.deepEqual(
     (await placed()).map(({ node_id: node }) => node),
     ['a'],

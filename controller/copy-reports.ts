@@ -40,7 +40,7 @@ export async function copyReports(ports: CopyPorts, fence: Guard, all: boolean):
   const mustWait = (id: string): boolean => (copied.get(id)?.bytes(nowMs) ?? 0) > shareBytes.states;
   const reporters = view.takeReporters(all);
   const waiting = reporters.filter(mustWait);
-const nodeIds = reporters.filter((id) => !mustWait(id));
+  const nodeIds = reporters.filter((id) => !mustWait(id));
   view.noteReporters(waiting);
   const facts = addresses.facts();
   const { actions, connect } = guard.limit('reports', () => planReports(view.tables, nodeIds, facts));

@@ -15,7 +15,7 @@ for (const [damage, breaks] of Object.entries(damages)) {
   test(`with damaged state files (${damage}), the controller trusts the store again, and starts a new audit chain`, async () => {
     const dir = await mkdtemp(join(tmpdir(), 'photoncloud-controller-'));
     const known = join(dir, 'controller.json');
-const key = join(dir, 'audit.key');
+    const key = join(dir, 'audit.key');
     try {
       const files = new StateFiles(diskFiles, new TestLog(), Date.now);
       const first = new StoreIdentity(files, 'demo', known);

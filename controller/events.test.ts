@@ -86,7 +86,7 @@ test('the leader writes its actions as events with a lease; events trigger no pl
     assert.equal(event.by, 'controller/one');
   }
   const passes = bed.passes;
-const revision = bed.server.revision;
+  const revision = bed.server.revision;
   await bed.clock.advance(20_000);
   assert.equal(bed.server.revision, revision, 'without changes, nothing is written');
   await bed.put(key('event', 'node', 'node-1', 'lost'), { kind: 'node', id: 'node-1', reason: 'lost' });

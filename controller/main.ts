@@ -29,7 +29,7 @@ import { Alerts } from './alerts/alerts.ts';
 import { sendAlert } from './alerts/send.ts';
 import { addressesOf } from '#controller/api/http/tls-listener.ts';
 import type { ApiOutcome } from './api/machine-callers.ts';
-import { workerArgument } from './api/people/parser/protocol.ts';
+import { workerArgument } from './api/users/parser/protocol.ts';
 import { type Api, type ApiOptions, createApi } from './api/server.ts';
 import { type ControllerSettings, readSettings } from '#controller/config/config.ts';
 import { type Controller, createController } from './controller.ts';
@@ -50,7 +50,7 @@ import { imageSourcesFor } from '#plan/images/sources.ts';
 
 const dayMs = 86_400_000;
 
-if (process.argv[2] === workerArgument && process.send) await import('./api/people/parser/main.ts');
+if (process.argv[2] === workerArgument && process.send) await import('./api/users/parser/main.ts');
 else if (process.argv[2] === backupArgument)
   await runMain({ name: 'photoncloud-controller', run: runBackupWorker, graceMs: 0 });
 else

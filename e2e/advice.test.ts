@@ -71,7 +71,8 @@ test('so has each command in the errors and notes of operations', () => {
   assert.deepEqual([...new Set(commands.filter(lacksLink))], []);
 });
 
-const hrefs = (text: string, scope?: ActionScope) => linksOf(splitCode(text), scope).flatMap((link) => link?.href ?? []);
+const hrefs = (text: string, scope?: ActionScope) =>
+  linksOf(splitCode(text), scope).flatMap((link) => link?.href ?? []);
 
 test('a note leads to no action, and an error only to one on what the user has named', () => {
   const quoting = (command: string): string => `commit 0123456789ab: Fix it, or run photoncloud-ctl ${command}`;

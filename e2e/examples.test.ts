@@ -121,7 +121,8 @@ for (const file of globSync('examples/**/compose.yaml', { cwd: root }))
 
 type Document = Record<string, unknown>;
 
-const documentsOf = (text: string): Document[] => parseAllDocuments(text).map((document) => document.toJS() as Document);
+const documentsOf = (text: string): Document[] =>
+  parseAllDocuments(text).map((document) => document.toJS() as Document);
 
 /** Adds what the pages take for granted: these services, secrets, and a database server. */
 async function furnish(cluster: Cluster): Promise<void> {
@@ -171,7 +172,9 @@ async function deployExample(cluster: Cluster, text: string): Promise<string[]> 
 /** These configure Prometheus. */
 const isForeign = (first: Document): boolean => 'groups' in first || 'scrape_configs' in first;
 
-for (const file of globSync('examples/*.yaml', { cwd: root }).filter((file) => !documentsOf(read(file)).some(isForeign)))
+for (const file of globSync('examples/*.yaml', { cwd: root }).filter(
+  (file) => !documentsOf(read(file)).some(isForeign),
+))
   test(`${file} is applied without a warning`, async () => {
     const cluster = await startCluster('dev');
     await furnish(cluster);

@@ -77,7 +77,7 @@ function enforceLimit(child: ChildProcess, { isBackground, limitMs }: Group): ()
   if (pid === undefined) return () => undefined;
   let timeout: Kill['timeout'];
   let usedMs = 0;
-let previous = sampleOf(pid);
+  let previous = sampleOf(pid);
   const timer = setInterval(() => {
     if (isBackground) {
       const current = sampleOf(pid);

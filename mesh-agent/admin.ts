@@ -1,4 +1,4 @@
-// The admin API over a unix socket, for the node agent and for people with curl.
+// The admin API over a unix socket, for the node agent and for users with curl.
 // Guarantees: only the owner can use the socket (0600); replaces the socket of a dead process, never that of a live
 // one.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';

@@ -646,7 +646,7 @@ describe('other ways to call', () => {
 
   it('plaintext HTTP/2 passes unchanged, also to a service with protocol http', async () => {
     const port = await freePort();
-const bind = await freePort();
+    const bind = await freePort();
     const h2 = createHttp2Server((_req, res) => void res.end('over h2'));
     await new Promise<void>((resolve) => h2.listen(port, '127.0.0.1', resolve));
     mesh.onClose(() => void h2.close());
@@ -677,7 +677,7 @@ const bind = await freePort();
     await mesh.placeIdentity('echo');
     await mesh.place({ name: 'echo', protocol: 'tcp', instances: [{ id: 'echo-0', app: echoPort, mesh: echoMesh }] });
     const http = await freePort();
-const tcp = await freePort();
+    const tcp = await freePort();
     await mesh.place({
       name: 'apigateway',
       control,

@@ -175,7 +175,11 @@ export class MeshAgent implements Serving {
     if (!found) return undefined;
     const inbound = found.inboundOf(instance);
     if (instance !== undefined && inbound.length === 0) return undefined;
-    const counts = inbound.map((listener) => ({ inbound: listener.open, accepting: listener.listening, ...listener.calls() }));
+    const counts = inbound.map((listener) => ({
+      inbound: listener.open,
+      accepting: listener.listening,
+      ...listener.calls(),
+    }));
     return countedTogether(counts) ?? { inbound: 0, accepting: false, calls: 0, failed: 0 };
   }
 
@@ -279,9 +283,12 @@ export class MeshAgent implements Serving {
    */
   async leave(withinMs: number): Promise<void> {
     this.#isLeaving = true;
-this.#isHeld = false;
+    this.#isHeld = false;
     await this.#reloading.catch(() => undefined);
-    await Promise.all([this.#names?.leave(), ...[...this.#services.values()].map((service) => service.leave(withinMs))]);
+    await Promise.all([
+      this.#names?.leave(),
+      ...[...this.#services.values()].map((service) => service.leave(withinMs)),
+    ]);
   }
 
   async stop(): Promise<void> {

@@ -160,7 +160,7 @@ async function toggle(): Promise<number> {
 async function serve(name: string, { app, isLocal, protocol }: Protocol): Promise<void> {
   const server = app();
   const appPort = await freePort();
-const port = await freePort();
+  const port = await freePort();
   await new Promise<void>((resolve) => server.listen(appPort, '127.0.0.1', resolve));
   mesh.onClose(() => void server.close());
   await mesh.service(name, { protocol, ports: { [protocol]: 1 }, traffic: { timeout_ms: timeoutMs } });
@@ -174,7 +174,7 @@ before(async () => {
   [mesh, etcd] = await Promise.all([Mesh.create(), startEtcd()]);
   [mesh.endpoint = ''] = etcd.endpoints;
   const control = await freePort();
-const own = await freePort();
+  const own = await freePort();
   for (const [name, protocol] of Object.entries(protocols)) {
     ports.set(name, protocol.protocol === 'tcp' ? own : control);
     await serve(name, protocol);

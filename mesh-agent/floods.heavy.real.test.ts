@@ -34,7 +34,7 @@ import { Peer } from './testing/peer.ts';
 import { Program } from './testing/program.ts';
 
 /** An idle process has 120 MB, waiting data may take 256; the rest is garbage that is not collected yet. */
-const mostBytes = 800 * 1024 * 1024;
+const maxBytes = 800 * 1024 * 1024;
 /** More than any caller needs, and the deadline for a port to end the connection. */
 const flood = { frames: 300_000, bytes: 64_000_000, ms: 60_000 };
 
@@ -177,7 +177,7 @@ async function unharmed(run: () => Promise<void>, calls = 5): Promise<void> {
   }
   assert.ok(program.isRunning, program.said);
   assert.deepEqual(neighbours.failed.splice(0), []);
-  assert.ok(peak < mostBytes, `${peak} bytes`);
+  assert.ok(peak < maxBytes, `${peak} bytes`);
 }
 
 describe('a flood ends its own connection, and affects no other', () => {

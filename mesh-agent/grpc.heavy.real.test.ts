@@ -16,7 +16,7 @@ const seconds = Number(process.env['SOAK_S'] ?? 1.4);
 /** Some of their connections end during calls. */
 const briefMs = 500;
 const renewMs = 1000;
-const mostBytes = 600 * 1024 * 1024;
+const maxBytes = 600 * 1024 * 1024;
 const caller = 'front';
 const callerId = `spiffe://photoncloud/${clusterId}/service/${caller}`;
 
@@ -46,7 +46,7 @@ async function serve(server: Language, brief: boolean): Promise<void> {
   if (!brief) ports.set(server, app);
   for (const withPeer of [false, true]) {
     const name = serviceOf(server, withPeer, brief);
-const port = await freePort();
+    const port = await freePort();
     services.push(name);
     await mesh.service(name, {
       protocol: 'grpc',
@@ -111,7 +111,7 @@ const isExact = (client: Language, server: Language): boolean => client !== 'js'
 function unharmed(): void {
   for (const agent of agents) {
     assert.ok(agent.isRunning, agent.said.slice(-2000));
-    assert.ok(agent.memoryBytes() < mostBytes, `${agent.memoryBytes()} bytes`);
+    assert.ok(agent.memoryBytes() < maxBytes, `${agent.memoryBytes()} bytes`);
   }
 }
 

@@ -43,8 +43,8 @@ async function serve(name: string, protocol: 'http' | 'tcp', app: number): Promi
 
 before(async () => {
   control = await freePort();
-upstream = await freePort();
-names = await freePort();
+  upstream = await freePort();
+  names = await freePort();
   [mesh, etcd] = await Promise.all([Mesh.create(), startStore()]);
   [mesh.endpoint = ''] = etcd.endpoints;
   const web = createServer((req, res) => void req.resume().on('end', () => res.end('ok')));
@@ -116,7 +116,7 @@ function post2(): Promise<string> {
   const call = session.request({ ':method': 'POST', ':path': '/', ':authority': 'web2' });
   return new Promise((resolve, reject) => {
     let status = 0;
-let text = '';
+    let text = '';
     call.on('response', (fields) => (status = fields[':status'] ?? 0));
     call.setEncoding('utf8').on('data', (part: string) => (text += part));
     call.on('end', () => (`${status} ${text}` === '200 ok' ? resolve(text) : reject(new Error(`${status} ${text}`))));

@@ -185,7 +185,9 @@ export class Handover implements AdminAnswers {
  * configuration.
  */
 function missingIn(next: readonly ServedService[], previous: readonly ServedService[]): string[] {
-  const served = new Map(next.filter((service) => service.config_digest !== '').map((service) => [service.service, service.instances]));
+  const served = new Map(
+    next.filter((service) => service.config_digest !== '').map((service) => [service.service, service.instances]),
+  );
   return previous.flatMap(({ service, config_digest, instances }) => {
     const found = served.get(service);
     if (!found) return config_digest === '' ? [] : [service];

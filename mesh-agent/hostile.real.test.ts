@@ -17,7 +17,7 @@ import { ask, Program } from './testing/program.ts';
 
 const seconds = Number(process.env['FUZZ_S'] ?? 4);
 /** An idle process has 120 MB; thousands of simultaneous streams and uncollected garbage make the rest. */
-const mostBytes = 600 * 1024 * 1024;
+const maxBytes = 600 * 1024 * 1024;
 
 interface CallerPorts {
   control: number;
@@ -42,9 +42,9 @@ before(async () => {
   const web = createServer((req, res) => void req.resume().on('end', () => res.end('ok')));
   const tcp = createTcpServer((socket) => void socket.on('error', () => undefined).pipe(socket));
   const webPort = await freePort();
-const tcpPort = await freePort();
-const webMesh = await freePort();
-const tcpMesh = await freePort();
+  const tcpPort = await freePort();
+  const webMesh = await freePort();
+  const tcpMesh = await freePort();
   await once(web.listen(webPort, '127.0.0.1'), 'listening');
   await once(tcp.listen(tcpPort, '127.0.0.1'), 'listening');
   mesh.onClose(() => {
@@ -83,8 +83,8 @@ after(async () => {
 
 async function placeCaller(name: Caller): Promise<CallerPorts> {
   const control = await freePort();
-const upstream = await freePort();
-const echo = await freePort();
+  const upstream = await freePort();
+  const echo = await freePort();
   const upstreams = [
     { service: 'web', port: upstream },
     { service: 'echo', port: echo },
@@ -121,7 +121,7 @@ async function unharmed(): Promise<void> {
   const { answered } = neighbours;
   await waitFor('further calls of the neighbours to succeed', () => neighbours.answered > answered + 4);
   assert.deepEqual(neighbours.failed.splice(0), []);
-  assert.ok(program.memoryBytes() < mostBytes, `${program.memoryBytes()} bytes`);
+  assert.ok(program.memoryBytes() < maxBytes, `${program.memoryBytes()} bytes`);
 }
 
 describe('hostile input', () => {

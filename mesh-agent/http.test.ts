@@ -24,8 +24,8 @@ const appRequests: { url: string | undefined; rawHeaders: string[] }[] = [];
 before(async () => {
   mesh = await Mesh.create('dev', clock);
   appPort = await freePort();
-control = await freePort();
-meshPort = await freePort();
+  control = await freePort();
+  meshPort = await freePort();
   app = createServer((req, res) => {
     if (req.url === '/barrier') return void res.end();
     appRequests.push({ url: req.url, rawHeaders: req.rawHeaders });

@@ -20,7 +20,7 @@ import { Wire } from './testing/wire.ts';
 const size = Number(process.env['LARGE_MB'] ?? 256) * 1024 * 1024;
 const part = Buffer.alloc(256 * 1024, 7);
 /** The buffers of a few dozen connections, and uncollected garbage. */
-const mostMore = 150 * 1024 * 1024;
+const maxMore = 150 * 1024 * 1024;
 /** A reader is slow at first, and then reads everything. */
 const slowBytesPerS = 50_000;
 const slowMs = 1500;
@@ -106,7 +106,7 @@ test('a large body for a slow reader arrives complete, with limited memory', asy
       const req = get({ host: '127.0.0.1', port: control, headers: { host }, agent: false });
       assert.equal(await count(((await once(req, 'response')) as [IncomingMessage])[0]), size);
     });
-    assert.ok(more < mostMore, `${host}: ${more} bytes more`);
+    assert.ok(more < maxMore, `${host}: ${more} bytes more`);
   }
 });
 
@@ -117,7 +117,7 @@ test('a large body for a slow reader over HTTP/2: the same', async () => {
       assert.equal(await count(session.request({ ':authority': host })), size),
     );
     session.destroy();
-    assert.ok(more < mostMore, `${host}: ${more} bytes more`);
+    assert.ok(more < maxMore, `${host}: ${more} bytes more`);
   }
 });
 
@@ -133,6 +133,6 @@ test('twenty gRPC messages of a megabyte for slow readers, twice: complete, with
       assert.deepEqual([...new Set(seen)], ['whole']);
     });
     clearTimeout(faster);
-    assert.ok(more < mostMore, `${more} bytes more`);
+    assert.ok(more < maxMore, `${more} bytes more`);
   }
 });

@@ -190,7 +190,7 @@ describe('detection', () => {
 
   it('reports at once a stream that ended before the call', async () => {
     const ended = new PassThrough();
-const destroyed = new PassThrough();
+    const destroyed = new PassThrough();
     await once(ended.resume().end(), 'end');
     await once(destroyed.destroy(), 'close');
     // The clock never advances, so the time limit cannot end the wait.
@@ -212,7 +212,7 @@ describe('configuration files', () => {
     await Promise.all([write('iam', good), write('bad', '[service')]);
     const source = new ConfigSource([dir]);
     const first = await source.read();
-const second = await source.read();
+    const second = await source.read();
     assert.equal(second.services.get('iam'), first.services.get('iam'), 'the unchanged file was parsed again');
     assert.deepEqual([[...first.problems.keys()], second.problems], [['bad'], first.problems]);
 

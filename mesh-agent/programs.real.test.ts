@@ -126,8 +126,8 @@ const database = (port: number): string[] => [
 before(async () => {
   [mesh, scratch] = await Promise.all([Mesh.create(), createScratch('programs')]);
   control = await freePort();
-upstreams.redis = await freePort();
-upstreams.postgres = await freePort();
+  upstreams.redis = await freePort();
+  upstreams.postgres = await freePort();
   await mesh.policy('all', '*', '*', 'strict', true);
   await Promise.all([startApps(), startRedis(), startPostgres()]);
   await mesh.placeIdentity('front');

@@ -117,7 +117,7 @@ before(async () => {
     const service = serviceOf(at);
     const { port, close } = await apps[app]();
     const meshPort = await freePort();
-const upstream = await freePort();
+    const upstream = await freePort();
     const far = await Wire.to(port);
     const near = await Wire.to(app === 'tcp' ? upstream : control);
     wires.set(name, { near, far });
@@ -197,7 +197,7 @@ describe('a truncated request is not complete for the app', () => {
       it(`${name}: ${how}`, async () => {
         const app = rows[name]?.app ?? assert.fail();
         const begun = once(seen, `${app} begun`);
-const cutOff = once(seen, `${app} cut`);
+        const cutOff = once(seen, `${app} cut`);
         const asked = ask(name, { near: { requests: { kind: 'hold', afterBytes: request.length / 2 } } });
         await begun;
         if (how === 'FIN') wires.get(name)?.near.endRequests();

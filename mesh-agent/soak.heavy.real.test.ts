@@ -65,8 +65,8 @@ async function place(): Promise<void> {
 /** As an agent does it: ready when the sidecar accepts calls for the instance. */
 async function add(): Promise<void> {
   const id = `back-${started++}`;
-const app = await freePort();
-const port = await freePort();
+  const app = await freePort();
+  const port = await freePort();
   const server = createServer((req, res) => void req.pipe(res));
   await new Promise<void>((resolve) => server.listen(app, '127.0.0.1', resolve));
   instances.push({ id, app, mesh: port, draining: false, server });

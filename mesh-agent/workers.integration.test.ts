@@ -18,7 +18,7 @@ let control: number;
 before(async () => {
   [mesh, etcd] = await Promise.all([Mesh.create(), startStore()]);
   const appPort = await freePort();
-const meshPort = await freePort();
+  const meshPort = await freePort();
   control = await freePort();
   const app = createServer((_req, res) => void res.end('ok'));
   await new Promise<void>((resolve) => app.listen(appPort, '127.0.0.1', resolve));

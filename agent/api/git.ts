@@ -25,7 +25,7 @@ export interface GitSource {
 const turns = new KeyedMutex();
 const registries = new RegistryClient();
 /** Characters of all paths of one image. */
-const longestVolumes = 4096;
+const maxVolumesLength = 4096;
 
 /** Without `stack`, the repository is a catalog. */
 export async function answerGit(source: GitSource, stack: string | undefined, upgrade: IncomingMessage): Promise<void> {
@@ -61,5 +61,5 @@ export async function volumesOf(
     return [];
   const login = stack === undefined ? {} : await source.askLogin({ stack, registry });
   const paths = await registries.configurationOf(image, login).then(volumesIn, () => undefined);
-  return paths && paths.join().length <= longestVolumes ? [[image, paths]] : [];
+  return paths && paths.join().length <= maxVolumesLength ? [[image, paths]] : [];
 }

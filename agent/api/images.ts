@@ -1,4 +1,4 @@
-// Takes images from people, as src/api/image-protocol.ts defines it, and reports the instances with an outdated image.
+// Takes images from users, as src/api/image-protocol.ts defines it, and reports the instances with an outdated image.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { refuse } from '#api/clients/gate.ts';
 import type { ImageOfStack, PushRequest } from '#api/image-protocol.ts';

@@ -1,5 +1,5 @@
 // Reports the system of this machine, and tries its paths to other nodes.
-// Guarantees: a person names only nodes; their addresses come from a controller. All requests together try a few paths
+// Guarantees: a user names only nodes; their addresses come from a controller. All requests together try a few paths
 // at a time.
 import type { ServerResponse } from 'node:http';
 import { readOs } from '#agent/nodes/os.ts';

@@ -299,7 +299,7 @@ test('an unknown client gets 401 whatever it asks, and a known one learns the ro
   }
 });
 
-test('a web page cannot use the certificate of a person in the browser', async () => {
+test('a web page cannot use the certificate of a user in the browser', async () => {
   const { certPem: cert, keyPem: key } = await listed({ role: 'operator' });
   const headers = { connection: 'upgrade', upgrade: 'websocket', origin: 'https://evil.example' };
   const asked = request({
@@ -415,7 +415,7 @@ test('an image needs a policy without registries and signatures, a record in the
 
 test('a built image is kept and sent only for its stack, and a node that is no builder builds nothing', async (t) => {
   const id = `sha256:${'1'.repeat(64)}`;
-const own = await listed();
+  const own = await listed();
   t.mock.method(images, 'keep', async (asked: string, stack?: string) => asked === id && stack === 'shop');
   const keep = (stack?: string) => first(own, 1, imagePath({ id, stack }));
   const ask = async (stack: string, question: object): Promise<string[]> => {

@@ -1,4 +1,4 @@
-// The agent's API for people's tools; src/api/agent-protocol.ts defines it.
+// The agent's API for users' tools; src/api/agent-protocol.ts defines it.
 // Guarantees: except for moves and images between nodes, answers only clients whose certificate the store lists, and
 // ends their open requests within seconds if that changes. Each client has its own budget, and one that reads slowly or
 // not at all delays no other. No request ends the agent.

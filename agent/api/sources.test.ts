@@ -43,7 +43,7 @@ test('without an archive, only a follower succeeds; the archive hides no other f
 
 test('if an instance got a new container, as after a boot, its output has the lines of both, each once', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-sources-'));
-const clock = new SimulatedClock();
+  const clock = new SimulatedClock();
   let container: { ms: number; text: string }[] = [];
   async function* output({ after = '', sinceMs = 0, tail }: LogQuery): AsyncGenerator<LogItem[]> {
     const all = container

@@ -1,4 +1,4 @@
-// Connects people with the apps of this node.
+// Connects users with the apps of this node.
 // Guarantees: a tunnel leads only to ports of the instance that it names. Open tunnels are reset within a second if a
 // policy refuses them.
 import { once } from 'node:events';
@@ -18,7 +18,7 @@ import { isEnding, type LocalInstance } from '#plan/core/node/local-instance.ts'
 import { functionRefusal } from '#plan/grants/node-policy.ts';
 import { type TunnelTarget, tunnelTarget } from '#plan/network/tunnels/target.ts';
 import { grantChannel } from '#agent/core/channel.ts';
-import { PeopleAccess } from './people-access.ts';
+import { UserAccess } from './user-access.ts';
 
 export interface TunnelsOptions extends ClusterPorts {
   policy: () => NodePolicy;
@@ -29,7 +29,7 @@ const keepAliveMs = 20_000;
 
 export class Tunnels {
   readonly #options: TunnelsOptions;
-  readonly #access: PeopleAccess;
+  readonly #access: UserAccess;
   /** Connections to apps, with their services. */
   readonly #open = new Map<Socket, string>();
   /** Undefined until the agent knows them. */
@@ -37,7 +37,7 @@ export class Tunnels {
 
   constructor(options: TunnelsOptions) {
     this.#options = options;
-    this.#access = new PeopleAccess({ ...options, onChange: () => this.#resetRefused() });
+    this.#access = new UserAccess({ ...options, onChange: () => this.#resetRefused() });
   }
 
   follow(instances: readonly LocalInstance[]): void {

@@ -42,7 +42,7 @@ export function answerCalls(source: UsageSource, response: ServerResponse, servi
   });
 }
 
-/** Sends each result as a line of JSON, if the person may read the node's usage. */
+/** Sends each result as a line of JSON, if the user may read the node's usage. */
 export async function answerLines(
   { policy }: Pick<UsageSource, 'policy'>,
   response: ServerResponse,

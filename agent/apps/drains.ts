@@ -53,7 +53,7 @@ export class Drains implements Part {
   /** Lists the instances whose connections must be counted, each with the pause before that. */
   #draining(): { work: LocalInstance; pauseMs: number }[] {
     const pass = this.#pass;
-const nowMs = this.#options.clock.monotonic();
+    const nowMs = this.#options.clock.monotonic();
     return (pass?.work ?? []).flatMap((work) => {
       const pauseMs = countAgainInMs(work, nowMs);
       return pass && pauseMs !== undefined && needsMesh(pass.snapshot, work.assignment) ? { work, pauseMs } : [];
@@ -79,7 +79,7 @@ const nowMs = this.#options.clock.monotonic();
     const { inSidecar, localCalls, onChange } = this.#options;
     const inKernel = this.#pass && localCalls.counter(this.#pass.snapshot);
     this.#next = undefined;
-this.#isCounting = true;
+    this.#isCounting = true;
     const counted = this.#draining().map(async ({ work }) => {
       const { assignment, name } = work;
       const passing = await inSidecar(assignment);

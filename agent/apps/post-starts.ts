@@ -74,9 +74,10 @@ export class PostStarts implements Part {
     const current = { ...snapshot, postStarts: this.#results };
     for (const instance of work) {
       const due = this.#attempts.has(instance.name) ? undefined : duePostStart(current, instance);
-const driver = driverOf(instance.assignment);
+      const driver = driverOf(instance.assignment);
       const engine = driver && this.#options.engines[driver];
-      if (due && engine) contain('post_start', undefined, () => this.#run(instance.name, engine, due.unit, due.specs))();
+      if (due && engine)
+        contain('post_start', undefined, () => this.#run(instance.name, engine, due.unit, due.specs))();
     }
   }
 

@@ -101,7 +101,7 @@ class Server {
     const options = [...this.#beside, `--volume=${order}:${dumpMount.directory}`];
     const printed = await must(runScript('base', options, { order, after: continues ? this.#after : undefined }));
     this.#base = order;
-this.#segment = printed.split(' ')[1];
+    this.#segment = printed.split(' ')[1];
     if (!continues) this.#after = order;
   }
 
@@ -265,7 +265,7 @@ test('on a small disk, neither the slot nor the spool of a stalled archive stops
 test("a standby's archive continues through its promotion, and the replaced primary claims no later time", async () => {
   await must(tryDocker(['network', 'create', '--internal', 'members']));
   const primary = await new Server().start('members');
-const standby = new Server();
+  const standby = new Server();
   await primary.inside('echo host replication all all trust >>$PGDATA/pg_hba.conf');
   await primary.sql(
     "CREATE TABLE rows (id serial); ALTER SYSTEM SET wal_log_hints = on; ALTER SYSTEM SET wal_keep_size = '1GB'",

@@ -25,8 +25,8 @@ import { type BackupContext, cacheOf, Session } from './session.ts';
 const paths = { base: '/base', wal: '/wal' };
 /** Of a snapshot of WAL. */
 const tags = { base: 'base=', until: 'until=' };
-const mostFound = 200;
-const longestOutput = 1000;
+const maxFound = 200;
+const maxOutputLength = 1000;
 
 interface Attempt extends BackupContext {
   run: OrderRun;
@@ -105,7 +105,7 @@ async function runBeside(
   const beside = asOwner(specBesideApp(spec, script, app, described, unit));
   let printed = '';
   const output = async (bytes: Buffer): Promise<void> =>
-    void (printed = (printed + String(bytes)).slice(-longestOutput));
+    void (printed = (printed + String(bytes)).slice(-maxOutputLength));
   const what = { base: 'pg_basebackup', wal: 'the fetch of the WAL', replace: `the load of ${database}` }[name];
   await session.runOnce(what, dump === undefined ? beside : withDump(beside, dump, false), { signal, output });
   return new Map([...printed.matchAll(/^(\w+)(?: ([ -~]*))?$/gm)].map(([, key, value = '']) => [key, value]));
@@ -206,7 +206,7 @@ async function find({ clock, session }: Attempt): Promise<Progress> {
       );
       return wal && untilMs ? { id, at: timestamp(atMs), wal: { id: wal.id, until: timestamp(untilMs) } } : [];
     });
-  return { archive: { found: found.slice(0, mostFound) } };
+  return { archive: { found: found.slice(0, maxFound) } };
 }
 
 /** Only for a directory. If that lacks a snapshot, another node may have it, and nothing is deleted. */

@@ -33,7 +33,7 @@ import {
   type BackupContext,
   dumpPath,
   isFinished,
-  mostListed,
+  maxListed,
   toSaved,
   Session,
   sqliteFilePrefix,
@@ -43,7 +43,7 @@ import { copyTogether } from './sqlite.ts';
 
 const startMs = 60_000;
 /** Each is an argument of restic, and a part of every list of snapshots. */
-const mostSqliteTags = 1000;
+const maxSqliteTags = 1000;
 
 interface Attempt extends BackupContext {
   run: OrderRun;
@@ -192,7 +192,7 @@ async function trackSqlite(at: Attempt): Promise<{ found: Databases; tracked: Ad
   const tagOf = (file: SqliteFile): string => tags.sqliteFile(pathInSnapshot(file));
   const found = await databasesOf(at, (file) => known.has(tagOf(file)));
   if (found.broken.length > 0) at.warnings.push(sqliteProblems.broken(found.broken.map(pathInSnapshot)).explain());
-  return { found, tracked: { tags: [...found.broken, ...found.sqlite].slice(0, mostSqliteTags).map(tagOf) } };
+  return { found, tracked: { tags: [...found.broken, ...found.sqlite].slice(0, maxSqliteTags).map(tagOf) } };
 }
 
 /** Warns that the backup copies changing files instead of a dump, which is better than no backup. */
@@ -364,7 +364,7 @@ export async function volumesToSave(
 async function save(at: Attempt, additions: Addition[]): Promise<number> {
   const { run, session } = at;
   const own = additions.flatMap((addition) => addition.tags ?? []);
-const excluded = additions.flatMap((addition) => addition.excluded ?? []);
+  const excluded = additions.flatMap((addition) => addition.excluded ?? []);
   const snapshots = await session.restic.snapshots();
   if (run.order.step === 'final') own.push(...sqliteTagsOf(snapshots));
   const shown = (await volumesToSave(at, run.order, snapshots)).map((volume) => shownOf(at, volume));
@@ -387,7 +387,7 @@ async function resultOf({ run, session }: Attempt) {
   const [own, earlier] = all.filter((snapshot) => snapshot.tags.includes(orderTag(run)));
   if (!own) throw new PhotonError('process_failed', 'the repository does not list the new snapshot');
 
-  const snapshots = all.filter(isFinished).slice(0, mostListed).map(toSaved);
+  const snapshots = all.filter(isFinished).slice(0, maxListed).map(toSaved);
   const progress: Progress = { snapshot: toSaved(own), snapshots };
   if (earlier) progress.was_repeated = true;
   return { all, own, progress };

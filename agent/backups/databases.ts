@@ -34,13 +34,13 @@ type FileRole = 'broken' | 'doubtful' | 'mongo' | 'sqlite';
 const mongoFile = 'WiredTiger';
 
 /** Each level keeps a directory open. */
-const mostLevels = 64;
+const maxLevels = 64;
 /** Of the paths of all databases together: room for more than 100,000. */
 const maxPathCharacters = 16 * 1024 * 1024;
 /** From https://sqlite.org/fileformat.html. */
 const sqliteFormat = {
   header: Buffer.from('SQLite format 3\0'),
-  smallestPageBytes: 512,
+  minPageBytes: 512,
   sideFiles: ['-wal', '-shm', '-journal'],
 };
 
@@ -55,7 +55,7 @@ export async function findDatabases(
   wasSqlite: (file: SqliteFile) => boolean = () => false,
 ): Promise<Databases> {
   const used: DatabaseFiles[] = [];
-const stopped: DatabaseFiles[] = [];
+  const stopped: DatabaseFiles[] = [];
   const found: Record<FileRole, SqliteFile[]> = { mongo: [], sqlite: [], broken: [], doubtful: [] };
   let pathCharacters = 0;
   const note = <T extends SqliteFile>(list: T[], database: T): void => {
@@ -84,8 +84,8 @@ const stopped: DatabaseFiles[] = [];
       signal.throwIfAborted();
       if (entry.isFile()) await searchFile(held, { source, below }, entry.name);
       const path = `${held}/${entry.name}`;
-const inVolume = `${below}/${entry.name}`;
-      if (!entry.isDirectory() || inVolume.split('/').length > mostLevels) continue;
+      const inVolume = `${below}/${entry.name}`;
+      if (!entry.isDirectory() || inVolume.split('/').length > maxLevels) continue;
       await using handle = await open(path, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(() => undefined);
       if (handle) await search(`/proc/self/fd/${handle.fd}`, source, inVolume);
     }
@@ -138,10 +138,10 @@ export const sqliteProblems = {
 const isSqlite = (path: string): Promise<boolean | undefined> => hasSqliteHeader(path).catch(() => false);
 
 async function hasSqliteHeader(path: string): Promise<boolean | undefined> {
-  const { header, smallestPageBytes } = sqliteFormat;
+  const { header, minPageBytes } = sqliteFormat;
   const { size } = await lstat(path);
   // So most files need no read. A truncated database can have any size.
-  if (size === 0 || (size % smallestPageBytes !== 0 && !/\.(db|sqlite3?)$/.test(path))) return false;
+  if (size === 0 || (size % minPageBytes !== 0 && !/\.(db|sqlite3?)$/.test(path))) return false;
   return withRegularFile(path, async ({ held }) => {
     await using file = await open(held);
     return (await file.read(Buffer.alloc(header.length))).buffer.equals(header);

@@ -8,7 +8,7 @@ import { parseTimestamp } from '#model/core/time.ts';
 import { isRemote } from '#plan/backups/repository.ts';
 import { maintain } from '#platform/system/maintenance.ts';
 import { Restic, ResticDamaged } from '#platform/system/restic.ts';
-import { type BackupContext, isFinished, mostListed, toSaved } from './session.ts';
+import { type BackupContext, isFinished, maxListed, toSaved } from './session.ts';
 
 type Work = (context: BackupContext, run: OrderRun) => Promise<Progress>;
 
@@ -39,7 +39,7 @@ export async function maintainRepository(
   const inherited = (await restic.snapshots()).filter(
     (snapshot) => isFinished(snapshot) && snapshot.atMs > 0 && snapshot.atMs <= restoredMs,
   );
-  return { damaged: [], snapshots: inherited.slice(0, mostListed).map(toSaved) };
+  return { damaged: [], snapshots: inherited.slice(0, maxListed).map(toSaved) };
 }
 
 /** Returns work whose last report says whether it has met damage; after a failure, whether that is the cause. */

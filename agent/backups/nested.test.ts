@@ -76,7 +76,7 @@ function nodeWith(t: TestContext, backups: Record<string, Files>, parts: string[
   });
   t.mock.method(copies, 'unused', async () => undefined);
   const scratch = new Scratch(copies, marks, undefined);
-const pullImage = t.mock.fn(async () => undefined);
+  const pullImage = t.mock.fn(async () => undefined);
   const tools: Partial<BackupContext> = { clock, copies, marks, scratch, pullImage, ordersOf: () => orders };
   const runs = orders.map((order): OrderRun => ({ order, signal: t.signal, report: () => undefined }));
   return {

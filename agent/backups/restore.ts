@@ -316,7 +316,7 @@ const latestMs = Date.UTC(9999, 0);
  * substitute.
  */
 export function chooseSnapshot(all: readonly Snapshot[], id: string | undefined, at: string | undefined) {
-  // People see times in whole seconds.
+  // Users see times in whole seconds.
   const beforeMs = at === undefined ? Number.POSITIVE_INFINITY : (parseTimestamp(at) ?? 0) + 1000;
   const byTime = id === undefined || at !== undefined ? all.find((snapshot) => snapshot.atMs < beforeMs) : undefined;
   const snapshot = all.find((snapshot) => snapshot.id === id) ?? byTime;
@@ -556,7 +556,7 @@ async function withScratch<T>(
   use: (from: string, withOwn: (move: (to: string) => Promise<void>) => Promise<void>) => Promise<T>,
 ): Promise<T | undefined> {
   const { marks, named } = context;
-const { source } = volume;
+  const { source } = volume;
   const name = scratchNameOf(context, order, volume);
   if (!marks.get(name)) return undefined;
   if (source.startsWith('/'))

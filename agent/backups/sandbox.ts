@@ -171,7 +171,7 @@ function placeVolume({ held, isReadOnly, path, real }: OpenVolume, at: number): 
   const fail = (problem: string): string =>
     `{ ${commandLine(['printf', '%s\\n', `${path} ${problem}`])} >&2; exit 1; }`;
   const aside = `/.setup/${at}`;
-const target = commandLine([root + path]);
+  const target = commandLine([root + path]);
   return [
     mount(isReadOnly ? readOnly : 'bind,nosuid,nodev', real, aside),
     `[ ${root}${aside} -ef ${commandLine([held])} ] || ${fail('was replaced during the start')}`,

@@ -109,7 +109,7 @@ export async function whileSpaceLasts<T>(
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const full = new AbortController();
-const ended = new AbortController();
+  const ended = new AbortController();
   const watch = async (): Promise<void> => {
     while (!(await roomOf(directories)).includes(0)) await clock.sleep(checkSpaceEveryMs, ended.signal);
     throw new PhotonError(

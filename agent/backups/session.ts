@@ -90,7 +90,7 @@ export function toSaved({ atMs, id, tags: own }: Snapshot): SavedSnapshot {
 }
 
 /** The limit of a report. */
-export const mostListed = 100;
+export const maxListed = 100;
 
 export const isFinished = (snapshot: Snapshot): boolean => !snapshot.tags.includes(tags.unfinished);
 
@@ -107,7 +107,7 @@ export async function cleanUp(
 
 export const cacheOf = ({ data_dir: directory }: AgentConfig): string => `${directory}/restic-cache`;
 
-const shortestSecret = 4;
+const minSecretLength = 4;
 
 export class Session {
   readonly restic: Restic;
@@ -244,7 +244,7 @@ export class Session {
     const values = uses.map((use) => ({ use, value: get(use) }));
     this.#hidden = [...values.map(({ value }) => value.toString()), ...Object.values(variablesOf(values))]
       .flatMap((text) => text.split('\n').map((line) => line.trim()))
-      .filter((text) => text.length >= shortestSecret);
+      .filter((text) => text.length >= minSecretLength);
     const state = { revision: '', versions: [] };
     const about = {
       service: this.app.service,

@@ -24,13 +24,16 @@ function appOn(t: TestContext) {
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'photoncloud-verify-')));
   t.after(() => rmSync(root, { recursive: true }));
   const source = join(root, 'data');
-const location = join(root, 'target');
+  const location = join(root, 'target');
   for (const directory of [source, location, join(root, 'restic-cache')]) mkdirSync(directory);
   const sh = (script: string): unknown => execFileSync('sh', ['-ec', script], { cwd: source });
   sh("for name in app cache; do sqlite3 $name.db 'CREATE TABLE rows (n)'; done; head -c 4096 /dev/urandom >bolt.db");
   const marks = new Marks(diskFiles, join(root, 'marks'), () => undefined);
   const usersOf = () => [];
-const grantOf = () => ({ service: 'web', access: [`write:${source}`, `write:${source}/.sqlite`, `write:${source}/.dump`] });
+  const grantOf = () => ({
+    service: 'web',
+    access: [`write:${source}`, `write:${source}/.sqlite`, `write:${source}/.dump`],
+  });
   const copies = new Copies({ clock, named: undefined, ceiling: undefined, isRoot: true, marks, usersOf, grantOf });
   const scratch = new Scratch(copies, marks, undefined);
   // Without Docker there is no named volume, so the copies of SQLite go beside the directory.

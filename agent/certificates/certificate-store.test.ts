@@ -20,7 +20,7 @@ test('a certificate that is not valid yet never replaces a valid one, but is use
   const directory = await mkdtemp(join(tmpdir(), 'photoncloud-certificates-'));
   const { root, issuing } = createAuthorities({ clusterId: 'demo', now: Date.now() - dayMs });
   let nowMs = Date.now();
-let aheadMs = 0;
+  let aheadMs = 0;
   const signer: Signer = {
     roots: () => Promise.resolve(root.certPem),
     reportRefusals: () => Promise.resolve(),
@@ -40,7 +40,7 @@ let aheadMs = 0;
     await certificates.issue(signer);
     const first = certificates.current()?.fingerprint;
     nowMs = nowMs + 70 * dayMs;
-aheadMs = 365 * dayMs;
+    aheadMs = 365 * dayMs;
     await assert.rejects(certificates.issue(signer), /not valid before .*the agent keeps the current one/);
     assert.deepEqual([certificates.current()?.fingerprint, certificates.previous()], [first, []]);
     nowMs += 30 * dayMs;

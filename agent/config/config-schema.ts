@@ -31,15 +31,15 @@ const nodeId = {
 const flag = { type: 'boolean', default: true } as const;
 
 /** As many as the record of a node accepts. */
-const mostEntries = 256;
-const paths = { type: 'array', maxItems: mostEntries, items: { ...path, maxLength: 1024 } } as const;
+const maxEntries = 256;
+const paths = { type: 'array', maxItems: maxEntries, items: { ...path, maxLength: 1024 } } as const;
 
 function uid(fallback: number) {
   return { type: 'integer', minimum: 1000, maximum: 4_294_967_293, default: fallback } as const;
 }
 
 /** A Unix socket's path has at most 107 bytes; this leaves room for the part below data_dir. */
-const longestDataDir = 107 - '/mesh/admin-0123456789abcdef.sock'.length;
+const maxDataDirLength = 107 - '/mesh/admin-0123456789abcdef.sock'.length;
 
 /** Each driver has a section with `enabled`, and with these settings. */
 const driverSettings: Partial<Record<DriverName, Record<string, object>>> = {
@@ -116,7 +116,7 @@ const policy = section({
     type: 'array',
     description:
       'The most host access that [grants](docs/guides/grants.md) can give on this machine. Default: all that is granted.',
-    maxItems: mostEntries,
+    maxItems: maxEntries,
     items: {
       type: 'string',
       pattern:
@@ -129,7 +129,7 @@ const policy = section({
     type: 'array',
     description:
       'The stacks whose deployers, commits and templates may [run containers](docs/guides/podman.md#allow-deployers-commits-and-templates) here; `*` is all. Default: all with Docker, none with Podman.',
-    maxItems: mostEntries,
+    maxItems: maxEntries,
     items: { type: 'string', pattern: '^(\\*|[a-z0-9-]{1,63})$', title: 'the name of a stack, or *' },
   },
   strict: described({ type: 'boolean', default: false }, 'Whether containers must have `run.sandbox.strict`.'),
@@ -137,7 +137,7 @@ const policy = section({
     type: 'array',
     description:
       'Hosts of the registries whose images may run, such as `docker.io`. Default: all. With this setting or `signed_by`, the node accepts no [pushed or built images](docs/guides/local-images.md).',
-    maxItems: mostEntries,
+    maxItems: maxEntries,
     items: {
       type: 'string',
       pattern: '^[a-zA-Z0-9.:[\\]-]{1,256}$',
@@ -288,7 +288,7 @@ export const schema: ConfigSchema = {
   required: ['data_dir', 'cluster', 'node'],
   properties: {
     data_dir: described(
-      { ...path, maxLength: longestDataDir },
+      { ...path, maxLength: maxDataDirLength },
       "Directory for the node's identity, the agent's state and the logs of processes. It must be on a disk, not in memory.",
     ),
     cluster: clusterSection,

@@ -33,7 +33,7 @@ export interface AgentConfig extends Partial<Record<DriverName, { enabled: boole
   policy: NodePolicy;
   /** Directories for volumes, by the name of their pool. */
   pools?: Record<string, string>;
-  /** For people with photoncloud-ctl. */
+  /** For users with photoncloud-ctl. */
   agent_api: { enabled: boolean; listen: string };
   /** Of instances that are gone. */
   logs: { keep_h: number; keep_mb: number };

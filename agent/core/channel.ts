@@ -1,4 +1,4 @@
-// Grants requests for a websocket, through which a person uses a terminal or a tunnel.
+// Grants requests for a websocket, through which a user uses a terminal or a tunnel.
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { type WebSocket, WebSocketServer } from 'ws';
@@ -6,8 +6,8 @@ import type { GitEnd } from '#api/git-protocol.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { endSilent } from '#platform/net/end-silent.ts';
 
-const mostBytes = 1_000_000;
-const options = { maxPayload: mostBytes, perMessageDeflate: false, autoPong: false };
+const maxBytes = 1_000_000;
+const options = { maxPayload: maxBytes, perMessageDeflate: false, autoPong: false };
 const server = new WebSocketServer({ ...options, noServer: true, clientTracking: false });
 
 /** Rejects if the request is invalid, which it answers itself, or the connection ends. */
@@ -39,7 +39,7 @@ export async function answerChannel(
   answer: (text: string, send: Send, signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
   const channel = await grantChannel(upgrade);
-const gone = new AbortController();
+  const gone = new AbortController();
   channel.once('close', () => gone.abort());
   const end = (message: GitEnd): void => channel.send(JSON.stringify(message));
   const send: Send = async (chunks) => {

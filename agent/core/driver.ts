@@ -115,9 +115,9 @@ export interface OneShotStreams {
   output?: (bytes: Buffer) => Promise<void>;
 }
 
-/** One way to run apps on this node. The agent's loop uses only `engine`; the other parts serve people and metrics. */
+/** One way to run apps on this node. The agent's loop uses only `engine`; the other parts serve users and metrics. */
 export interface Driver {
-  /** Runs the units. Undefined if the driver is disabled, and only lets people inspect the units that it has left. */
+  /** Runs the units. Undefined if the driver is disabled, and only lets users inspect the units that it has left. */
   readonly engine: Engine | undefined;
   /**
    * Returns the output of an instance; undefined if the driver has no unit of it. It ends after the current output;

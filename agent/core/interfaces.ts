@@ -15,7 +15,7 @@ import type {
   ClusterLogin,
   Files,
   MemoryFiles,
-  PacketFilter,
+  Firewall,
   Prober,
   ProcessStarter,
   SidecarAdmin,
@@ -134,7 +134,7 @@ export interface AgentInterfaces extends LeasePorts, Partial<Pick<PlanGuardPorts
    */
   prepareCaddyUser?: () => Promise<UserIds | undefined>;
   /** Absent if the agent must leave the firewall alone. */
-  packetFilter?: PacketFilter;
+  firewall?: Firewall;
   sidecar: (socketPath: string) => SidecarAdmin;
   /** Absent if the sidecar runs as the agent's user. */
   sidecarUser?: SidecarUser;
@@ -144,7 +144,7 @@ export interface AgentInterfaces extends LeasePorts, Partial<Pick<PlanGuardPorts
   keepLogs?: (instance: { service: string; instanceId: string; stack: string | undefined }) => Promise<void>;
   /** Sends output to the cluster's receiver of logs; absent if the agent serves no API. */
   forwarder?: Part & { conditions(): ConditionView[] };
-  /** Learns in each pass which instances people can reach through this agent. */
+  /** Learns in each pass which instances users can reach through this agent. */
   tunnels?: Part;
   /** Learns which instances run here. */
   usage?: Part;

@@ -71,7 +71,8 @@ export function createAgentMetrics(registry: Registry, name: AgentName): AgentMe
     follow: ({ snapshot, plan, work }) => {
       for (const state of trustLevels) store.set({ state }, state === snapshot.trustLevel ? 1 : 0);
       units.reset();
-      for (const instance of work) units.inc({ state: instance.unit.known ? (instance.unit.value?.state ?? 'absent') : 'unknown' });
+      for (const instance of work)
+        units.inc({ state: instance.unit.known ? (instance.unit.value?.state ?? 'absent') : 'unknown' });
       blocked.reset();
       for (const obstacle of plan.blocked) blocked.inc({ reason: obstacle.reason });
     },

@@ -15,7 +15,7 @@ test('an agent that writes as fast as it can for hours, and restarts, stays with
   const isEverOver = async (budgeted: typeof withWriteBudget): Promise<boolean> => {
     const clock = new SimulatedClock();
     const client = new MemoryStore(clock).client('a');
-const usages = new ShareUsages();
+    const usages = new ShareUsages();
     let store: Store = client;
     for (let minute = 0; minute < 180; minute++) {
       if (minute % 60 === 0) store = budgeted(client, clock);

@@ -6,11 +6,11 @@ import { buffer } from 'node:stream/consumers';
 import tar, { type Header } from 'tar-stream';
 import { PartReader } from '#agent/core/part-reader.ts';
 import { archiveRoot, singleFile } from '#api/agent-protocol.ts';
-import { mostContent } from '#api/git-protocol.ts';
+import { maxContent } from '#api/git-protocol.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
-import { largestSecretBytes } from '#model/secrets/secrets.ts';
+import { maxSecretBytes } from '#model/secrets/secrets.ts';
 import { type RepositoryFile, repositoryRoot, submoduleError } from '#model/stacks/git.ts';
 import {
   checkLink,
@@ -25,7 +25,7 @@ import { type GitRun, runGit, startGit } from './program.ts';
 type Place = Pick<GitRun, 'directory' | 'signal'>;
 
 const block = 512;
-const largestRead = 2 ** 20;
+const maxReadBytes = 2 ** 20;
 const lacksFile = () => new PhotonError('invalid_argument', 'the commit lacks a file');
 const tooLarge = (what: string, bytes: number) => new PhotonError('too_large', `${what} more than ${bytesText(bytes)}`);
 
@@ -37,7 +37,7 @@ class Blobs {
   readonly #git: ReturnType<typeof startGit>;
   readonly #reader: PartReader;
   readonly #targets = new Map<string, string>();
-  #left = mostContent;
+  #left = maxContent;
 
   constructor(place: Place) {
     this.#git = startGit({ ...place, script: "git cat-file --batch='%(objectname)'" });
@@ -57,7 +57,7 @@ class Blobs {
 
   /** Throws `too_large` if all calls together read more than one answer may have. */
   async whole(entry: TreeEntry): Promise<Buffer> {
-    if ((this.#left -= entry.size) < 0) throw tooLarge('the files have', mostContent);
+    if ((this.#left -= entry.size) < 0) throw tooLarge('the files have', maxContent);
     return buffer(this.chunks(entry));
   }
 
@@ -107,7 +107,7 @@ export class CommitFiles {
       await new Promise(setImmediate);
       const entry = await this.#find(path, blobs);
       if (!entry || entry.kind === 'symlink') continue;
-      const content = entry.kind === 'file' && entry.size <= largestSecretBytes && (await blobs.whole(entry));
+      const content = entry.kind === 'file' && entry.size <= maxSecretBytes && (await blobs.whole(entry));
       found[path] = {
         kind: entry.kind,
         is_executable: entry.isExecutable,
@@ -122,7 +122,7 @@ export class CommitFiles {
     using blobs = new Blobs(this.#place);
     const entry = await this.#find(path, blobs);
     if (entry?.kind === 'submodule') throw submoduleError(path);
-    if (entry && entry.size > largestRead) throw tooLarge(`${path} has`, largestRead);
+    if (entry && entry.size > maxReadBytes) throw tooLarge(`${path} has`, maxReadBytes);
     return entry?.kind === 'file' ? await blobs.whole(entry) : undefined;
   }
 
@@ -133,7 +133,11 @@ export class CommitFiles {
     for (const [at, entry] of [...this.#tree.values()].entries()) {
       if (at % 1000 === 0) await new Promise(setImmediate);
       const name = entry.path.slice(repositoryRoot.length + 1);
-      if (entry.kind !== 'file' || entry.size > largestRead || !patterns.some((pattern) => matchesPattern(name, pattern)))
+      if (
+        entry.kind !== 'file' ||
+        entry.size > maxReadBytes ||
+        !patterns.some((pattern) => matchesPattern(name, pattern))
+      )
         continue;
       const content = await blobs.whole(entry);
       if (isUtf8(content)) found.push([name, content.toString()]);

@@ -65,7 +65,7 @@ async function unpacked(archive: AsyncIterable<Uint8Array>): Promise<string> {
 
 before(async () => {
   net = await createNet();
-scratch = await createScratch('git');
+  scratch = await createScratch('git');
   git = await startGitServer(net.gateway);
   process.env['GIT_SSL_CAINFO'] = git.caFile;
   const base = { ...opContext(), clock: systemClock, random: systemRandom, log: silentLog };
@@ -198,9 +198,9 @@ test('a damaged copy of a commit is no fault of the commit, and is fetched again
 
 test('neither four slow servers nor a reader that has stopped block a poll or a fetch', async () => {
   const slow = await git.push('slow', { a: '1' });
-const { commit, repository } = await pushed('busy', { large: Buffer.alloc(2 ** 26) });
+  const { commit, repository } = await pushed('busy', { large: Buffer.alloc(2 ** 26) });
   const left = new AbortController();
-const waiting = [] as unknown[];
+  const waiting = [] as unknown[];
   const leaving = { ...context, signal: left.signal };
   git.intercept = ({ url }) => url?.startsWith('/slow') === true && waiting.push(url) > 0;
   gitLimits.turnMs = 100;
@@ -234,8 +234,8 @@ test('a refused token, a missing repository, a server that is down and an unknow
 
 test('over SSH, a deploy key works until it is revoked, and only with the pinned host key', async () => {
   const commit = await git.push('keyed', { a: '1' });
-const key = await git.newKey();
-const other = await git.newKey();
+  const key = await git.newKey();
+  const other = await git.newKey();
   const { fingerprint, host_key } = await at({ url: git.sshUrl('keyed') }).scanHostKey();
   assert.equal(host_key, git.hostKey);
   assert.equal(fingerprint, (await runProgram('ssh-keygen', ['-l', '-f', '-'], { input: host_key })).split(' ')[1]);

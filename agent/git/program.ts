@@ -124,7 +124,7 @@ export function startGit({ args = [], directory, script, server, signal }: GitRu
   });
   const [input, stdout, stderr] = child.stdio as unknown as [Writable, Readable, Readable];
   const late = AbortSignal.timeout(gitLimits.ms);
-const stop = (): void => void child.kill('SIGKILL');
+  const stop = (): void => void child.kill('SIGKILL');
   let said = '';
   for (const source of [signal, late]) source.addEventListener('abort', stop);
   input.on('error', () => undefined);

@@ -36,8 +36,8 @@ interface Cached {
 }
 
 const keepMs = 24 * 3_600_000;
-const mostBytes = 2 ** 30;
-const mostCommits = 200;
+const maxBytes = 2 ** 30;
+const maxCommits = 200;
 
 /** A directory that stays is removed at the next start. */
 const remove = (directory: string): Promise<void> =>
@@ -136,7 +136,7 @@ export class Repositories {
       throw thrown;
     }
     this.#cached.set(key, cached);
-    await this.#shrink(mostBytes);
+    await this.#shrink(maxBytes);
     return cached;
   }
 
@@ -145,7 +145,7 @@ export class Repositories {
     let bytes = 0;
     const beyond = [...this.#cached]
       .reverse()
-      .filter(([, cached], at) => (bytes += cached.bytes) > limitBytes || at >= mostCommits);
+      .filter(([, cached], at) => (bytes += cached.bytes) > limitBytes || at >= maxCommits);
     await Promise.all(beyond.filter(([, { users }]) => users === 0).map(([key, cached]) => this.#drop(key, cached)));
   }
 

@@ -8,7 +8,7 @@ import { type Ceiling, type OpenPath, withHostPath } from './host-paths.ts';
 
 const othersMayRead = 0o077;
 /** Linux passes no larger environment to a program. */
-const mostBytes = 2_097_152;
+const maxBytes = 2_097_152;
 
 /** Refuses a file that is not regular, and a file with permissions for group or others. */
 function checkPrivate({ real, stats }: OpenPath): void {
@@ -28,11 +28,11 @@ function checkPrivate({ real, stats }: OpenPath): void {
 export async function readEnvFile(path: string, ceiling: Ceiling): Promise<Record<string, string>> {
   const bytes = await withHostPath({ kind: 'read', path, field: 'env_file' }, ceiling, (found) => {
     checkPrivate(found);
-    return buffer(createReadStream(found.held, { end: mostBytes })).catch((cause: NodeJS.ErrnoException) => {
+    return buffer(createReadStream(found.held, { end: maxBytes })).catch((cause: NodeJS.ErrnoException) => {
       throw new PhotonError('process_failed', `env_file can't be read: ${cause.code}`, { where: path, cause });
     });
   });
-  if (bytes.length > mostBytes)
+  if (bytes.length > maxBytes)
     throw new PhotonError('process_failed', 'env_file is larger than 2 MiB', { where: path });
   const env: Record<string, string> = {};
   const lines = bytes.toString().split('\n');

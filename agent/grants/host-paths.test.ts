@@ -28,7 +28,7 @@ after(() => rmSync(top, { recursive: true }));
 function machine(): { app: string; host: string } {
   const own = mkdtempSync(join(top, 'case-'));
   const app = join(own, 'app');
-const host = join(own, 'host');
+  const host = join(own, 'host');
   for (const directory of [app, host, join(app, 'cache')]) mkdirSync(directory, { mode: 0o755 });
   writeFileSync(join(host, 'env'), 'KEY=host\n', { mode: 0o600 });
   writeFileSync(join(app, 'cache/env'), 'KEY=app\n', { mode: 0o600 });
@@ -112,7 +112,7 @@ test('only a path whose directories all belong to the system is fixed', async ()
 test('the ceiling holds behind links, and may name a link itself', async () => {
   const { app } = machine();
   const named = join(app, 'current');
-const real = join(app, 'cache');
+  const real = join(app, 'cache');
   mkdirSync(named, { mode: 0o755 });
   symlinkSync('cache', join(app, 'link'));
   await assert.rejects(found(join(app, 'link'), [`write:${named}`]), {

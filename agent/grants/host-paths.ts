@@ -48,7 +48,7 @@ type Step = Pick<OpenPath, 'real' | 'held' | 'stats'>;
 
 /** O_PATH, which Node.js does not name. */
 const withoutContent = 0o10_000_000;
-const mostLinks = 40;
+const maxLinks = 40;
 const othersMayWrite = 0o022;
 
 /**
@@ -100,16 +100,16 @@ async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Pr
   };
   const root = await step('/', '/');
   let at = root;
-let names = namesOf(asked.path);
-let links = 0;
-let isFixed = true;
-let isClosed = true;
+  let names = namesOf(asked.path);
+  let links = 0;
+  let isFixed = true;
+  let isClosed = true;
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
     const directory = directoryOf(at);
     isFixed &&= isSystemDirectory(directory);
     isClosed &&= directory.isClosed;
     const held = `${at.held}/${name}`;
-const real = join(at.real, name);
+    const real = join(at.real, name);
     const whole = join(real, ...names);
     const next = await step(held, real).catch(async (error: NodeJS.ErrnoException) => {
       await checkMount(whole);
@@ -121,9 +121,9 @@ const real = join(at.real, name);
       const target = resolve(at.real, await readlink(held));
       const isHonest = mayFollow(directory, target, asked.kind === 'read') || (await isDeviceLink(next.real, target));
       if (!isHonest) throw untrustedLink(asked, next.real, join(target, ...names));
-      if (++links > mostLinks) throw new Error('too many symbolic links');
+      if (++links > maxLinks) throw new Error('too many symbolic links');
       at = root;
-names = [...namesOf(target), ...names];
+      names = [...namesOf(target), ...names];
     } else at = next;
   }
   await checkMount(at.real);

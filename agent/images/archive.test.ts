@@ -35,7 +35,7 @@ async function write(
 
 test("the archive has the announced parts under the agent's names and tag, and nothing that follows them", async () => {
   const config = configOf(small, large);
-const written = [] as Buffer[];
+  const written = [] as Buffer[];
   await write([config, small, large, Buffer.from('more')], written, { sizes: [config.length, 3, 1024] });
   const tar = (...args: string[]): string =>
     execFileSync('tar', args, { input: Buffer.concat(written), encoding: 'utf8' });

@@ -13,7 +13,7 @@ const mebibyte = 1024 ** 2;
 /** Returns the files of a builder with a limit of 1 MiB, on a disk of 10 GiB that loses `disk.lost` MiB. */
 function open(t: TestContext) {
   const root = mkdtempSync(join(tmpdir(), 'builds-'));
-const disk = { lost: 0 };
+  const disk = { lost: 0 };
   t.mock.method(fs.promises, 'chown', async () => undefined);
   t.mock.method(fs.promises, 'statfs', async () => ({ bavail: 10_240 - disk.lost, bsize: mebibyte, files: 0 }));
   syncBuiltinESMExports();

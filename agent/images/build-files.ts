@@ -34,7 +34,7 @@ export type BuiltImage = SavedImage & { config: string };
 /** No stack has this name. */
 const workName = '_work';
 const keptRecords = 20;
-const largestJson = 4 * 1024 ** 2;
+const maxJsonBytes = 4 * 1024 ** 2;
 
 /** Node.js fails at a path that is longer than PATH_MAX, and a build can create one. */
 const remove = (path: string): Promise<unknown> => runProgram('rm', ['-rf', '--', path]);
@@ -69,7 +69,7 @@ export class BuildFiles {
    */
   async claim(stack: string, url: string): Promise<void> {
     const path = join(this.#root, stack, 'repository');
-const hash = sha256Hex(url);
+    const hash = sha256Hex(url);
     if ((await readFile(path, 'utf8').catch(() => undefined)) === hash) return;
     await this.forget(stack);
     await mkdir(join(this.#root, stack, 'records'), { recursive: true, mode: 0o700 });
@@ -184,9 +184,9 @@ async function readBuiltImage(work: string): Promise<BuiltImage> {
     if (found?.isFile() && found.size <= largest) return path;
     throw new PhotonError('process_failed', 'the build has left no valid image');
   };
-  const manifest = await readFile(await find('manifest.json', largestJson), 'utf8');
+  const manifest = await readFile(await find('manifest.json', maxJsonBytes), 'utf8');
   const [{ Config: config, Layers: layers }] = JSON.parse(manifest) as [{ Config: unknown; Layers: unknown[] | null }];
-  const path = await find(config, largestJson);
+  const path = await find(config, maxJsonBytes);
   const paths = await Promise.all((layers ?? []).map((layer) => find(layer)));
   return { ...(await contentOf(path, paths)), config: await readFile(path, 'utf8') };
 }

@@ -64,7 +64,7 @@ test('a build waits for its bridge and for the previous build, which ends at its
   const { begin, clock, node } = setUp(t, [undefined, 0, undefined]);
   node.hasNetwork = false;
   const slow = begin('slow');
-const next = begin('next');
+  const next = begin('next');
   await clock.advance(10_000);
   assert.deepEqual(node.started, []);
   node.hasNetwork = true;

@@ -27,7 +27,7 @@ export interface BuildParts {
 }
 
 const keptCharacters = 4096;
-const longestLine = 200;
+const maxLineLength = 200;
 /** As by SIGKILL. */
 const killedCode = 137;
 
@@ -60,7 +60,7 @@ export class Builds implements OrderHandler {
     for (const image of imagesOfOrder(order)) await pullImage(run, image);
     const place = { clusterId: config.cluster.cluster_id, nodeId: order.node_id, network };
     let printed = '';
-let id = '';
+    let id = '';
     show('runs the script');
     const output = async (bytes: Buffer): Promise<void> => {
       printed = (printed + bytes.toString()).slice(-keptCharacters);
@@ -70,7 +70,7 @@ let id = '';
           .split(/[\r\n]/)
           .at(-1) ?? '',
       );
-      if (line !== '') show(line.slice(0, longestLine).toWellFormed());
+      if (line !== '') show(line.slice(0, maxLineLength).toWellFormed());
     };
     const { code, errors } = await oneShots.build(buildSpecOf(order.app, place), { output }, signal, async (name) => {
       show('saves the image');

@@ -5,7 +5,7 @@ import { asPhotonError } from '#model/core/errors.ts';
 import { stillPulled, unusedImages, usedPercent } from '#plan/images/unused-images.ts';
 import type { PulledImage, UnusedImage } from '#plan/core/node/images-view.ts';
 import type { DiskSpace, NodeSnapshot } from '#plan/core/node/snapshot.ts';
-import { mostImages } from '#api/protocol.ts';
+import { maxImages } from '#api/protocol.ts';
 import { asJson } from '#platform/system/state-files.ts';
 import { storeOf } from '#agent/core/engines.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
@@ -156,8 +156,8 @@ export class ImageCleaner implements Part {
     // A service may name an image by its id, which can't be pulled again.
     const names = unusedImages({ ...facts, needed: new Set() }).flatMap((image) => [image.id, ...image.names]);
     const needed = new Set<string>();
-    for (let at = 0; at < names.length; at += mostImages)
-      for (const name of await signer.neededImages(names.slice(at, at + mostImages))) needed.add(name);
+    for (let at = 0; at < names.length; at += maxImages)
+      for (const name of await signer.neededImages(names.slice(at, at + maxImages))) needed.add(name);
     return unusedImages({ ...facts, needed })[0];
   }
 

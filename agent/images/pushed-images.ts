@@ -1,13 +1,13 @@
-// The images that people or other nodes have sent to this node, and those that it has built.
+// The images that users or other nodes have sent to this node, and those that it has built.
 // Guarantees: each push is in the audit log before its first byte is read. The engine is the only record of them, so an
 // image that another program removes is no longer reported. The cleaner knows each of them, and when it was last
 // pushed.
-// An image that a stack has built stays private to it, unless a person sends all of its content.
+// An image that a stack has built stays private to it, unless a user sends all of its content.
 import type { PushRequest } from '#api/image-protocol.ts';
 import type { PushReport } from '#api/protocol.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { sameJson } from '#model/core/json.ts';
-import { mostPushedImages, pushProblem, sumOf } from '#plan/images/pushes.ts';
+import { maxPushedImages, pushProblem, sumOf } from '#plan/images/pushes.ts';
 import type { DiskSpace } from '#plan/core/node/snapshot.ts';
 import type { Clock, Log } from '#platform/ports.ts';
 import type { PushStore } from '#agent/core/driver.ts';
@@ -66,7 +66,7 @@ export class PushedImages {
   }
 
   /**
-   * Checks whether a person may run an image, pushed or pulled, without a pull; undefined if the agent does not know
+   * Checks whether a user may run an image, pushed or pulled, without a pull; undefined if the agent does not know
    * it.
    */
   isOpenToAll(id: string): boolean | undefined {
@@ -112,7 +112,7 @@ export class PushedImages {
     const { id, name, sizes, stack } = request;
     if (!store) throw new PhotonError('policy_refused', 'this node runs no containers');
     const present = await this.#list();
-const space = await disk();
+    const space = await disk();
     const owners = [
       ...present.map((image) => this.#follower?.cleaner.ownerOf(image)),
       ...[...this.#arriving].map((request) => request.stack),
@@ -151,7 +151,7 @@ const space = await disk();
     const listing = ++this.#listings;
     const ids = (await this.#options.store?.listPushed()) ?? [];
     const { cleaner, onChange } = this.#follower ?? {};
-    const reported = ids.toSorted().slice(0, mostPushedImages);
+    const reported = ids.toSorted().slice(0, maxPushedImages);
     // The answer to a later question may have come first.
     if (listing === this.#listings && !sameJson(reported, this.#ids)) {
       this.#ids = reported;

@@ -275,7 +275,7 @@ test('a running build has its limits and no user of the machine; a newer commit 
   const step = 'mount -t tmpfs x /bin || unshare -U true || echo all-refused; echo step-$((6 * 7)); sleep 900';
   const request = commitOf({ Dockerfile: `${shell}RUN ${step}\n` });
   const first = builds.build('shop', request);
-const joined = builds.build('shop', request);
+  const joined = builds.build('shop', request);
   const cancelled = assert.rejects(first, { code: 'conflict', message: 'the build was cancelled' });
   assert.equal(joined, first);
   const followed = logOf('shop', { follow: true });

@@ -19,12 +19,12 @@ const kills = new Kills({ clock: new SimulatedClock(), log: silentLog });
 
 test('a build continues while it has a caller, and is cancelled five minutes after the last one has left', async (t) => {
   const clock = new SimulatedClock();
-const directory = mkdtempSync(join(tmpdir(), 'builds-'));
+  const directory = mkdtempSync(join(tmpdir(), 'builds-'));
   t.after(() => rmSync(directory, { recursive: true }));
   const options = { clock, log: silentLog, kills, directory, limits: {}, builder: {}, queue: new BuildQueue(clock) };
   const builds = new StackBuilds(options as unknown as StackBuildOptions);
   const started = new EventEmitter();
-const state = { isHeld: true };
+  const state = { isHeld: true };
   // Without its bridge, the build waits.
   builds.useOrders({
     buildNetwork: () => void started.emit('asked'),

@@ -59,18 +59,18 @@ export interface StackBuildOptions {
 
 type BuildTools = Pick<OrderTools, 'buildNetwork' | 'holdBuildNetwork'>;
 
-const mostRegistries = 32;
+const maxRegistries = 32;
 const pollMs = 200;
 /** Long enough for another controller to take the lead. */
 const abandonedMs = 300_000;
 /** In characters: the answer for all images of a commit has a limit. */
-const longestVolumes = 16_000;
-const longestLine = 2000;
+const maxVolumesLength = 16_000;
+const maxLineLength = 2000;
 const lineOverhead = 128;
 /** In characters. */
-const largestLog = 2 * 1024 ** 2;
+const maxLogBytes = 2 * 1024 ** 2;
 /** A shorter value, such as `true`, would hide ordinary words. */
-const shortestHidden = 8;
+const minHiddenLength = 8;
 
 /**
  * Returns the login that a pull would use; undefined if there is none, or if its registry would send it to a token
@@ -120,9 +120,9 @@ class Job {
     this.#redactor ??= new Redactor(
       Object.values(this.request.variables)
         .flatMap((value) => value.split(/\r?\n/))
-        .filter((part) => part.length >= shortestHidden),
+        .filter((part) => part.length >= minHiddenLength),
     );
-    return plainText(this.#redactor.redact(text)).slice(0, longestLine);
+    return plainText(this.#redactor.redact(text)).slice(0, maxLineLength);
   }
 
   readonly print = (text: string): void => {
@@ -131,13 +131,13 @@ class Job {
     this.count++;
     // A line also takes memory if it is empty.
     this.#size += line.length + lineOverhead;
-    if (this.#size > largestLog) this.#dropOldest();
+    if (this.#size > maxLogBytes) this.#dropOldest();
   };
 
   /** Drops many lines at once, because that moves all others. */
   #dropOldest(): void {
     let dropped = 0;
-    while (this.#size > largestLog * 0.95) this.#size -= (this.#lines[dropped++]?.length ?? 0) + lineOverhead;
+    while (this.#size > maxLogBytes * 0.95) this.#size -= (this.#lines[dropped++]?.length ?? 0) + lineOverhead;
     this.#lines.splice(0, dropped);
   }
 
@@ -232,7 +232,7 @@ export class StackBuilds {
 
   async #run(job: Job): Promise<BuiltImages> {
     const { request, stack } = job;
-const key = keyOf(job.request);
+    const key = keyOf(job.request);
     // This job is not registered yet.
     await this.#cancel(stack);
     await this.#files.claim(stack, request.remote.url);
@@ -254,7 +254,7 @@ const key = keyOf(job.request);
         : asPhotonError(thrown);
       job.print(message);
       record.isFailed = code === 'process_failed';
-job.isRefused = isFaultOfBuilder(code);
+      job.isRefused = isFaultOfBuilder(code);
       throw new PhotonError(code, job.shown(message), { next });
     } finally {
       if (!job.isRefused)
@@ -342,7 +342,7 @@ job.isRefused = isFaultOfBuilder(code);
       (word) => isRegistryHost(word) && !isLoopbackRegistry(word),
     );
     const logins = [];
-    for (const host of hosts.slice(0, mostRegistries))
+    for (const host of hosts.slice(0, maxRegistries))
       logins.push((await this.#options.loginOf(stack, host, signal)) ?? []);
     const dockerignore = path === '-' ? undefined : await files.read(`${path}.dockerignore`);
     return { dockerfile, dockerignore, secrets, logins: logins.flat() };
@@ -358,7 +358,7 @@ job.isRefused = isFaultOfBuilder(code);
     const tooLarge = pushProblem({ sizes, arriving: [], present: 0, disk: undefined });
     if (tooLarge) throw new PhotonError('too_large', tooLarge.message);
     const volumes = volumesIn(config);
-    if (JSON.stringify(volumes).length > longestVolumes)
+    if (JSON.stringify(volumes).length > maxVolumesLength)
       throw new PhotonError('too_large', 'the image declares too many volumes');
     if (!(await pushed.keep(id, stack)))
       await pushed.receive(`stack ${stack}`, { id, name, sizes, stack }, (load) =>

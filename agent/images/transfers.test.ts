@@ -127,10 +127,10 @@ test('a node whose policy limits images takes none from other nodes', async (t) 
   assert.deepEqual([await user.fetch(), holder.sent], [false, 0]);
 });
 
-test('a built image is private to its stack on each node, until a person sends its content', async (t) => {
+test('a built image is private to its stack on each node, until a user sends its content', async (t) => {
   const addNode = setUp(t);
   const builder = await addNode('builder', { sends: layer });
-const user = await addNode('user');
+  const user = await addNode('user');
   const access = ({ cleaner, pushed }: typeof user) => [
     cleaner.isOpenTo('shop', id),
     cleaner.isOpenTo('blog', id),

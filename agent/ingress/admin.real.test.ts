@@ -32,7 +32,7 @@ test('route changes under load lose hardly any connections', async () => {
     });
   await change('first');
   let answered = 0;
-let lost = 0;
+  let lost = 0;
   const over = new AbortController();
   const callers = Array.from({ length: 8 }, async () => {
     while (!over.signal.aborted) {

@@ -10,7 +10,7 @@ import type { AgentConfig, AgentPaths } from '#agent/config/config.ts';
 import type { UserIds } from '#agent/processes/users.ts';
 import { type Answer, exchange } from '#platform/net/http-request.ts';
 
-const bounds = { timeoutMs: 10_000, largestAnswer: 64 * 1024 * 1024 };
+const bounds = { timeoutMs: 10_000, maxAnswerBytes: 64 * 1024 * 1024 };
 
 /** `unix:PATH` or `http://host:port`. */
 type Target = { socketPath: string } | { host: string; port: number };

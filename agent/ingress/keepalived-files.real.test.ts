@@ -12,8 +12,8 @@ test('the state is that of the last notification, even if an earlier one ends la
   const scratch = await createScratch('keepalived-script');
   t.after(() => scratch.close());
   const script = join(scratch.dir, 'steps.sh');
-const address = '10.0.0.100';
-const device = 'eth0';
+  const address = '10.0.0.100';
+  const device = 'eth0';
   const absent = { command: undefined, controllerPort: undefined, sidecarPort: undefined };
   const config = {
     ...absent,

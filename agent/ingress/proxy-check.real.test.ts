@@ -34,7 +34,7 @@ async function checksOf(t: TestContext, caddyPort: number, sidecarPort: number) 
 /** Starts Caddy with a route to the port of a sidecar. */
 async function startIngress(t: TestContext, command: string, sidecarPort: number) {
   const caddy = await startCaddy(command);
-const caddyPort = await freePort();
+  const caddyPort = await freePort();
   t.after(() => caddy.stop());
   const listen = [`127.0.0.1:${caddyPort}`];
   const route = { id: 'r', host: 'web.example', path: '/', service: 'web', created_revision: 1 };
@@ -68,7 +68,7 @@ function testCaddy(command: () => string): void {
   for (const protocol of ['http', 'tcp'] as const)
     test(`an app of protocol ${protocol} that hangs with all connections of the ingress fails no check`, async (t) => {
       const mesh = await Mesh.create();
-const port = await freePort();
+      const port = await freePort();
       t.after(() => mesh.close());
       let connections = 0;
       const app = createServer((socket) => {

@@ -15,7 +15,7 @@ import type { Signer } from '#platform/ports.ts';
 import { runProgram } from '#platform/system/exec.ts';
 
 /** Each write to Caddy has all certificates. */
-const largestBytes = 32_768;
+const maxBytes = 32_768;
 
 /** RSA, ECDSA and Ed25519. Caddy supports no others. */
 const keyAlgorithms: readonly string[] = ['1.2.840.113549.1.1.1', oids.ecPublicKey, '1.3.101.112'];
@@ -30,7 +30,7 @@ function chainIn(pem: string): X509Certificate[] {
 
 /** Parses and checks a certificate. `pem`: the certificate, its chain and its key. Throws `certificate_invalid`. */
 export function readRouteCertificate(pem: string, rootsPem: string): RouteCertificate {
-  if (pem.length > largestBytes) throw refused(`it has more than ${largestBytes} bytes`);
+  if (pem.length > maxBytes) throw refused(`it has more than ${maxBytes} bytes`);
   const key = keyIn(pem);
   const chain = unlessThrown(() => chainIn(pem));
   if (!key || !chain) throw refused('it must have a certificate and its unencrypted key, in PEM');
@@ -48,7 +48,9 @@ export function readRouteCertificate(pem: string, rootsPem: string): RouteCertif
     certificate: chain.join(''),
     key: writePrivateKey(key),
     names,
-    isTrusted: chain.slice(0, end < 0 ? undefined : end + 1).some((certificate) => roots.some((root) => isIssuer(certificate, root))),
+    isTrusted: chain
+      .slice(0, end < 0 ? undefined : end + 1)
+      .some((certificate) => roots.some((root) => isIssuer(certificate, root))),
   };
 }
 

@@ -168,7 +168,7 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     await serve([{ hsts: { max_age_s: 60, include_subdomains: true } }], proxies);
     const sent = { 'x-forwarded-proto': 'https', 'x-forwarded-for': '203.0.113.7' };
     const proxied = await ask('/', sent, { from: proxy });
-const direct = await ask('/', sent);
+    const direct = await ask('/', sent);
     assert.partialDeepStrictEqual(seenIn(proxied).headers, {
       'x-forwarded-proto': 'https',
       'x-forwarded-for': `203.0.113.7, ${proxy}`,

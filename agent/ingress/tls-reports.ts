@@ -70,7 +70,7 @@ export class TlsReports implements Part {
   async #observe(before: TlsReport | undefined): Promise<TlsReport | undefined> {
     const { clock, nodeId, processes } = this.#options;
     const snapshot = this.#snapshot;
-const dueAtMs = this.#dueAtMs;
+    const dueAtMs = this.#dueAtMs;
     if (!snapshot) return undefined;
     const { caddy } = snapshot;
     if (!caddy.table?.https || caddy.behindSinceMs !== undefined || !caddy.running.known) return undefined;

@@ -20,7 +20,7 @@ test('Caddy runs as a user of its own, with its previous files and a port below 
   const dataDir = await ownDirectory('run', 'caddy');
   chmodSync(dataDir, 0o700);
   const paths = pathsOf(dataDir);
-const log = new TestLog();
+  const log = new TestLog();
   const config = configOf('node-1', {
     data_dir: dataDir,
     caddy: { ...configOf('node-1').caddy, user: `${uid}:${uid}` },

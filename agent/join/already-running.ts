@@ -14,6 +14,6 @@ export async function runsAlready({
   const { host, port } = parseListen(health.listen);
   if (port === 0) return false;
   const request = { host: isUnspecified(host) ? '127.0.0.1' : host, port, path: '/metrics' };
-  const answer = await exchange(request, { timeoutMs: 2000, largestAnswer: 4 * 1024 * 1024 }).catch(() => undefined);
+  const answer = await exchange(request, { timeoutMs: 2000, maxAnswerBytes: 4 * 1024 * 1024 }).catch(() => undefined);
   return answer?.text.includes(infoLine({ cluster: cluster.cluster_id, node: node.node_id })) === true;
 }

@@ -175,7 +175,7 @@ async function refuseIgnoredFlags(
   { apis, fingerprint, ip }: JoinOptions,
 ): Promise<void> {
   const clusterId = config.cluster.cluster_id;
-const nodeId = config.node.node_id;
+  const nodeId = config.node.node_id;
   const found = await Promise.any(apis.map((api) => findRoot(api, [fingerprint], askMs))).catch(() => undefined);
   if ((found?.clusterId ?? clusterId) !== clusterId)
     throw new PhotonError(
@@ -211,7 +211,7 @@ async function recordedIp(
   api: readonly string[],
 ): Promise<string | undefined> {
   const clusterId = config.cluster.cluster_id;
-const nodeId = config.node.node_id;
+  const nodeId = config.node.node_id;
   const asking = {
     clusterId,
     nodeId,

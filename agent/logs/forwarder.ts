@@ -88,7 +88,7 @@ const patienceMs = 5000;
 /** About ten seconds. */
 const reportedAfterFailures = 6;
 /** About ten minutes. */
-const mostFailedReads = 30;
+const maxFailedReads = 30;
 const lossShownMs = 3_600_000;
 
 /**
@@ -188,7 +188,7 @@ class Forwarder {
 
   conditions(): ConditionView[] {
     const failure = this.#failure;
-const loss = this.#recentLoss();
+    const loss = this.#recentLoss();
     const delay = failure === undefined ? delayOf(this.#options.clock.now() - this.#oldestUnsentMs()) : undefined;
     return [
       ...(failure === undefined
@@ -243,7 +243,7 @@ const loss = this.#recentLoss();
     // Following a stopped container would keep Docker busy. A removal ends a follower by itself.
     if (state !== 'removed') source.reader?.abort();
     source.state = state;
-source.isDue = true;
+    source.isDue = true;
     if (!source.reader) void this.#readWhileDue(source);
   }
 
@@ -269,8 +269,8 @@ source.isDue = true;
         if (failures === 0 && !signal.aborted)
           log.warn({ err: thrown, instance: source.id }, 'could not read output to forward it; retrying');
         source.isBehind = true;
-        source.isDue = ++failures < mostFailedReads || source.state === 'running';
-        if (failures >= mostFailedReads) this.#lose(`the agent could not read the output of ${source.id}`);
+        source.isDue = ++failures < maxFailedReads || source.state === 'running';
+        if (failures >= maxFailedReads) this.#lose(`the agent could not read the output of ${source.id}`);
         await clock.sleep(pauseMs(actionBackoff, failures, random.next()), signal).catch(() => undefined);
       }
     }
@@ -329,8 +329,8 @@ source.isDue = true;
       const batch = (this.#sending = this.#batch);
       this.#taken.resolve();
       this.#batch = new Map();
-this.#bytes = 0;
-this.#taken = Promise.withResolvers();
+      this.#bytes = 0;
+      this.#taken = Promise.withResolvers();
       if (!(await this.#deliver([...batch].map(([source, { values }]) => ({ stream: labelsOf(source), values })))))
         return;
       for (const [source, { end }] of batch) source.sent = end;
@@ -346,7 +346,7 @@ this.#taken = Promise.withResolvers();
     const { signal } = this.#stop;
     for (let failures = 1; !signal.aborted; failures++) {
       const counts = this.#recentDiscards();
-const service = streams[0]?.stream['service'];
+      const service = streams[0]?.stream['service'];
       const discards = counts.get(service) ?? 0;
       const { problem, refused, step } = await this.#attempt(streams, discards, failures === reportedAfterFailures);
       if (step === 'discard' && refused === 'all') counts.set(service, discards + 1);

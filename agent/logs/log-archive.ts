@@ -93,7 +93,9 @@ export class LogArchive {
 
   /** Returns the instances in the archive that have one of these names, as in `goneNamesOf`. */
   async list(names: readonly string[]): Promise<GoneInstance[]> {
-    const files = await this.#files((archived) => goneNamesOf(identityOf(archived)).some((name) => names.includes(name)));
+    const files = await this.#files((archived) =>
+      goneNamesOf(identityOf(archived)).some((name) => names.includes(name)),
+    );
     const found = new Map<string, GoneInstance>();
     for (const file of files) {
       const { endedMs, instanceId, startedMs } = file;
@@ -134,7 +136,7 @@ export class LogArchive {
     const output = await read({ follow: false }, signal);
     if (!output) return;
     const slices = this.#slices;
-const incomplete = `${pathOf(endedMs)}.tmp`;
+    const incomplete = `${pathOf(endedMs)}.tmp`;
     let startedMs = endedMs;
     const lineOf = (item: LogItem): string => {
       if ('time' in item) startedMs = Math.min(startedMs, parseTimestamp(item.time) ?? 0);
@@ -165,7 +167,7 @@ const incomplete = `${pathOf(endedMs)}.tmp`;
     let first = 0;
     if (after !== undefined || tail !== undefined) {
       let count = 0;
-let earlier = 0;
+      let earlier = 0;
       let known: number | undefined;
       for await (const items of this.#read(files, signal))
         for (const item of items) {
@@ -213,7 +215,10 @@ let earlier = 0;
 
   #filesOf({ instanceId, service, stack }: Archived): Promise<ArchivedFile[]> {
     return this.#files(
-      (archived) => archived.service === service && archived.instanceId === instanceId && (stack === undefined || archived.stack === stack),
+      (archived) =>
+        archived.service === service &&
+        archived.instanceId === instanceId &&
+        (stack === undefined || archived.stack === stack),
     );
   }
 

@@ -91,7 +91,7 @@ test('an agent of root gives each service of processes a user; those that run ke
     await bed.untilState('web-1', 'ready');
     await bed.clock.until(() => uidOf('tool-0') !== undefined, 60_000, 'the tool');
     const web = uidOf('web-1');
-const tool = uidOf('tool-0');
+    const tool = uidOf('tool-0');
     assert.ok(web !== undefined && web >= 66_000 && tool !== undefined && tool !== web);
     second.life.end();
     bed.run();
@@ -455,7 +455,9 @@ test('an invalid assignment freezes its instance, even after a restart of the ag
     const key = keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0');
     await bed.hand.transact([], [{ type: 'put', key, value: '{"desired": 7' }]);
     const has = async (): Promise<boolean> =>
-      (await bed.node()).conditions?.some((condition) => condition.type === 'invalid_assignment' && condition.key === key) === true;
+      (await bed.node()).conditions?.some(
+        (condition) => condition.type === 'invalid_assignment' && condition.key === key,
+      ) === true;
     await bed.clock.until(has, 60_000, 'the condition');
     first.life.end();
     bed.run();
@@ -700,7 +702,7 @@ test('with isolation per service, the first container of a service starts after 
 
 test('when another program removes all rules of the firewall, the agent restores them at once, and its own writes cause no others', () =>
   withBed(async (bed) => {
-    const { gate, packetFilter } = bed.host;
+    const { gate, firewall } = bed.host;
     await bed.cluster('node-1');
     bed.run();
     await bed.assign('web-0');
@@ -708,10 +710,10 @@ test('when another program removes all rules of the firewall, the agent restores
     await bed.clock.advance(5000);
     const writes = (): number => gate.counts.get('filter.write') ?? 0;
     const before = writes();
-const rules = [...packetFilter.tables];
-    packetFilter.flush();
+    const rules = [...firewall.tables];
+    firewall.flush();
     await bed.clock.advance(100);
-    assert.deepEqual([...packetFilter.tables], rules);
+    assert.deepEqual([...firewall.tables], rules);
     const views = gate.counts.get('filter.view') ?? 0;
     await bed.clock.advance(60_000);
     assert.equal(writes(), before + 1);

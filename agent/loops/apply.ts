@@ -29,7 +29,7 @@ import type { Marks } from '#agent/volumes/orders/marks.ts';
 import type { LocalCalls } from '#agent/network/firewall/local-calls.ts';
 import type { LocalPath } from '#agent/network/firewall/local-path.ts';
 import type { LocalTargets } from '#agent/network/firewall/local-targets.ts';
-import type { FilterObserver } from '#agent/network/firewall/observe.ts';
+import type { FirewallObserver } from '#agent/network/firewall/observe.ts';
 import type { NodeRanges } from '#agent/network/ranges.ts';
 import type { ImageCleaner } from '#agent/images/image-cleaner.ts';
 import type { Hooks } from '#agent/apps/health/pre-stop-hooks.ts';
@@ -76,7 +76,7 @@ export interface ApplyContext {
   outputs: TaskOutputs;
   /** Flags of the sidecars that depend on the firewall. */
   sidecarNames: Map<string, { port: number; range: string }>;
-  filter: FilterObserver;
+  filter: FirewallObserver;
   localTargets: LocalTargets;
   localCalls: LocalCalls;
   localPath: LocalPath;
@@ -165,7 +165,7 @@ function unitHandlers(context: ApplyContext) {
     remove_network: ({ network }) => provided(storeOf(interfaces.engines, 'networks'), 'networks').remove(network),
     ensure_image: async ({ driver, image, instance, service, stack }, signal) => {
       const store = provided(engine(driver).images, 'images');
-const asked = { image, service, instance_id: instance };
+      const asked = { image, service, instance_id: instance };
       const digest = await context.downloads.follow(`${service}/${instance}`, (onProgress) =>
         ensureImage(context, store, asked, signal, (id) => cleaner.isOpenTo(stack, id), onProgress),
       );

@@ -136,7 +136,7 @@ export class HangWatch implements Part {
  */
 async function responds(pid: number, request: HttpRequest, timeoutMs = hangsAfterMs): Promise<boolean> {
   try {
-    await exchange(request, { timeoutMs, largestAnswer: 65_536 });
+    await exchange(request, { timeoutMs, maxAnswerBytes: 65_536 });
     return true;
   } catch (thrown) {
     // EAGAIN: the queue of a Unix socket is full.

@@ -40,7 +40,7 @@ interface NodeReportsOptions {
 type Listed = Pick<NodeReport, 'volumes' | 'volumes_epoch'>;
 
 const warningsEveryMs = 60_000;
-const mostServices = 16;
+const maxServices = 16;
 const platformEveryMs = 60_000;
 const volumesEveryMs = 60_000;
 /** An engine that hangs must not delay the reports. */
@@ -177,7 +177,7 @@ export class NodeReports implements Part {
     // A service must not wait for such a copy, nor be advised to start on it.
     const stale = marks.list().flatMap(({ source, state }) => (state === 'leaving' ? [] : [source]));
     const last = this.#volumes;
-const basis = [epoch, [...new Set(coming)].sort(), stale];
+    const basis = [epoch, [...new Set(coming)].sort(), stale];
     if (last && sameJson(last.basis, basis) && clock.monotonic() - last.atMs < volumesEveryMs) return last.listed;
     const listed = await new Promise<Listed>((resolve) => {
       const keepLast = (): void => resolve(last?.listed ?? {});
@@ -212,7 +212,7 @@ const basis = [epoch, [...new Set(coming)].sort(), stale];
     }
     const { liveRestore = true, missingLimits: limits = [] } = this.#warnings.value ?? {};
     const unlimited = assignments.filter((assignment) => ignoredLimits(assignment, limits).length > 0);
-    const services = [...new Set(unlimited.map(({ service }) => service))].sort().slice(0, mostServices);
+    const services = [...new Set(unlimited.map(({ service }) => service))].sort().slice(0, maxServices);
     return [
       ...(liveRestore ? [] : [{ type: 'live_restore_off', ...explain('live_restore_off') }]),
       ...(limits.length === 0 ? [] : [{ type: 'limits_off', ...explain('limits_off', { limits }) }]),

@@ -31,7 +31,7 @@ export class PassEvents implements Part {
   /** Adds the app's last output, if the engine returns it within 2 s. */
   async #noteCrash(work: LocalInstance, snapshot: NodeSnapshot): Promise<void> {
     const driver = driverOf(work.assignment);
-const unit = work.unit.known ? work.unit.value : undefined;
+    const unit = work.unit.known ? work.unit.value : undefined;
     const engine = driver && this.#interfaces.engines[driver];
     const printed = engine && unit ? engine.output(unit.id).then(({ text }) => text) : Promise.resolve('');
     const silence = this.#interfaces.clock.sleep(outputPatienceMs).then(() => '');

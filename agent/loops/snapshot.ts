@@ -11,7 +11,7 @@ import { newPortsOf } from '#plan/network/ports/port-table.ts';
 import { portOf } from '#plan/network/addresses/service-addresses.ts';
 import { mayHaveNames, namesOf } from '#plan/network/firewall/updates.ts';
 import { tableOf, cgroupNameOf } from '#plan/network/firewall/table-names.ts';
-import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import { processUserOf } from '#plan/grants/process-users.ts';
 import { remember } from '#plan/apps/instances/remembered.ts';
 import { isMeshPending } from '#plan/network/sidecars/sidecars.ts';
@@ -112,11 +112,11 @@ export class SnapshotMaker {
     const check = this.#certificateCheck(trust.record, reading);
     const waits = waitsOf(executor);
     const processUsers = await users.choose(reading.desired.assignments);
-    const observed = await this.#packetFilter(machine, reading, busy, processUsers);
+    const observed = await this.#firewall(machine, reading, busy, processUsers);
     const ranges = await this.#context.ranges.observe(reading, full);
-    const packetFilter = observed && (await this.#withLocalCalls({ ...observed, ranges }, reading));
-    const names = packetFilter && namesOf({ packetFilter, waits });
-    this.#nameSidecars(machine, packetFilter, names);
+    const firewall = observed && (await this.#withLocalCalls({ ...observed, ranges }, reading));
+    const names = firewall && namesOf({ firewall, waits });
+    this.#nameSidecars(machine, firewall, names);
     const rootsPem = reading.desired.table?.dashboard && (await this.#context.bundle.read());
     const mesh = await this.#mesh(machine, reading.desired.assignments, full, trust.bundle, check);
     this.#taken = [...mesh.served.values()].flatMap(({ taken }) => taken).map(portOf);
@@ -147,7 +147,7 @@ export class SnapshotMaker {
       secondWriters: machine.secondWriters,
       networks: machine.networks,
       ...(processUsers && { processUsers }),
-      ...(packetFilter && { packetFilter }),
+      ...(firewall && { firewall }),
       ...(names && { names }),
       images: new Set(this.#context.images.keys()),
       ...this.#context.cleaner.view(reading.trustLevel === 'trusted'),
@@ -187,7 +187,7 @@ export class SnapshotMaker {
     };
   }
 
-  async #withLocalCalls(observed: PacketFilterSnapshot, reading: StoreReading): Promise<PacketFilterSnapshot> {
+  async #withLocalCalls(observed: FirewallSnapshot, reading: StoreReading): Promise<FirewallSnapshot> {
     const { localCalls, localPath, localTargets } = this.#context;
     const local = await localTargets.observe(reading, observed);
     const blockedNodes = await localPath.observe();
@@ -203,27 +203,27 @@ export class SnapshotMaker {
   }
 
   async #portsInUse(snapshot: NodeSnapshot): Promise<NewPort[]> {
-    const { packetFilter } = this.#context.interfaces;
-    if (!packetFilter) return [];
+    const { firewall } = this.#context.interfaces;
+    if (!firewall) return [];
     const free = new Map<string, boolean>();
-const inUse = [] as NewPort[];
+    const inUse = [] as NewPort[];
     for (const port of newPortsOf(snapshot)) {
       const name = `${port.key} ${port.address} ${port.port}`;
       // A running action may have taken the port since the snapshot was made, or need it now.
       const previous = snapshot.busy.has(port.key) ? this.#freePorts.get(name) : undefined;
-      free.set(name, previous ?? (await packetFilter.isFree(port.port, port.address)));
+      free.set(name, previous ?? (await firewall.isFree(port.port, port.address)));
       if (!free.get(name)) inUse.push(port);
     }
     this.#freePorts = free;
     return inUse;
   }
 
-  async #packetFilter(
+  async #firewall(
     { networks, processes }: Machine,
     { addresses, desired, nodeDeleted, serviceRange }: StoreReading,
     busy: ReadonlySet<string>,
     processUsers: NodeSnapshot['processUsers'],
-  ): Promise<PacketFilterSnapshot | undefined> {
+  ): Promise<FirewallSnapshot | undefined> {
     const { config, filter, interfaces, mesh } = this.#context;
     const { clock } = interfaces;
     const { isolation } = config.mesh;
@@ -257,17 +257,12 @@ const inUse = [] as NewPort[];
     });
   }
 
-  #nameSidecars(
-    { processes }: Machine,
-    packetFilter: PacketFilterSnapshot | undefined,
-    names: NodeSnapshot['names'],
-  ): void {
+  #nameSidecars({ processes }: Machine, firewall: FirewallSnapshot | undefined, names: NodeSnapshot['names']): void {
     const { sidecarNames } = this.#context;
     sidecarNames.clear();
     if (names)
-      for (const [process, port] of packetFilter?.namesPorts ?? [])
-        sidecarNames.set(process, { port, range: names.range });
-    else if (mayHaveNames(packetFilter) && processes.known)
+      for (const [process, port] of firewall?.namesPorts ?? []) sidecarNames.set(process, { port, range: names.range });
+    else if (mayHaveNames(firewall) && processes.known)
       for (const { name, spec, state } of processes.value) {
         const flags = state === 'running' ? namesFlagsOf(spec) : undefined;
         if (flags) sidecarNames.set(name, flags);
@@ -302,7 +297,10 @@ const inUse = [] as NewPort[];
       };
     };
     const processes: Observed<ReadonlyMap<string, ProcessView>> = machine.processes.known
-      ? { known: true, value: new Map(sidecars(machine.processes.value).map((sidecar) => [sidecar.name, sidecarView(sidecar)])) }
+      ? {
+          known: true,
+          value: new Map(sidecars(machine.processes.value).map((sidecar) => [sidecar.name, sidecarView(sidecar)])),
+        }
       : machine.processes;
     const socketOf = new Map([...files.keys()].map((service) => [service, adminSocket(config, paths, service)]));
     const running = processes.known && [...processes.value.values()].some((view) => view.state === 'running');

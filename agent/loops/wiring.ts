@@ -29,7 +29,7 @@ import { LocalCalls } from '#agent/network/firewall/local-calls.ts';
 import { LastKnown } from '#agent/network/firewall/last-known.ts';
 import { LocalPath } from '#agent/network/firewall/local-path.ts';
 import { LocalTargets } from '#agent/network/firewall/local-targets.ts';
-import { FilterObserver } from '#agent/network/firewall/observe.ts';
+import { FirewallObserver } from '#agent/network/firewall/observe.ts';
 import { NodeRanges } from '#agent/network/ranges.ts';
 import type { PassResult } from '#agent/core/part.ts';
 import { SecretCache } from '#agent/secrets/cache.ts';
@@ -226,7 +226,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     }),
     disks: new DiskWatch({ ...interfaces, onChange: () => mark('disks') }),
     downloads: new Downloads({ clock, onChange: mark }),
-    filter: new FilterObserver({ interfaces, config, paths, onChange: () => mark('packet-filter') }),
+    filter: new FirewallObserver({ interfaces, config, paths, onChange: () => mark('packet-filter') }),
     localTargets: new LocalTargets({ ...common, onChange: () => mark('packet-filter') }),
     localCalls: new LocalCalls(interfaces),
     localPath: new LocalPath({

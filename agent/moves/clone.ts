@@ -15,7 +15,7 @@ export function cloneHandler(copies: Copies, marks: Marks): OrderHandler {
       for (const volume of volumes) {
         const { from = '', service, source } = volume;
         const mark = { source, state: 'incoming', order } as const;
-const original = { source: from, service };
+        const original = { source: from, service };
         if (marks.has(mark)) await (step === 'commit' ? marks.remove(source) : copies.remove(source));
         if (step !== 'prepare') continue;
         if (marks.get(from)?.state !== 'outdated' || !(await copies.hasData(original)))

@@ -1,5 +1,5 @@
 // The task `outdate`: marks copies that are no longer the current ones or sets them aside, and deletes them at the time
-// that a person has set.
+// that a user has set.
 // Guarantees: deletes only named volumes that still have the mark `outdated` of the order that the controller names, or
 // that it has emptied by setting their files aside.
 import type { OrderHandler } from '#agent/volumes/orders/handler.ts';

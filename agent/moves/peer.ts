@@ -56,7 +56,7 @@ export async function whyNotPeer(
 
 const answerMs = 10_000;
 const syncMs = 3_600_000;
-const largestAnswer = 65_536;
+const maxAnswerBytes = 65_536;
 
 /** Returns the receiver of a move, as the sender calls it. */
 export function receiverOf(options: PeerOptions, { order_id: id, peer }: VolumeOrder): Peer {
@@ -85,7 +85,7 @@ export class Peer {
 
   async state(signal: AbortSignal, method: 'GET' | 'POST' = 'GET'): Promise<PeerState> {
     const { response } = await this.#request(method, '', signal);
-    const bounds = { timeoutMs: method === 'GET' ? answerMs : syncMs, largestAnswer };
+    const bounds = { timeoutMs: method === 'GET' ? answerMs : syncMs, maxAnswerBytes };
     const text = await readBody(response, bounds).catch((error: Error) =>
       Promise.reject(this.#unreachable(error.message)),
     );
@@ -131,7 +131,7 @@ export class Peer {
     if (refusal === undefined && status <= 200) return open;
     const text = await readBody(open.response, {
       timeoutMs: refusal === undefined ? answerMs : 0,
-      largestAnswer,
+      maxAnswerBytes,
     }).catch(() => '');
     socket.destroy();
     throw refusal === undefined ? this.#refusal(status, parseLine(text)[0]?.['message']) : this.#unreachable(refusal);

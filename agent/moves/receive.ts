@@ -143,7 +143,7 @@ export class Receiver implements OrderHandler {
   async #takeName(run: OrderRun, volume: OrderVolume): Promise<void> {
     const { copies, marks } = this.#options;
     const { node_id: node, order_id: order } = run.order;
-const { source } = volume;
+    const { source } = volume;
     // The copy may have changed during the pull.
     if (await this.#isOccupied(node, volume)) {
       await copies.unused(run, [volume]);

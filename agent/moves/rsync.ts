@@ -60,7 +60,7 @@ const isolated = [
   '--kill-child',
 ];
 const env = { PATH: '/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin', LC_ALL: 'C' };
-const longestErrors = 4000;
+const maxErrorsLength = 4000;
 
 /** Throws `process_failed` if this machine lacks rsync. */
 export async function requireRsync(nodeId: string): Promise<void> {
@@ -98,7 +98,7 @@ export async function runInside(
   child.on('error', (error) => (errors += `${error.message}\n`));
   child.stdin?.on('error', () => undefined).end(input);
   child.stdout.setEncoding('latin1').on('data', (text: string) => onOutput?.(text));
-  child.stderr.setEncoding('utf8').on('data', (text: string) => (errors = (errors + text).slice(0, longestErrors)));
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (errors = (errors + text).slice(0, maxErrorsLength)));
   if (socket) join(socket, child.stdio[3] as Duplex);
   const code = await new Promise<number | null>((resolve) => child.once('close', resolve));
   signal.throwIfAborted();

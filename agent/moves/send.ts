@@ -99,8 +99,8 @@ interface Scan extends Ended {
 async function scan(copy: OpenCopy, sinceMs: number, signal: AbortSignal): Promise<Scan> {
   const files: ChangedFile[] = [];
   let rest = '';
-let hasLinks = false;
-let hasHoles = false;
+  let hasLinks = false;
+  let hasHoles = false;
   const onOutput = (text: string): void => {
     const lines = (rest + text).split('\0');
     rest = lines.pop() ?? '';
@@ -147,7 +147,7 @@ const checksumBytesPerMs = 500_000;
 const fullBelowBytes = 2 ** 20;
 /** Exit codes of rsync. */
 const codes = { partial: 23, vanished: 24, cut: [5, 10, 12, 30, 35] };
-const mostFailedPasses = 3;
+const maxFailedPasses = 3;
 
 /** One attempt at the step `copy` or `final`. */
 class Transfer {
@@ -180,7 +180,7 @@ class Transfer {
         await this.#pass(false);
         const ms = this.#options.clock.monotonic() - this.#passBeganMs;
         // Files that an app changes during a pass cause errors too, but not each time.
-        if (this.#unwritten !== undefined && ++failed >= mostFailedPasses) throw this.#failure(this.#unwritten);
+        if (this.#unwritten !== undefined && ++failed >= maxFailedPasses) throw this.#failure(this.#unwritten);
         if (this.#unwritten === undefined) tookMs.push(ms);
         // The first pass says little about the last.
         if (tookMs.length > 1 || isCopiedEnough(tookMs)) this.#expectedStopS = Math.ceil((ms + this.#compareMs) / 1000);
@@ -250,8 +250,8 @@ class Transfer {
     });
     this.#progress = { pass: this.#progress.pass + 1, bytes: 0, total_bytes: state.missingBytes };
     this.#passBeganMs = clock.monotonic();
-this.#compareMs = 0;
-this.#unwritten = undefined;
+    this.#compareMs = 0;
+    this.#unwritten = undefined;
     let difference: string | undefined;
     for (const volume of volumes) {
       const isFound = await copies.withDirectory(volume, async (copy) => {

@@ -11,7 +11,7 @@ const giveRange = (bed: Bed): Promise<void> =>
   bed.put(rangeKey, { address: '10.208.64.0', range: '10.208.64.0/18', node_id: 'node-1' });
 
 async function begin(bed: Bed): Promise<void> {
-  bed.host.packetFilter.forwarding = 'closed';
+  bed.host.firewall.forwarding = 'closed';
   await bed.cluster('node-1');
 }
 

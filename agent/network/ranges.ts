@@ -30,7 +30,7 @@ export class NodeRanges {
   async observe({ desired: { ranges: records = [] } }: StoreReading, full: boolean): Promise<ContainerRanges> {
     const { addresses, wireguard } = this.#interfaces;
     const nodeId = this.#config.node.node_id;
-const pool = this.#config.docker.network_pool;
+    const pool = this.#config.docker.network_pool;
     if (full) this.#networks = undefined;
     if (records.some(({ node_id: id }) => id !== nodeId)) this.#networks ??= await addresses.networks?.();
     const ranges = containerRangesOf({

@@ -66,7 +66,7 @@ export async function searchMtu(
   if ((await echo(own, 2)) === 'answered') return { interface: own, path: own, is_silent: false };
   if ((await echo(smallest, 2)) !== 'answered') return 'no_echo';
   let fits = smallest;
-let fails = own;
+  let fails = own;
   while (fails - fits > 1) {
     const size = (fits + fails) >> 1;
     if ((await echo(size, 1)) === 'answered') fits = size;

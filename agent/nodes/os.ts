@@ -19,7 +19,7 @@ export async function readOs(root = '/', kernel = release()): Promise<OsFacts> {
   for (const name of await list('lib/modules'))
     if ((await list(`lib/modules/${name}`)).includes('vmlinuz')) installed.push(name);
   const { system } = await readPlatform(root);
-const newer = newerKernel(kernel, installed);
+  const newer = newerKernel(kernel, installed);
   const isFlagged = (await list('run')).includes('reboot-required');
   return {
     ...(system !== undefined && { system }),

@@ -15,7 +15,7 @@ const deviceNames = {
   '/dev/net': /^tun$/,
   '/dev/serial/by-id': /^[!-~]{1,100}$/,
 };
-const mostDevices = 64;
+const maxDevices = 64;
 
 /** Reads the platform of the machine whose root directory is `root`. */
 export async function readPlatform(root = '/'): Promise<Platform> {
@@ -28,7 +28,7 @@ export async function readPlatform(root = '/'): Promise<Platform> {
   return {
     ...(arch && { arch }),
     ...(system.length > 0 && { system: system.join(' ') }),
-    ...(devices && devices.length <= mostDevices && { devices }),
+    ...(devices && devices.length <= maxDevices && { devices }),
   };
 }
 

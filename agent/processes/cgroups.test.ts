@@ -58,7 +58,7 @@ describe('cgroups', () => {
     });
     const cgroups = new Cgroups(root);
     const cpu = join(root, 'cpu,cpuacct/photoncloud/app');
-const memory = join(root, 'memory/photoncloud/app');
+    const memory = join(root, 'memory/photoncloud/app');
     assert.deepEqual(cgroups.prepare('app', limits), [join(cpu, 'cgroup.procs'), join(memory, 'cgroup.procs')]);
     assert.equal(text(join(cpu, 'cpu.cfs_period_us')), '100000');
     assert.equal(text(join(cpu, 'cpu.cfs_quota_us')), '25000');

@@ -29,8 +29,8 @@ export interface Limits {
 const parent = 'photoncloud';
 const periodUs = 100_000;
 /** The kernel rejects a quota below 1 ms. */
-const leastQuotaUs = 1_000;
-const quotaUs = (millicores: number): number => Math.max(leastQuotaUs, (millicores * periodUs) / 1_000);
+const minQuotaUs = 1_000;
+const quotaUs = (millicores: number): number => Math.max(minQuotaUs, (millicores * periodUs) / 1_000);
 
 type Layout = { version: 2; root: string } | { version: 1; cpu: string | undefined; memory: string | undefined };
 
@@ -291,6 +291,6 @@ function layoutOf(root: string): Layout | undefined {
     return directory !== undefined && existsSync(join(directory, 'cgroup.procs')) ? directory : undefined;
   };
   const cpu = of('cpu');
-const memory = of('memory');
+  const memory = of('memory');
   return cpu === undefined && memory === undefined ? undefined : { version: 1, cpu, memory };
 }

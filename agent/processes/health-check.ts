@@ -11,7 +11,7 @@ import { processesWith } from '#platform/system/procfs.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { spawnIn } from './cgroups.ts';
 
-const mostOutput = 4096;
+const maxOutput = 4096;
 const checkVariable = 'PHOTONCLOUD_CHECK';
 
 /**
@@ -30,7 +30,7 @@ export function runCheck(
     const options = { ...rest, detached: true, stdio: ['ignore', 'pipe', 'pipe'] as const };
     const child = spawnIn(groups, [command, ...args], options) as ChildProcessByStdio<null, Readable, Readable>;
     let output = '';
-    const take = (chunk: string): void => void (output += chunk.slice(0, mostOutput - output.length));
+    const take = (chunk: string): void => void (output += chunk.slice(0, maxOutput - output.length));
     const giveUp = systemClock.deadline(timeoutMs, () => {
       child.kill('SIGKILL');
       for (const { pid } of processesWith(checkVariable, mark)) tryKill(pid);

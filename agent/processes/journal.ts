@@ -40,7 +40,7 @@ interface Fields {
 }
 
 const lookEveryMs = 200;
-const mostErrorChars = 1000;
+const maxErrorChars = 1000;
 
 /** Waits until the journal has stored all that it has received. Never rejects. */
 export async function syncJournal(namespace: string): Promise<void> {
@@ -127,7 +127,7 @@ async function* entriesOf(
   child.on('error', ({ message }) => (problem ||= message));
   const ended = new Promise<number | null>((resolve) => child.once('close', resolve));
   try {
-    child.stderr.setEncoding('utf8').on('data', (text: string) => (problem = (problem + text).slice(-mostErrorChars)));
+    child.stderr.setEncoding('utf8').on('data', (text: string) => (problem = (problem + text).slice(-maxErrorChars)));
     let rest = '';
     for await (const chunk of child.stdout.setEncoding('utf8')) {
       const lines = (rest + (chunk as string)).split('\n');

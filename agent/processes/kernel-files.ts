@@ -31,7 +31,9 @@ export async function listKernelDirectory(path: string): Promise<string[]> {
 /** Lists all processes of this machine. */
 export async function kernelProcesses(): Promise<KernelProcess[]> {
   const pids = (await listKernelDirectory('/proc')).map(Number).filter(Number.isInteger);
-  return (await Promise.all(pids.map((pid) => inSlice(() => kernelProcess(pid))))).filter((observed) => observed !== undefined);
+  return (await Promise.all(pids.map((pid) => inSlice(() => kernelProcess(pid))))).filter(
+    (observed) => observed !== undefined,
+  );
 }
 
 /** Returns the usage of the control group of a process; empty unless `name` is in the group's path. */

@@ -68,7 +68,7 @@ function withoutPrivileges(flags: readonly string[]): string[] {
 /** Returns the flags that set the user and the groups, which only root can change. */
 function userFlags({ name, uid, gid }: ProcessSpec): string[] {
   const ownUid = process.getuid?.();
-const ownGid = process.getgid?.();
+  const ownGid = process.getgid?.();
   if (ownUid === 0) return [`--reuid=${uid ?? ownUid}`, `--regid=${gid ?? ownGid}`, '--clear-groups'];
   if ((uid ?? ownUid) === ownUid && (gid ?? ownGid) === ownGid) return [];
   throw new PhotonError('process_failed', `could not start ${name} as ${uid}:${gid}: the agent does not run as root`, {

@@ -14,15 +14,15 @@ import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { LineSplitter, type SplitLine } from '#plan/logs/lines.ts';
 import { unlessMissing } from '#platform/system/files.ts';
 
-const mostBytes = 16 * 2 ** 20;
+const maxBytes = 16 * 2 ** 20;
 const chunkBytes = 65_536;
 const copyBytes = 2 ** 20;
 /** How often a reader looks for new output. */
 const readEveryMs = 200;
 /** Of the file with the times; beyond it, every second time is dropped. */
-const mostTimesBytes = 262_144;
+const maxTimesBytes = 262_144;
 /** A process that writes faster than its output is copied loses some of it. */
-const mostCopies = 1000;
+const maxCopies = 1000;
 const newline = 0x0a;
 
 /** Up to this position, the output was written by this time. */
@@ -74,8 +74,8 @@ export class LogFiles {
       if (extent.timesBytes === 0) await this.#writeTimes(name, extent, []);
       await appendFile(this.#path(name, 'times'), mark);
       extent.timesBytes += mark.length;
-      if (found.size > mostBytes) await this.#shorten(name, extent);
-      else if (extent.timesBytes > mostTimesBytes)
+      if (found.size > maxBytes) await this.#shorten(name, extent);
+      else if (extent.timesBytes > maxTimesBytes)
         await this.#writeTimes(
           name,
           extent,
@@ -201,7 +201,7 @@ export class LogFiles {
   /** Rotates a log by copying and emptying it: the process keeps the file open, so it can't be renamed. */
   async #shorten(name: string, extent: Extent): Promise<void> {
     const path = this.#path(name, 'log');
-const previous = this.#path(name, 'log.1');
+    const previous = this.#path(name, 'log.1');
     let size: number;
     try {
       // `copyFile` would keep the mode, which the process can make setuid.
@@ -280,7 +280,7 @@ async function moveRest(path: string, previous: string): Promise<number> {
   await using to = await open(previous, 'a');
   for (let copies = 0; ; copies++) {
     const { size } = await to.stat();
-    if (statSync(path).size <= size || copies === mostCopies) {
+    if (statSync(path).size <= size || copies === maxCopies) {
       truncateSync(path);
       return size;
     }

@@ -169,7 +169,7 @@ export class LocalStarter implements ProcessStarter {
     return [...tokens.values()].sort();
   }
 
-  /** Starts a process for a person. It has no state file, so that it is not listed, and `endForgotten` ends it. */
+  /** Starts a process for a user. It has no state file, so that it is not listed, and `endForgotten` ends it. */
   async attach(spec: ProcessSpec): Promise<AttachedProcess> {
     const prepared = await this.#prepared(spec, {});
     const child = fork(prepared, ['pipe', 'pipe', 'pipe']) as ChildProcessWithoutNullStreams;
@@ -220,7 +220,9 @@ export class LocalStarter implements ProcessStarter {
         for (const pid of this.#units.members(state.spec, state.pid)) tryKill(pid);
     }
     this.#seen = new Map(
-      found.filter(({ state, isLeaving }) => state === 'running' && !isLeaving).map((observed) => [observed.name, observed]),
+      found
+        .filter(({ state, isLeaving }) => state === 'running' && !isLeaving)
+        .map((observed) => [observed.name, observed]),
     );
     return found;
   }

@@ -28,7 +28,7 @@ const pollMs = 10;
 const retryMs = 100;
 const signalled = 128;
 /** Of all credentials of a unit. */
-const mostCredentialBytes = 2 ** 20;
+const maxCredentialBytes = 2 ** 20;
 
 const ofEveryUnit = [
   'Type=exec',
@@ -143,7 +143,7 @@ export class TransientUnits {
     const { name } = run.spec;
     new Cgroups().requireControllers(name, run.spec);
     const script = this.#startScript(run);
-    if (script.includes('\0') || Buffer.byteLength(script) > mostCredentialBytes)
+    if (script.includes('\0') || Buffer.byteLength(script) > maxCredentialBytes)
       throw new PhotonError(
         'process_failed',
         `could not start ${name}: its command and its environment variables exceed 1 MiB, or have a zero byte`,

@@ -9,8 +9,8 @@ type Arguments = ConstructorParameters<typeof BootEvents>;
 /** A machine whose `run` starts an agent for one pass. */
 function createMachine() {
   const saved = new Map<string, string>();
-const messages = [] as string[];
-const disk = { isFull: false };
+  const messages = [] as string[];
+  const disk = { isFull: false };
   const files = {
     read: async (path: string) => saved.get(path),
     readAs: async (path: string, parse: (text: string) => unknown) =>

@@ -28,11 +28,11 @@ type OsUpdatesOptions = Pick<AgentInterfaces, 'clock' | 'facts' | 'files' | 'log
 
 const pollMs = 2000;
 /** As the schema of the report allows. */
-const longestText = 800;
+const maxTextLength = 800;
 
 /** Every user of the cluster can read the report, and the URL of a repository may have a token. */
 const publicText = (text: string): string =>
-  text.replaceAll(/(\w:\/\/)(?:[^\s/]*@)?([^\s/]*)\S*/g, '$1$2').slice(0, longestText);
+  text.replaceAll(/(\w:\/\/)(?:[^\s/]*@)?([^\s/]*)\S*/g, '$1$2').slice(0, maxTextLength);
 
 export class OsUpdates implements Part {
   readonly #options: OsUpdatesOptions;

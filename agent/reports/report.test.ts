@@ -210,7 +210,7 @@ test('in a new session, the node confirms its reports only after all of them are
   await bed.clock.until(async () => (await bed.state()) === 'ready');
   await bed.clock.advance(100);
   const { kv: report } = await bed.hand.get(reportKey);
-const { kv: first } = await bed.hand.get(nodeKey);
+  const { kv: first } = await bed.hand.get(nodeKey);
   assert.ok(report && first && first.modRevision > report.modRevision);
   bed.reporter.forget();
   await bed.offer(healthy);

@@ -285,7 +285,7 @@ export class Reporter {
     const isReason = onlyReasonChanged(known.last.record, report) || onlySubsetChanged(known.last.record, report);
     // Other nodes refuse the container's calls until they know its address.
     const isAwaited =
-      snapshot.packetFilter?.ranges?.hasWireguard && report.container_address !== known.last.record?.container_address;
+      snapshot.firewall?.ranges?.hasWireguard && report.container_address !== known.last.record?.container_address;
     const isStart =
       report.state === 'starting' && report.reason === undefined && !assignment.job && !isAsked && !isAwaited;
     let heldUntilMs = nowMs;

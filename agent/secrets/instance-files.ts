@@ -29,7 +29,7 @@ export class InstanceFiles {
   async view(full: boolean): Promise<ReadonlyMap<string, WrittenSecrets>> {
     if (this.#known && !full) return this.#known;
     const found = new Map<string, WrittenSecrets>();
-const changes = this.#changes;
+    const changes = this.#changes;
     for (const name of (await this.#memory.list()).map((entry) => entry.replace('_', '/')))
       found.set(name, await this.#read(name));
     if (changes === this.#changes) this.#known = found;

@@ -45,7 +45,9 @@ const untilHas = (bed: Bed, value: string): Promise<void> =>
 const untilReason = (bed: Bed, code: string): Promise<void> =>
   bed.clock.until(async () => (await bed.instance('web-0'))?.reason_code === code, 120_000, code);
 const filesWith = (bed: Bed, text: string): string[] =>
-  bed.host.files.all().filter((path) => [text, btoa(text)].some((encoded) => bed.host.files.read(path)?.includes(encoded)));
+  bed.host.files
+    .all()
+    .filter((path) => [text, btoa(text)].some((encoded) => bed.host.files.read(path)?.includes(encoded)));
 const startsOf = (bed: Bed): number => bed.host.starts.filter(({ instance }) => instance === 'web-0').length;
 const loseControllers = (bed: Bed): void =>
   bed.host.gate.plan('signer.secrets', { kind: 'fail' }, Number.POSITIVE_INFINITY);

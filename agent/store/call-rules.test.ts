@@ -31,7 +31,7 @@ test('the rules change with the networks of an address, and not with its other f
 test('an unreadable policy keeps its last valid version; without one, the rules are incomplete', () => {
   const reader = new CallRulesReader('demo');
   const valid = storeWith(JSON.stringify(deny));
-const damaged = storeWith('{');
+  const damaged = storeWith('{');
   assert.equal(reader.read(damaged, meta).hasUnknown, true);
   assert.equal(reader.read(valid, meta), reader.read(valid, meta));
   const { hasUnknown, policies } = reader.read(damaged, meta);

@@ -278,7 +278,7 @@ export class DesiredStateReader {
     const placed = [...keys].map((key) => key.slice(prefix.length).split('/', 1)[0] ?? '');
     const grants = this.#grants(mirror, new Set([...placed, ...routed.map(({ service }) => service)]));
     const table = this.#table(mirror, conditions);
-const ranges = this.#ranges(mirror);
+    const ranges = this.#ranges(mirror);
     return { environment: meta.environment, appAddr: appAddrOf(node), assignments, broken, grants, table, ranges };
   }
 

@@ -236,7 +236,7 @@ export function engineConformance(name: string, driver: DriverName, make: () => 
       it('deletes a volume that it has created, unless a container uses it, and none of another node', async () => {
         const test = make();
         const engine = on(test);
-const other = on(test, 'node-2');
+        const other = on(test, 'node-2');
         const volumes = engine.volumes ?? assert.fail();
         const spec = await test.spec('node-1', 'data-1');
         const id = await created(test, engine, {
@@ -269,7 +269,10 @@ const other = on(test, 'node-2');
         ]);
         assert.deepEqual(again, network);
         assert.equal(new Set([network.subnet, other.subnet, elsewhere.subnet]).size, 3);
-        assert.deepEqual((await networks.list()).map((network) => network.service).sort(), ['net-other', 'net-service']);
+        assert.deepEqual((await networks.list()).map((network) => network.service).sort(), [
+          'net-other',
+          'net-service',
+        ]);
         for (const network of await networks.list()) await networks.remove(network.name);
         await networks.remove(network.name);
         // The network of another node must stay.
@@ -281,7 +284,7 @@ const other = on(test, 'node-2');
   });
 }
 
-/** Tests a real driver: its engine, its health commands, and what people use. */
+/** Tests a real driver: its engine, its health commands, and what users use. */
 export function driverConformance(name: DriverName, make: () => DriverUnderTest): void {
   engineConformance(name, name, make);
 

@@ -4,14 +4,14 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { archiveRoot, largestArchive, type VolumeArchive } from '#api/agent-protocol.ts';
+import { archiveRoot, maxArchiveBytes, type VolumeArchive } from '#api/agent-protocol.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 
 type Named = Pick<VolumeArchive, 'volume' | 'sha256'>;
 
-const mostBytes = 4 * largestArchive;
-const mostArchives = 1000;
+const maxBytes = 4 * maxArchiveBytes;
+const maxArchives = 1000;
 
 export class Archives {
   readonly #directory: string;
@@ -38,14 +38,14 @@ export class Archives {
    */
   async add(archive: VolumeArchive, chunks: AsyncIterable<Buffer>): Promise<void> {
     const reserved = [...this.#arriving.values()].reduce((sum, bytes) => sum + bytes, archive.bytes);
-    if (reserved > mostBytes / 2)
+    if (reserved > maxBytes / 2)
       throw new PhotonError('conflict', 'other directories are arriving at the moment; try again later');
     const name = randomUUID();
     const partial = join(this.#directory, name);
     this.#arriving.set(name, archive.bytes);
     try {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-      await this.#makeRoom(mostBytes - reserved);
+      await this.#makeRoom(maxBytes - reserved);
       await receive(partial, archive, chunks);
       await rename(partial, this.#pathOf(archive));
     } finally {
@@ -71,7 +71,7 @@ export class Archives {
     );
     let bytes = 0;
     for (const [at, { path, size }] of files.sort((a, b) => b.mtimeMs - a.mtimeMs).entries())
-      if ((bytes += size) > allowed || at >= mostArchives) await rm(path, { force: true });
+      if ((bytes += size) > allowed || at >= maxArchives) await rm(path, { force: true });
   }
 }
 

@@ -59,7 +59,7 @@ export class StartedCopies {
   /** Returns the copies of each instance whose app has started, by its name. */
   follow(work: readonly LocalInstance[], monotonicMs: number): Map<string, CopyIds> {
     const before = this.#read;
-const copies = new Map<string, CopyIds>();
+    const copies = new Map<string, CopyIds>();
     this.#read = new Map();
     for (const { assignment, name, unit: observed } of work) {
       const unit = observed.known ? observed.value : undefined;
@@ -75,7 +75,7 @@ const copies = new Map<string, CopyIds>();
       if (sources.length === 0) continue;
       const { read = new Map<string, string>(), readAtAgeMs = 0, sinceMs = monotonicMs } = before.get(name) ?? {};
       const ageMs = monotonicMs - sinceMs;
-const isRunning = unit.state === 'running';
+      const isRunning = unit.state === 'running';
       const isDue = isRunning && readAtAgeMs < watchMs && ageMs > 2 * readAtAgeMs + 1000;
       this.#read.set(name, { read, sinceMs, readAtAgeMs: isDue ? ageMs : readAtAgeMs });
       for (const source of sources)

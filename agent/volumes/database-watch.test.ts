@@ -21,7 +21,7 @@ const starting: DatabaseView = { inUse: [], older: [], listens: false, isServing
 const serving = (...inUse: FoundDatabase[]): DatabaseView => ({ inUse, older: [], listens: true, isServing: true });
 
 const isClosed = (bed: Bed): boolean =>
-  [...bed.host.packetFilter.tables.values()].some((table) => table.includes('closed_'));
+  [...bed.host.firewall.tables.values()].some((table) => table.includes('closed_'));
 
 /** Starts an agent with one app. Returns what the agent finds, which a test changes, and the firewall at each read. */
 async function started(bed: Bed, view: DatabaseView, change: Partial<Assignment> = { databases: [recorded] }) {

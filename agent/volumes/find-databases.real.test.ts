@@ -70,7 +70,7 @@ for (const [name, start] of Object.entries(servers))
 
 test('a database on a tmpfs is in memory, and one with the file of a Galera member is a standby', async (t) => {
   const disk = await scratchFor(t);
-const memory = await mkdtemp('/dev/shm/find-databases-');
+  const memory = await mkdtemp('/dev/shm/find-databases-');
   t.after(() => rm(memory, { recursive: true }));
   const kindIn = async (root: string) =>
     (await viewOf(postgres(`${root}/data`))).inUse.map(({ isInMemory, isStandby }) => ({ isInMemory, isStandby }));
@@ -82,7 +82,7 @@ const memory = await mkdtemp('/dev/shm/find-databases-');
 
 test('an older database counts only beside one that the app has just created, and not behind a symlink', async (t) => {
   const root = await scratchFor(t);
-const outside = await scratchFor(t);
+  const outside = await scratchFor(t);
   await viewOf(`mkdir ${root}/18; ${postgres(`${root}/18/docker`)}`);
   // The start of a process is known to a second.
   await shell(`cp -a ${root}/18/docker ${outside}/data; ln -s ${outside} ${root}/link; sleep 2`);

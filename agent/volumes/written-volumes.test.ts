@@ -24,7 +24,7 @@ test('the end of an instance is reported only after a check that began after it,
   const store = { withData: () => (check = Promise.withResolvers()).promise } as Partial<VolumeStore> as VolumeStore;
   const volumes = new WrittenVolumes({ store, clock: new SimulatedClock(), log: silentLog, onFound: () => passes++ });
   const running = instanceWith({ state: 'running', imageVolumes: [volume] });
-const removed = instanceWith(undefined);
+  const removed = instanceWith(undefined);
   assert.deepEqual([volumes.follow([running]), volumes.follow([removed])], [[running], []]);
   check.resolve([]);
   await setImmediate();

@@ -5,7 +5,7 @@ import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import type { Clock, Log, VolumeStore } from '#platform/ports.ts';
 
-const leastPauseMs = 10_000;
+const minPauseMs = 10_000;
 /** The disk is busy with checks for at most a fiftieth of the time. */
 const pauseFactor = 50;
 
@@ -39,7 +39,7 @@ export class WrittenVolumes {
   async #check(watched: readonly LocalInstance[]): Promise<void> {
     const { clock, log, onFound, store } = this.#options;
     this.#isRunning = true;
-this.#isBehind = false;
+    this.#isBehind = false;
     const startMs = clock.monotonic();
     const before = JSON.stringify([[...this.#checked], [...this.found]]);
     const states = new Map(watched.map((instance) => [instance.name, phaseKey(instance)]));
@@ -54,7 +54,7 @@ this.#isBehind = false;
     } catch (error) {
       log.warn({ err: error }, 'could not check the volumes of images; the agent retries');
     }
-    this.#dueMs = clock.monotonic() + Math.max(leastPauseMs, pauseFactor * (clock.monotonic() - startMs));
+    this.#dueMs = clock.monotonic() + Math.max(minPauseMs, pauseFactor * (clock.monotonic() - startMs));
     this.#isRunning = false;
   }
 }

@@ -39,10 +39,10 @@ export async function remoteCalls(): Promise<Figure[]> {
   };
   try {
     const plain = await install('bench-remote-calls');
-const routed = await install('bench-routed-calls');
+    const routed = await install('bench-routed-calls');
     await routed.first.must('photoncloud-ctl network enable');
     const near = plain.first;
-const far = plain.machine(2);
+    const far = plain.machine(2);
     await addImage([...plain.machines, ...routed.machines], haproxy);
     const kernel = await startServices(routed, placed);
     const sidecars = await startServices(plain, (name) => ({ ...placed(name), mtls_required: true }));
@@ -50,7 +50,7 @@ const far = plain.machine(2);
     const clients = [kernel, sidecars, await startHaproxys(near, far), ...(lack ? [] : [await startSwarm(near, far)])];
     await onAll(clients, prepare);
     const wireguard = await wireguardOf(kernel);
-const swarm = lack ?? "Swarm's overlay (dnsrr)";
+    const swarm = lack ?? "Swarm's overlay (dnsrr)";
     const figures: Figure[] = [];
     for (const load of loads) {
       const [ofKernel = NaN, ofSidecars = NaN, ofHaproxys = NaN, ofSwarm = NaN] = await ratesOf(load, clients);

@@ -16,7 +16,7 @@ export async function withNomad<T>(socketPath: string, use: (nomad?: Nomad) => P
   const scratch = await createScratch('nomad');
   try {
     const host = '127.0.0.1';
-const ports = { http: await freePort(), rpc: await freePort(), serf: await freePort() };
+    const ports = { http: await freePort(), rpc: await freePort(), serf: await freePort() };
     const server = { enabled: true, bootstrap_expect: 1 };
     const config = {
       data_dir: scratch.dir,

@@ -152,7 +152,7 @@ export async function startAgents(options: AgentsOptions, name: string, kind: Ki
   const listeners: Listener[] = [];
   for (const pair of pairs) {
     const meshPort = await freePort();
-const port = await freePort();
+    const port = await freePort();
     const callee = `${name}-callee-${pair}`;
     callees.set(callee, { instance: [{ id: callee, app_addr: local(app.port), mesh_bind_addr: local(meshPort) }] });
     const listener =
@@ -173,8 +173,8 @@ export async function startNode(options: AgentsOptions, count: number, app: App)
   const services = new Map<string, Configured>();
   for (let at = 0; at < count; at++) {
     const meshPort = await freePort();
-const control = await freePort();
-const fixed = await freePort();
+    const control = await freePort();
+    const fixed = await freePort();
     const service = `${name}-${at}`;
     services.set(service, {
       instance: [{ id: service, app_addr: local(app.port), mesh_bind_addr: local(meshPort) }],

@@ -66,7 +66,7 @@ http {
 
 export async function startGrpcApp(scratch: Scratch): Promise<App> {
   const port = await freePort();
-const countersPort = await freePort();
+  const countersPort = await freePort();
   const args = [join(import.meta.dirname, 'grpc-app.ts'), String(port), String(countersPort)];
   const app = startProgram(scratch, {
     name: 'grpc-app',

@@ -49,7 +49,7 @@ async function checkWrk(wrk: ChildProcess, proxy: string): Promise<void> {
 function startH2load({ name, listeners: [{ port, host }] }: Proxy, { connections, reply, calls }: Load): Generator {
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-calls-'));
   const log = join(dir, 'log');
-const body = join(dir, 'question');
+  const body = join(dir, 'question');
   writeFileSync(body, question);
   const headers = Object.entries(callFields).flatMap(([name, value]) => ['-H', `${name}: ${value}`]);
   const amount = ['-n1000000000', `-c${connections}`, `-m${calls}`];

@@ -203,7 +203,7 @@ export async function startPeer(
   app: App,
 ): Promise<Proxy> {
   const near = await freePort();
-const far = await freePort();
+  const far = await freePort();
   const start = (side: Hop['side'], from: number, to: number): Program => {
     const dir = join(scratch.dir, `${name}-${side}`);
     mkdirSync(dir);

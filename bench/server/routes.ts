@@ -77,7 +77,7 @@ async function startPeers(peer: Machine): Promise<void> {
 function comparisonsOf(cluster: InstalledCluster, peer: Machine): Comparison[] {
   const { first } = cluster;
   const plain = 'http://web.example';
-const secure = 'https://web.internal';
+  const secure = 'https://web.internal';
   const through = (name: string, origin: string, machine: Machine, port: number): Path => ({
     name,
     origin,

@@ -1,4 +1,4 @@
-// Deletes old join tokens, waiting machines, and the records of people's expired certificates and credentials. Every
+// Deletes old join tokens, waiting machines, and the records of users' expired certificates and credentials. Every
 // controller does so: each deletion is guarded by the revision that it read.
 import type { ClusterPorts, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';

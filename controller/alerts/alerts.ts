@@ -130,7 +130,7 @@ export class Alerts {
   async #sendAlerts(progress: Progress, channel: AlertChannel, problems: readonly ClusterProblem[]): Promise<void> {
     const { clock, log, random } = this.#options;
     const nowMs = clock.now();
-const monotonicMs = clock.monotonic();
+    const monotonicMs = clock.monotonic();
     Object.assign(progress, planAlert({ ...progress, channel, problems, nowMs, monotonicMs, id: random.hex(16) }));
     if (!(await this.#save(progress))) return;
     const alert = nextAlert(

@@ -107,7 +107,7 @@ test('a redirect is not followed, and a failure names nothing of the URL', async
 
 test('a mail server gets the alert after a login, and no password without TLS unless it is on this machine', async (t) => {
   const mails: string[] = [];
-const passwords: unknown[] = [];
+  const passwords: unknown[] = [];
   const server = new SMTPServer({
     disabledCommands: ['STARTTLS'],
     allowInsecureAuth: true,
@@ -171,7 +171,7 @@ test('a mail server gets the alert over TLS, but only with a certificate for its
     return (server.server.address() as AddressInfo).port;
   };
   const implicit = await serve(true);
-const upgraded = await serve(false);
+  const upgraded = await serve(false);
   assert.equal(await send('email', `smtps://anna:secret@0.0.0.0:${implicit}`), undefined);
   assert.equal(await send('email', `smtp://anna:secret@0.0.0.0:${upgraded}`), undefined);
   assert.match((await send('email', `smtps://anna:secret@127.0.0.1:${implicit}`)) ?? '', /^the connection failed/);

@@ -49,8 +49,8 @@ async function mail(url: URL, delivery: Delivery): Promise<string | undefined> {
   const { createTransport } = await import('nodemailer');
   const host = urlToHttpOptions(url).hostname ?? '';
   const secure = url.protocol === 'smtps:';
-const isLocal = isLocalHost(host);
-const hasLogin = url.username !== '';
+  const isLocal = isLocalHost(host);
+  const hasLogin = url.username !== '';
   const socket = connect(Number(url.port || (secure ? 465 : 587)), host);
   const failed = Promise.withResolvers<never>();
   socket.on('error', failed.reject);

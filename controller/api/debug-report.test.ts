@@ -8,7 +8,7 @@ import type { AuditRecord } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { createSigner, reportDebug, reportVolume, type SignerOptions } from '#api/signer-client.ts';
-import { mostImages } from '#api/protocol.ts';
+import { maxImages } from '#api/protocol.ts';
 import { type Authorities, createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
@@ -96,7 +96,7 @@ test('a node reports shells beside its own instances only, and is their actor', 
 
 test('a node learns which images the cluster needs, and gets an error if the controller does not know that', async () => {
   const signer = createSigner(optionsOf('node-1'));
-  const names = Array.from({ length: mostImages }, (_, at) => `registry.example/${'a'.repeat(490)}:${at}`);
+  const names = Array.from({ length: maxImages }, (_, at) => `registry.example/${'a'.repeat(490)}:${at}`);
   await waitFor('an answer', () =>
     assert.rejects(signer.neededImages(names), /does not know now which images/).then(() => true),
   );

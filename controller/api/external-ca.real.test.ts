@@ -55,8 +55,8 @@ const put = (at: string, record: unknown) =>
 before(async () => {
   pki = new CompanyPki();
   const caDir = join(pki.dir, 'ca');
-const now = Date.now();
-const caKey = generateKey().privateKey;
+  const now = Date.now();
+  const caKey = generateKey().privateKey;
   // These constraints forbid `localhost`, which the API would otherwise name.
   const extensions = [
     ...caExtensions(0),
@@ -68,7 +68,8 @@ const caKey = generateKey().privateKey;
     .map((file) => new X509Certificate(readFileSync(file)));
   ca = await externalGeneration(answer, { clusterId, key: caKey, names: ['127.0.0.1'], now });
   // The controller must start beside a previous CA that has expired.
-  for (const authorities of [createAuthorities({ clusterId, now: now - 4000 * dayMs }), ca]) await saveAuthorities(caDir, authorities);
+  for (const authorities of [createAuthorities({ clusterId, now: now - 4000 * dayMs }), ca])
+    await saveAuthorities(caDir, authorities);
   await addMasterKey(store, clusterId, caDir);
   await put(keyOf(clusterId, 'cluster'), { cluster_id: clusterId, environment: 'test', created_at: timestamp(now) });
   await put(keyOf(clusterId, 'ca'), firstRecord([ca], undefined, now));
@@ -165,21 +166,21 @@ async function routeOf(host: string): Promise<{ cert: string; key: string }> {
 
 test("the PKI's clients accept the certificate of a route, and the cluster's programs do not", async () => {
   const inside = 'shop.corp.example';
-const outside = 'wiki.internal';
+  const outside = 'wiki.internal';
   assert.equal(await refusalOf(await routeOf(inside), pki.root.certPem, inside), undefined);
   assert.match((await refusalOf(await routeOf(inside), ca.root.certPem, inside)) ?? '', /excluded subtree/);
   const { certPem } = issueServerCertificate(ca.issuing, { dns: [inside], ips: [], publicKey, now: Date.now() });
   assert.equal(await refusalOf({ cert: certPem + ca.issuing.certPem, key }, ca.root.certPem, inside), undefined);
   // A name outside the constraints gets its certificate from the CA of the routes.
-  const person = { name: 'anna', roles: [{ role: 'admin' }] } as const;
-  const { value: roots = '' } = await api.secrets.answer(person, { action: 'root', scope: '_', name: 'tls-ca' });
+  const principal = { name: 'anna', roles: [{ role: 'admin' }] } as const;
+  const { value: roots = '' } = await api.secrets.answer(principal, { action: 'root', scope: '_', name: 'tls-ca' });
   for (const host of [inside, outside]) assert.equal(await refusalOf(await routeOf(host), roots, host), undefined);
 });
 
 test("the PKI's clients accept no route as the API, the dashboard or the store", async () => {
   const ofApi = 'api.a.corp.example';
-const ofDashboard = 'dashboard.b.corp.example';
-const ofStore = 'etcd.c.corp.example';
+  const ofDashboard = 'dashboard.b.corp.example';
+  const ofStore = 'etcd.c.corp.example';
   const urls = { api: [`https://${ofApi}:8443`], endpoints: [`https://${ofStore}:2379`] };
   const other = { controller_id: 'other', ...urls, master_key_ids: [], node_addresses: [], ca_ids: [], version: '1' };
   await put(keyOf(clusterId, 'controller', 'other'), other);
@@ -202,7 +203,7 @@ const ofStore = 'etcd.c.corp.example';
 
 test("after the PKI's certificate has expired, only its own clients refuse the cluster", async () => {
   const caKey = generateKey().privateKey;
-const now = Date.now();
+  const now = Date.now();
   const files = pki.answer(requestAuthority(clusterId, caKey), { endDate: inDays(-1) });
   const answer = files.map((file) => new X509Certificate(readFileSync(file)));
   // OpenSSL checks an answer by the real time, so the generation is built without that check.

@@ -104,7 +104,7 @@ test('thousands of silent connections from three addresses lock out neither a no
   }
 });
 
-test('silent connections from hundreds of addresses end no request of a person', async () => {
+test('silent connections from hundreds of addresses end no request of a user', async () => {
   const { privateKey, privateKeyPem: keyPem } = generateKey();
   const { certPem, fingerprintSha256: fingerprint_sha256 } = selfSigned('test', {
     privateKey,

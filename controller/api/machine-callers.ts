@@ -123,8 +123,8 @@ export class MachineCallers {
 
   refusal(thrown: unknown, request: FastifyRequest): Answer {
     const requestId = request.id;
-const remote = remoteOf(request);
-const log = this.logOf(request);
+    const remote = remoteOf(request);
+    const log = this.logOf(request);
     const { refusals, onOutcome } = this.#options;
     if (thrown instanceof WrongToken || thrown instanceof Unauthenticated)
       return this.#unauthenticated(thrown, request);

@@ -112,7 +112,7 @@ describe('the API for machines', () => {
     const secret = randomBytes(32).toString('base64url');
     const hash = createHash('sha256').update(secret).digest('hex');
     const from = timestamp(Date.now());
-const to = timestamp(Date.now() + 3_600_000);
+    const to = timestamp(Date.now() + 3_600_000);
     await put(keyOf(clusterId, 'join-token', id), {
       token_id: id,
       hash_sha256: hash,
@@ -424,7 +424,7 @@ const to = timestamp(Date.now() + 3_600_000);
       const later = { ...systemClock, now: () => Date.now() + 8 * dayMs };
       const swept = (clock: typeof systemClock) => sweep({ store, clock, random: seededRandom(1), log, clusterId });
       const keep = await token({ expires_at: timestamp(Date.now() + 30 * dayMs) });
-const old = await token();
+      const old = await token();
       assert.equal(await swept(systemClock), 0);
       assert.ok((await swept(later)) >= 2);
       const at = (shown: string) => store.get(keyOf(clusterId, 'join-token', shown.split('.')[0] ?? ''));
@@ -568,7 +568,7 @@ const old = await token();
         await put(keyOf(clusterId, 'revoked-certificate', who.fingerprint), { ...record, ...fields });
       };
       const lost = leaf(authorities, 'node', 'node-1');
-const barred = leaf(authorities, 'node', 'node-1');
+      const barred = leaf(authorities, 'node', 'node-1');
       assert.equal((await ask(serviceAsk(), lost)).status, 200);
       await revoke(lost);
       await revoke(barred, { reissue: false });
@@ -595,7 +595,9 @@ const barred = leaf(authorities, 'node', 'node-1');
         await waitFor('its admission', async () => (await ask(nodeAsk(), { ...who, agent })).status === 200);
         const isRetired = ({ ca_id: id }: { ca_id: string }) => id === retired.root.caId;
         await put(key, {
-          authorities: record.authorities.map((authority) => (isRetired(authority) ? { ...authority, state: 'retired' } : authority)),
+          authorities: record.authorities.map((authority) =>
+            isRetired(authority) ? { ...authority, state: 'retired' } : authority,
+          ),
         });
         await waitFor('its refusal', async () => (await ask(nodeAsk(), { ...who, agent })).status === 401);
         assert.equal((await ask(nodeAsk(), who)).status, 401, 'a new connection');

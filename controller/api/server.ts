@@ -1,4 +1,4 @@
-// The controller's API, for machines and for people: one application behind one listener. Every controller serves it,
+// The controller's API, for machines and for users: one application behind one listener. Every controller serves it,
 // leader or not.
 // Guarantees: times and connections are limited; no input ends the program.
 import { hostname } from 'node:os';
@@ -17,8 +17,8 @@ import { announce } from './controller-record.ts';
 import { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { Signing } from '#controller/certificates/sign.ts';
 import { Credentials } from '#store/access/credentials.ts';
-import { AgentRelay } from '#controller/api/people/relay.ts';
-import { createPeopleApi, type PeopleApi } from './people/app.ts';
+import { AgentRelay } from '#controller/api/users/relay.ts';
+import { createUserApi, type UserApi } from './users/app.ts';
 import { type MachineOptions, MachineRoutes } from './machine-routes.ts';
 import { SecretsApi } from '#controller/secrets/secrets-api.ts';
 import { KeyApi } from '#controller/secrets/key-api.ts';
@@ -46,14 +46,14 @@ export interface ApiOptions
   requestTimeoutMs?: number;
 }
 
-export interface Api extends Pick<PeopleApi, 'contextOf'> {
+export interface Api extends Pick<UserApi, 'contextOf'> {
   /** The actual address: for port 0 the kernel chose the port. */
   address: { host: string; port: number };
   /** For the logins of registries. */
   vault: Vault;
   secrets: SecretsApi;
   repositories: Repositories;
-  /** Those for people, each as `METHOD PATH`. */
+  /** Those for users, each as `METHOD PATH`. */
   routes: readonly string[];
   /** Reports in this controller's record whether it trusts the store. */
   noteTrust(refusal: StoreRefusal | undefined): void;
@@ -108,17 +108,17 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     credentials: new Credentials(options),
     machineRoutes: machines.plugin,
   };
-  const people = await createPeopleApi({ ...options, ...parts });
+  const userApi = await createUserApi({ ...options, ...parts });
   const listener: Listener = await openListener({
     ...options,
     names,
     floating: known.floating,
     requestTimeoutMs: options.requestTimeoutMs ?? 10_000,
-    onRequest: async (request, response) => people.handle(request, response),
+    onRequest: async (request, response) => userApi.handle(request, response),
     nodeOf: (socket) => machines.callers.nodeOf(socket),
     onDropped: (remote, reason) => machines.callers.dropped(remote, reason),
   }).catch(async (error: unknown) => {
-    people.close();
+    userApi.close();
     await relay.close().finally(() => known.close());
     throw error;
   });
@@ -145,8 +145,8 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     vault,
     secrets,
     repositories,
-    routes: people.routes,
-    contextOf: people.contextOf,
+    routes: userApi.routes,
+    contextOf: userApi.contextOf,
     noteTrust: (latest) => {
       refusal = latest;
       presence.tell();
@@ -155,7 +155,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     noteFrozen: (records) => presence.noteFrozen(records),
     close: async () => {
       for (const task of tasks) task.cancel();
-      for (const part of [keyring, etcdTlsCheck, presence, people, listener, repositories, relay]) await part.close();
+      for (const part of [keyring, etcdTlsCheck, presence, userApi, listener, repositories, relay]) await part.close();
       await machines.idle();
       await signing.close();
       await refusals.flush();

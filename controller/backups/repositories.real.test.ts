@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, truncateSync,
 import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
 import { openThroughController } from '#api/repository-client.ts';
-import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
+import { startTestApi, type TestApi } from '#controller/api/users/testing/api.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { createScratch, freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
 import { type TargetKeys, unfinishedTag } from '#model/backups/backups.ts';
@@ -31,7 +31,7 @@ const publicKey = (name: string): string => readFileSync(`${scratch.dir}/${name}
 before(async () => {
   [api, scratch] = await Promise.all([startTestApi(), createScratch('repositories')]);
   const { dir } = scratch;
-const port = await freePort();
+  const port = await freePort();
   // rclone prefers the host key that is not pinned.
   for (const [name, type] of Object.entries({ user: 'ed25519', pinned: 'ed25519', other: 'ecdsa' }))
     await runProgram('ssh-keygen', ['-q', '-t', type, '-N', '', '-f', `${dir}/${name}`]);
@@ -70,7 +70,7 @@ async function node(on = api) {
 
 test('a node adds only files that are named by their content, and only while it has an order for a backup', async () => {
   const { add, dir, endOrder, order, reach, send } = await node();
-const other = await node();
+  const other = await node();
   const id = hash('sha256', 'rows');
   assert.deepEqual(
     [await add('index', 'rows'), await add('index', 'rows'), await add('locks', 'lock')],
@@ -147,7 +147,7 @@ test('a target that is down fails the order with its cause, and does not count a
 function sealed(masterKey: string, content: object): Buffer {
   const { encrypt, mac } = JSON.parse(masterKey) as { encrypt: string; mac: { k: string; r: string } };
   const nonce = randomBytes(16);
-const bytes = (text: string) => Buffer.from(text, 'base64');
+  const bytes = (text: string) => Buffer.from(text, 'base64');
   const number = (from: Iterable<number>): bigint => BigInt(`0x${Buffer.from([...from].reverse()).toString('hex')}`);
   const text = createCipheriv('aes-256-ctr', bytes(encrypt), nonce).update(JSON.stringify(content));
   const factor = number(bytes(mac.r)) & 0x0ffffffc0ffffffc0ffffffc0fffffffn;
@@ -257,7 +257,7 @@ test('a false report of damage changes no file, and a forged index makes no repa
   const { add, controller, dir, files, id, password, restic } = await withBackup();
   const filesIn = (folder: string) => readdirSync(`${dir}/${folder}`, { recursive: true, encoding: 'utf8' }).sort();
   const all = filesIn('.').filter((path) => !path.startsWith('locks'));
-const packs = filesIn('data');
+  const packs = filesIn('data');
   assert.deepEqual(await controller.maintain({ work: 'repair' }), { damaged: [], isIntact: true });
   assert.deepEqual(
     filesIn('.').filter((path) => !path.startsWith('locks')),
@@ -349,7 +349,7 @@ test('the prune of an archive deletes its earlier WAL, and neither later nor unk
   const { prune, save } = await archive();
   const earlier = await save();
   const ofFailedOrder = await save(earlier);
-const saved = await save(earlier);
+  const saved = await save(earlier);
   const since = new Date().toISOString();
   const later = await save(saved);
   assert.deepEqual(await prune(saved, since), [false, [later, saved, ofFailedOrder]]);
@@ -359,9 +359,9 @@ test('if two clusters continue one archive, each notices the other, and deletes 
   const { prune, save } = await archive();
   const common = await save();
   const original = await save(common);
-const copy = await save(common);
+  const copy = await save(common);
   const ofOriginal = await save(original);
-const ofCopy = await save(copy);
+  const ofCopy = await save(copy);
   for (const saved of [ofOriginal, ofCopy])
     assert.deepEqual(await prune(saved, new Date().toISOString()), [
       true,
@@ -373,8 +373,8 @@ test("a prune deletes an unrecorded snapshot whose time is far ahead, but not if
   const { controller, repository, save, saveAhead } = await archive();
   await saveCluster(repository);
   const ofOriginal = await save();
-const saved = await save();
-const recorded = await saveAhead();
+  const saved = await save();
+  const recorded = await saveAhead();
   const since = new Date(Date.now() - 120 * 86_400_000).toISOString();
   for (const known of [{ recorded: [saved, recorded] }, { keep: [saved, recorded] }]) {
     await saveAhead();

@@ -133,7 +133,7 @@ export class Repositories {
   async test(target: BackupTarget, keys?: TargetKeys): Promise<LoginTest> {
     if (!isRemote(target)) return { warning: 'the target is a directory of each node' };
     const repository = repositoryOf({ repository: '_test' }, target);
-const { signal } = this.#closed;
+    const { signal } = this.#closed;
     return this.#testing
       .add(async () => (await this.#repository(repository, { signal }, keys)).test())
       .catch((thrown: unknown) => ({ problem: asPhotonError(thrown).explain() }));

@@ -20,9 +20,9 @@ import { lastClusterBackupMs } from '#store/secrets/cluster-backups.ts';
 import type { Rclones } from './rclone.ts';
 
 /** restic aims at 16 MiB. The list of a huge directory is never split. */
-const largestFileBytes = 134_217_728;
+const maxFileBytes = 134_217_728;
 /** A node can add files until a listing would exhaust the controller's memory. */
-const largestListingBytes = 8_388_608;
+const maxListingBytes = 8_388_608;
 const done: RestResponse = { status: 200, body: [] };
 const denied = (message: string): PhotonError => new PhotonError('api_denied', message);
 
@@ -59,7 +59,7 @@ export class Repository {
   async test(): Promise<LoginTest> {
     await this.#restic({}).exists();
     const content = randomBytes(32);
-const path = `/locks/${randomBytes(32).toString('hex')}`;
+    const path = `/locks/${randomBytes(32).toString('hex')}`;
     const send = async (request: Omit<RestRequest, 'path'>): Promise<Buffer> => {
       const response = await this.#full({ ...request, path });
       const body = await contentOf(response);
@@ -107,7 +107,7 @@ const path = `/locks/${randomBytes(32).toString('hex')}`;
     const sum = createHash('sha256');
     let size = 0;
     for await (const chunk of (body ?? []) as AsyncIterable<Buffer>) {
-      if ((size += chunk.length) > largestFileBytes) throw denied('the file is too large');
+      if ((size += chunk.length) > maxFileBytes) throw denied('the file is too large');
       sum.update(chunk);
       await spool.writeFile(chunk);
     }
@@ -130,7 +130,7 @@ const path = `/locks/${randomBytes(32).toString('hex')}`;
    * could match them.
    */
   async #checkShortId(id: string): Promise<void> {
-    const listing = await contentOf(await list(this.#appendOnly, 'snapshots'), largestListingBytes);
+    const listing = await contentOf(await list(this.#appendOnly, 'snapshots'), maxListingBytes);
     const files = JSON.parse(String(listing)) as { name: string }[];
     if (files.some(({ name }) => name !== id && name.startsWith(id.slice(0, 8))))
       throw denied('another snapshot has this short id');
@@ -197,7 +197,7 @@ async function list(server: RestServer, folder: string): Promise<RestResponse> {
   const body: Buffer[] = [];
   let size = 0;
   for await (const chunk of response.body) {
-    if ((size += chunk.length) > largestListingBytes)
+    if ((size += chunk.length) > maxListingBytes)
       throw new PhotonError('too_large', `the repository has too many files in ${folder}/`);
     body.push(chunk);
   }

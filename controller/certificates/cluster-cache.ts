@@ -32,7 +32,7 @@ function subscriberOf(mirror: Mirror, prefixes: readonly string[]): (handler: ()
 export function openClusterCache(options: ClusterCacheOptions) {
   const { store, clusterId, clock, onAuthorities } = options;
   const caKey = keyOf(clusterId, 'ca');
-const metaKey = keyOf(clusterId, 'cluster');
+  const metaKey = keyOf(clusterId, 'cluster');
   const ofKeys = [keyOf(clusterId, 'master-keys'), prefixOf(clusterId, 'controller')];
   const revoked = new Map<string, RevokedCertificate>();
   const controllers = new Map<string, Controller>();
@@ -55,7 +55,7 @@ const metaKey = keyOf(clusterId, 'cluster');
   const takeAll = ({ changes, relisted }: ChangeSet): void => {
     for (const { key, after } of changes) {
       const parsed = after && parseEntry(clusterId, after);
-const sources = sourcesAt(key).join();
+      const sources = sourcesAt(key).join();
       if (parsed) take(parsed);
       else {
         if (key === masterKeys?.key) masterKeys = undefined;

@@ -75,7 +75,7 @@ class Bed {
 test("the first controller's CA becomes the cluster's; a controller with another CA does not sign", async () => {
   const bed = new Bed();
   const one = await bed.start(bed.ours);
-const other = await bed.start(bed.theirs);
+  const other = await bed.start(bed.theirs);
   assert.equal(await one(), bed.ours.issuing.caId);
   await assert.rejects(other(), foreign);
   const value = (await bed.store.get(caKey)).kv?.value ?? '';
@@ -86,7 +86,7 @@ const other = await bed.start(bed.theirs);
 test('a damaged record of the authorities changes nothing: the signing CA keeps signing, others stay refused', async () => {
   const bed = new Bed();
   const one = await bed.start(bed.ours);
-const other = await bed.start(bed.theirs);
+  const other = await bed.start(bed.theirs);
   await one();
   await assert.rejects(other(), foreign);
   await bed.put(caKey, broken);

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import type { Request, Route } from 'playwright-core';
-import { operationPath } from '#api/people-protocol.ts';
+import { operationPath } from '#api/user-protocol.ts';
 import { checkAccessible } from '#e2e/harness/browser.ts';
 import { startDashboard } from '#e2e/harness/dashboard.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';

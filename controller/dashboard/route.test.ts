@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { buffer, text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
-import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
+import { startTestApi, type TestApi } from '#controller/api/users/testing/api.ts';
 
 let api: TestApi;
 before(async () => {

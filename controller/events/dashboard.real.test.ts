@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { before, test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { operationPath } from '#api/people-protocol.ts';
+import { operationPath } from '#api/user-protocol.ts';
 import { checkAccessible } from '#e2e/harness/browser.ts';
 import { startDashboard } from '#e2e/harness/dashboard.ts';
 import { keyOf, leaderKey } from '#model/core/keys.ts';

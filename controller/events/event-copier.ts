@@ -43,7 +43,7 @@ const gatherMs = 50;
 const aliveEveryMs = 300_000;
 const roundsPerExpiry = 360;
 /** Of each audit chain, after an absence. */
-const mostActs = 2000;
+const maxActs = 2000;
 
 export class EventCopier {
   readonly #options: CopierOptions;
@@ -156,7 +156,7 @@ export class EventCopier {
   #eventsOf(kv: KeyValue): SourcedEvent[] {
     const { clusterId, mirror } = this.#options;
     const event = this.#record('event', kv);
-const status = this.#record('deployment-status', kv);
+    const status = this.#record('deployment-status', kv);
     const history = status ? mirroredHistory(clusterId, mirror, status.stack) : [];
     const deployment = history.find(({ number }) => number === status?.number);
     if (deployment) {
@@ -180,7 +180,7 @@ const status = this.#record('deployment-status', kv);
   async #readActs(): Promise<{ events: SourcedEvent[]; positions: Record<string, number> }> {
     const { clusterId, eventLog, mirror, store } = this.#options;
     const events: SourcedEvent[] = [];
-const positions: Record<string, number> = {};
+    const positions: Record<string, number> = {};
     const heads = [...this.#heads.entries(prefixOf(clusterId, 'audit-head'))].flatMap(
       (kv) => this.#record('audit-head', kv) ?? [],
     );
@@ -188,7 +188,7 @@ const positions: Record<string, number> = {};
       const read = eventLog.position(writer) ?? 0;
       // A restored store has an earlier end.
       if (read !== Number(newest)) positions[writer] = Number(newest);
-      for (let seq = Math.max(read, Number(newest) - mostActs) + 1; seq <= Number(newest); seq++) {
+      for (let seq = Math.max(read, Number(newest) - maxActs) + 1; seq <= Number(newest); seq++) {
         const { kv } = await store.get(keyOf(clusterId, 'audit-record', writer, String(seq).padStart(10, '0')));
         const act = this.#record('audit-record', kv);
         if (!kv || !act) continue;
@@ -206,7 +206,7 @@ const positions: Record<string, number> = {};
   async #noteAlive(): Promise<void> {
     const { clock, clusterId, eventLog, mirror } = this.#options;
     const nowMs = clock.now();
-const aliveMs = eventLog.position('alive');
+    const aliveMs = eventLog.position('alive');
     if (aliveMs !== undefined && Math.abs(nowMs - aliveMs) < aliveEveryMs) return;
     const meta = this.#record('cluster', mirror.get(keyOf(clusterId, 'cluster')));
     const fromMs = aliveMs ?? parseTimestamp(meta?.created_at ?? '') ?? nowMs;

@@ -41,7 +41,7 @@ async function putDeployment(context: OpContext, fields: Partial<Deployment>, st
   });
 }
 
-async function bed(t: TestContext, mostBytes = 2 ** 24) {
+async function bed(t: TestContext, maxBytes = 2 ** 24) {
   const direct = opContext();
   const { clock } = direct;
   const dir = await ownDirectory('run', 'events');
@@ -59,7 +59,7 @@ async function bed(t: TestContext, mostBytes = 2 ** 24) {
     });
   const link = direct.memory.client('controller');
   const ports = { ...direct, store: link, log: silentLog };
-  const eventLog = new EventLog({ ...ports, path, mostBytes });
+  const eventLog = new EventLog({ ...ports, path, maxBytes });
   const context = { ...direct, eventLog };
   let stop = (): Promise<void> => Promise.resolve();
   t.after(async () => {
@@ -119,7 +119,9 @@ test('a crash outlasts its event in the store and restarts of the controller, an
   await run();
   assert.deepEqual(await ops.listEvents(context, {}), []);
   const times = async (selection?: EventSelection) =>
-    (await list(selection)).map((event) => `${event.first_at.slice(11, 16)}-${event.last_at.slice(11, 16)} ${event.count}`);
+    (await list(selection)).map(
+      (event) => `${event.first_at.slice(11, 16)}-${event.last_at.slice(11, 16)} ${event.count}`,
+    );
   assert.deepEqual(await times(), ['00:00-00:01 3', '01:01-01:01 4']);
   assert.deepEqual(
     [await times({ since: '30m' }), await times({ until: '30m' })],
@@ -363,7 +365,7 @@ test('a node with a wrong clock loses no crash, and each counts once', async (t)
 test('a stack that reuses the name of a service gets nothing of the earlier service', async (t) => {
   const { context, list, report, run, until } = await bed(t);
   const key = keyOf('demo', 'service', 'shop-eu-web');
-const subject = 'service/shop-eu-web';
+  const subject = 'service/shop-eu-web';
   const create = (stack: string) => {
     const value = JSON.stringify({ name: 'shop-eu-web', stack, ports: {}, protocol: 'tcp', run: { image: 'a:1' } });
     return commitAudited(context, { writes: [{ key, value, expect: 0 }] }, [{ action: 'record_created', subject }]);
@@ -407,8 +409,8 @@ test('an absence that outlasts the events of the store is a gap for every reader
 });
 
 test('a noisy stack and a node that names many stacks fill only their own shares of a file of a fixed size', async (t) => {
-  const mostBytes = 2 ** 21;
-  const { clock, eventLog, list, now, path } = await bed(t, mostBytes);
+  const maxBytes = 2 ** 21;
+  const { clock, eventLog, list, now, path } = await bed(t, maxBytes);
   let made = 0;
   const add = async (count: number, node: string, fields: (at: number) => Partial<ListedEvent>): Promise<void> => {
     for (let left = count; left > 0; left -= eventsPerWrite) {
@@ -441,7 +443,7 @@ test('a noisy stack and a node that names many stacks fill only their own shares
   );
   assert.ok(kept.some(({ id }) => id === `i${made - 1}`));
   await eventLog.close();
-  assert.ok(statSync(path).size <= mostBytes);
+  assert.ok(statSync(path).size <= maxBytes);
 });
 
 test('a node adds nothing to the crash loop that another node reports', async (t) => {

@@ -34,7 +34,7 @@ import { SqliteFile } from '#platform/system/sqlite.ts';
 
 interface EventLogOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' | 'log'> {
   path: string;
-  mostBytes?: number;
+  maxBytes?: number;
 }
 
 /**
@@ -67,7 +67,7 @@ export class EventLog {
   #failedMs: number | undefined;
 
   constructor(options: EventLogOptions) {
-    this.#file = new SqliteFile({ mostBytes: 64 * 2 ** 20, ...options, schema });
+    this.#file = new SqliteFile({ maxBytes: 64 * 2 ** 20, ...options, schema });
     this.#options = options;
   }
 

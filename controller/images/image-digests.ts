@@ -18,8 +18,8 @@ interface Options {
   onAnswer: () => void;
 }
 
-const mostAtOnce = 16;
-const mostKept = 4096;
+const maxAtOnce = 16;
+const maxKept = 4096;
 /** After a timeout, a registry is not asked for this long. */
 const silenceMs = 60_000;
 /** The image may be pushed later, or the login may get more rights. */
@@ -30,7 +30,7 @@ export class ImageDigests {
   readonly answers = new Map<string, ImageAnswer>();
   readonly #options: Options;
   readonly #questions = new Map<string, { againAtMs?: number }>();
-  readonly #queue = new PQueue({ concurrency: mostAtOnce });
+  readonly #queue = new PQueue({ concurrency: maxAtOnce });
   /** A deployer chooses any number of registries that respond slowly. */
   readonly #queuesOfStacks = new Map<string, PQueue>();
   readonly #silent = new Map<string, { problem: string; untilMs: number }>();
@@ -70,7 +70,7 @@ export class ImageDigests {
     const run = (): Promise<void> => this.#queue.add(work);
     if (stack === undefined) return void run();
 
-    const queue = this.#queuesOfStacks.get(stack) ?? new PQueue({ concurrency: mostAtOnce / 2 });
+    const queue = this.#queuesOfStacks.get(stack) ?? new PQueue({ concurrency: maxAtOnce / 2 });
     this.#queuesOfStacks.set(stack, queue);
     void queue.add(run).then(() => queue.size + queue.pending === 0 && this.#queuesOfStacks.delete(stack));
   }
@@ -80,7 +80,7 @@ export class ImageDigests {
     const known = this.#architectures;
     const found =
       known.get(digest) ?? (await this.#options.registries.architecturesOf(digest, login).catch(() => undefined));
-    if (known.size >= mostKept) known.clear();
+    if (known.size >= maxKept) known.clear();
     if (found) known.set(digest, found);
     return found;
   }

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { copyFileSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { startTestApi } from '#controller/api/people/testing/api.ts';
+import { startTestApi } from '#controller/api/users/testing/api.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { createScratch } from '#e2e/harness/scratch.ts';
 import { targetSecret } from '#model/backups/backups.ts';
@@ -17,13 +17,13 @@ import { readClusterBackups, sendClusterBackup } from '#store/secrets/cluster-ba
 
 async function targetOn(t: TestContext) {
   const api = await startTestApi();
-const scratch = await createScratch('cluster-backups');
-const path = process.env['PATH'];
+  const scratch = await createScratch('cluster-backups');
+  const path = process.env['PATH'];
   t.after(() => Promise.all([api.close(), scratch.close()]));
   t.after(() => (process.env['PATH'] = path));
   process.env['PATH'] = `${dirname(condaProgram('restic'))}:${path}`;
   const { clusterId, store } = api;
-const { vault } = api.apis[0] ?? assert.fail();
+  const { vault } = api.apis[0] ?? assert.fail();
   const storage = { type: 'directory', location: `${scratch.dir}/far` } as const;
   mkdirSync(storage.location);
   await vault.put({ ...targetSecret('far'), value: Buffer.from('{}') }, 'operator', false);
@@ -46,7 +46,7 @@ const { vault } = api.apis[0] ?? assert.fail();
   };
   const read = async () => {
     const texts: string[] = [];
-const warnings: string[] = [];
+    const warnings: string[] = [];
     const options = { signal: t.signal, mayRepair: true, warn: (text: string) => void warnings.push(text) };
     for await (const { file, origin, rivals } of readClusterBackups(storage, {}, options))
       texts.push(`${String(file).split(' ')[0]} ${origin.slice(-8)} ${rivals.length}`);

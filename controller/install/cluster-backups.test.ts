@@ -35,8 +35,8 @@ function createBed(t: TestContext, hasCommand = true) {
     target: undefined as ClusterTarget | undefined,
   };
   const written = [] as string[];
-const copied = [] as string[];
-const sent = [] as string[];
+  const copied = [] as string[];
+  const sent = [] as string[];
   let backup: Controller['backup'];
   const step = (name: string, done: string[]) => async (file: string, signal: AbortSignal) => {
     if (world.hangs) await clock.sleep(10 * dayMs, signal);

@@ -59,14 +59,14 @@ export interface BackupOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' 
 const everyMs = 300_000;
 const withTargetMs = 60_000;
 const tickMs = 5000;
-const longestStepMs = 3_600_000;
+const maxStepMs = 3_600_000;
 
 export function startBackups(options: BackupOptions): { close(): void } {
   const closed = new AbortController();
   const repeat = async (): Promise<never> => {
     for (;;) {
       const facts = options.basis();
-const target = options.target();
+      const target = options.target();
       let places = options.places();
       const status = await check(options, facts, target, closed.signal);
       options.onStatus(status);
@@ -98,7 +98,7 @@ async function check(
   const list = async (): Promise<Backup[]> => backupsIn(await files.list(dir), clusterId, clock.now());
   const run = async (step: BackupSteps['write'], name: string): Promise<void> => {
     const late = new AbortController();
-    const timer = clock.after(longestStepMs, () => late.abort());
+    const timer = clock.after(maxStepMs, () => late.abort());
     await step(join(dir, name), AbortSignal.any([closed, late.signal])).finally(() => timer.cancel());
   };
   const status: Status = {};

@@ -16,14 +16,14 @@ import type { ClusterPorts } from '#platform/ports.ts';
 import { outsideRequestTo } from '#registry/client.ts';
 
 /** Of the body of a refusal. A longer one counts as empty, and the agent then sends fewer lines at once. */
-const reasonBounds = { timeoutMs: 3000, largestAnswer: batchBytes };
+const reasonBounds = { timeoutMs: 3000, maxAnswerBytes: batchBytes };
 
 /** Sends one batch. `receiver`: the value of its secret. Never rejects. */
 export async function pushLogs(receiver: Buffer, streams: readonly LogStream[]): Promise<Delivery> {
   try {
     const { headers: own, url: text } = JSON.parse(String(receiver)) as LogReceiver;
     const url = new URL(text);
-const headers = { ...own, 'content-type': 'application/json' };
+    const headers = { ...own, 'content-type': 'application/json' };
     const request = { ...outsideRequestTo(url), method: 'POST', headers };
     const { response } = await openResponse(request, deliveryMs, JSON.stringify({ streams }));
     const reasons = response.statusCode === 400 ? await readBody(response, reasonBounds).catch(() => '') : '';

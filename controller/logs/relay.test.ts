@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { sendLogBatch } from '#api/signer-client.ts';
-import { startTestApi } from '#controller/api/people/testing/api.ts';
+import { startTestApi } from '#controller/api/users/testing/api.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
@@ -20,7 +20,7 @@ test('only an operator sets a receiver that accepts a line, and a node neither l
   });
   t.after(() => api.close());
   const operator = { headers: await api.token([{ role: 'operator' }]) };
-const deployer = { headers: await api.token([{ role: 'deployer' }]) };
+  const deployer = { headers: await api.token([{ role: 'deployer' }]) };
   const input = { url: `${origin}/push`, password: 'swordfish', tenant: 'team' };
   assert.equal((await api.call('enableLogForwarding', input, deployer)).status, 403);
   assert.match(
@@ -55,7 +55,7 @@ const deployer = { headers: await api.token([{ role: 'deployer' }]) };
   });
 
   const slow = Promise.withResolvers<number>();
-const before = requests.length;
+  const before = requests.length;
   answer = slow.promise;
   const waiting = send({});
   await waitFor('the batch', () => requests.length > before);

@@ -12,7 +12,7 @@ import { type MasterKey, masterKeyOf } from '#pki/ca/master-keys.ts';
 import { presentedLeaf } from '#pki/verify.ts';
 import { storeUser } from '#plan/access/access-roles.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
-import type { Person } from '#plan/access/person.ts';
+import type { Principal } from '#plan/access/principal.ts';
 import {
   isSealed,
   type KeyAnswer,
@@ -71,9 +71,9 @@ export class KeyApi {
     return { key: key.toString('hex') };
   }
 
-  async answer(person: Person, request: KeyRequest): Promise<KeyAnswer> {
-    const user = person.name;
-const refusal = whyForbidden(person, { type: 'master-key' });
+  async answer(principal: Principal, request: KeyRequest): Promise<KeyAnswer> {
+    const user = principal.name;
+    const refusal = whyForbidden(principal, { type: 'master-key' });
     if (refusal !== undefined) {
       this.#options.refusals.note({
         actor: user,

@@ -174,7 +174,7 @@ export class Keyring implements VaultKeys {
         return this.#write(entry, action.record, 'master_key_current', action.record.current);
       case 'retire': {
         const from = await this.find(action.id);
-const to = await this.find(entry.record.current);
+        const to = await this.find(entry.record.current);
         if (!(await encryptAgain(this.#options, { entry, from, to }, this.#closed.signal))) return;
         // The history of the store still has the previous ciphertexts.
         await store.compact((await store.get(entry.key)).revision).catch((err: unknown) => {

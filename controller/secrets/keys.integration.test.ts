@@ -78,15 +78,15 @@ async function bed(t: TestContext) {
     for (const caDir of caDirs) running.delete(caDir);
   };
   const audit = openAuditChain({ ...ports, name: 'test', key: await auditKey(undefined) });
-  const person = { ...ports, user: 'anna', certificate: undefined };
+  const principal = { ...ports, user: 'anna', certificate: undefined };
   const context: KeysContext = {
     ...ports,
     audit,
     operator: 'anna',
     signal: t.signal,
-    askAboutKey: (...asked) => askAboutKey(person, ...asked),
+    askAboutKey: (...asked) => askAboutKey(principal, ...asked),
   };
-  const secrets = await ClusterSecrets.open(person);
+  const secrets = await ClusterSecrets.open(principal);
   t.after(async () => {
     await stop(...dirs);
     await secrets.close();
@@ -149,7 +149,9 @@ test('a value that is encrypted before a switch of the key, and written after it
   await waitFor('both to read it', async () => JSON.stringify(await ports.store.list('')).split(key.id).length === 3);
   const written: string[] = [];
   hooks.before = async (operations) => {
-    const late = operations.find((operation) => operation.key.startsWith(prefixOf(clusterId, 'secret-value', '_', 'late')));
+    const late = operations.find((operation) =>
+      operation.key.startsWith(prefixOf(clusterId, 'secret-value', '_', 'late')),
+    );
     if (late?.type !== 'put' || operations.length === 1) return;
     if (written.push((JSON.parse(late.value) as SecretValue).key_id) === 1)
       await putAs(context, keyOf(clusterId, 'master-keys'), { current: key.id, previous });
@@ -207,7 +209,7 @@ test('only a controller of this cluster gets the key, and only an operator rotat
   const { privateKey: publicKey, privateKeyPem: keyPem } = generateKey();
   const request = { clusterId, publicKey, now: Date.now(), lifetimeMs: 3_600_000 };
   const { issuing } = authorities;
-const foreign = createAuthorities({ clusterId, now: Date.now() });
+  const foreign = createAuthorities({ clusterId, now: Date.now() });
   const statusOf = async ({ certPem }: { certPem: string }): Promise<number> => {
     const call = {
       method: 'POST',
@@ -240,7 +242,7 @@ test('a sealed key is on no disk, and only three different, genuine shares of it
   const { all, context, dirs, findings, onDisk, read, rotate, set, start, stop } = await bed(t);
   await set('a', 'a');
   const { shares: unused } = await splitNewKey(context, {});
-const { shares } = await splitNewKey(context, {});
+  const { shares } = await splitNewKey(context, {});
   await rotate({ shares });
   assert.deepEqual(await onDisk(), [[], []]);
   await assert.rejects(rotate(), /would be on disk/);

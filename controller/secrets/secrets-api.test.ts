@@ -15,7 +15,7 @@ import { passwordSecret, targetSecret } from '#model/backups/backups.ts';
 import { specIdOf } from '#model/apps/revision.ts';
 import { deployerPrefix, keyOf, prefixOf } from '#model/core/keys.ts';
 import { schemaOf } from '#model/validation/schema.ts';
-import { alertSecret, largestSecretBytes } from '#model/secrets/secrets.ts';
+import { alertSecret, maxSecretBytes } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type Secrets, withSecrets } from '#ops/core/secret-values.ts';
 import { addAlertChannel } from '#ops/explain/alerts.ts';
@@ -25,7 +25,7 @@ import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import type { PersonRole } from '#plan/access/person.ts';
+import type { UserRole } from '#plan/access/principal.ts';
 import { systemRandom } from '#platform/random.ts';
 import { loginId } from '#plan/secrets/registry-logins.ts';
 import { blocksOf, deployerRate } from '#plan/secrets/size-limits.ts';
@@ -48,7 +48,7 @@ let api: Api;
 const space = { isOn: true, isFull: false, isAlmostFull: false, version: '3.5.0', peerUrls: [] };
 const inspector = {
   state: () => Promise.resolve(space),
-  people: () => Promise.resolve([]),
+  operators: () => Promise.resolve([]),
   voters: () => Promise.resolve([]),
 };
 
@@ -85,10 +85,12 @@ after(async () => {
 });
 
 /** Asks as an operation in the controller does, or for an operator as photoncloud-ctl with direct access does. */
-async function as<R>(role: PersonRole, use: (secrets: Secrets) => Promise<R>): Promise<R> {
+async function as<R>(role: UserRole, use: (secrets: Secrets) => Promise<R>): Promise<R> {
   if (role === 'viewer' || role === 'deployer') {
-    const person = { name: role, roles: [{ role }] };
-    const secrets = ClusterSecrets.inController((request) => api.secrets.answer(person, readSecretsRequest(request)));
+    const principal = { name: role, roles: [{ role }] };
+    const secrets = ClusterSecrets.inController((request) =>
+      api.secrets.answer(principal, readSecretsRequest(request)),
+    );
     return withSecrets({ ...opContext(), openSecrets: () => Promise.resolve(secrets) }, use);
   }
   const certificate = await registerClient({ ...ports, user: role, role });
@@ -117,8 +119,8 @@ function fetchAs(nodeId: string, body: object, path: string = paths.instanceSecr
   });
 }
 
-test("a deployer and an operator write and read the largest value; a viewer gets nothing, and no person gets the cluster's keys", async () => {
-  const content = { scope: 'shop', name: 'large', value: randomBytes(largestSecretBytes) };
+test("a deployer and an operator write and read the largest value; a viewer gets nothing, and no user gets the cluster's keys", async () => {
+  const content = { scope: 'shop', name: 'large', value: randomBytes(maxSecretBytes) };
   for (const role of ['deployer', 'operator'] as const) {
     await as(role, (secrets) => secrets.put(content));
     assert.deepEqual((await as(role, (secrets) => secrets.read(content))).value, content.value);
@@ -166,14 +168,14 @@ const loginOf = (registry: string, stack: string | undefined, password = 'open s
   value: Buffer.from(JSON.stringify({ username: 'ops', password })),
 });
 
-test('no person reads or compares a login; a deployer changes only that of a stack, and causes no request to loopback', async (context) => {
+test('no user reads or compares a login; a deployer changes only that of a stack, and causes no request to loopback', async (context) => {
   let requests = 0;
   const server = createServer((_, response) => response.end(String(++requests)));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   context.after(() => server.close());
   const registry = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const ofStack = loginOf(registry, 'shop');
-const ofAll = loginOf(registry, undefined);
+  const ofAll = loginOf(registry, undefined);
   await as('deployer', async (secrets) => {
     assert.match((await secrets.put(ofStack)).unchecked ?? '', /only an operator/);
     await assert.rejects(secrets.put(ofAll), /needs the role operator/);
@@ -207,9 +209,9 @@ test('an alert channel gets another URL only if that accepts a test, and a trial
   context.after(() => server.close());
   const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const stored = async () => (await getRecord(ports, 'alert-channel', 'ops')) ?? assert.fail();
-  const person = { name: 'anna', roles: [{ role: 'operator' as const }] };
+  const principal = { name: 'anna', roles: [{ role: 'operator' as const }] };
   const openSecrets = async () =>
-    ClusterSecrets.inController((request) => api.secrets.answer(person, readSecretsRequest(request)));
+    ClusterSecrets.inController((request) => api.secrets.answer(principal, readSecretsRequest(request)));
   const audit = openAuditChain({ ...ports, name: 'anna', key: await auditKey(undefined) });
   const add = (path: string) =>
     addAlertChannel(
@@ -238,7 +240,7 @@ test('an alert channel gets another URL only if that accepts a test, and a trial
 test("a node gets a login only for the image of an instance that is assigned to it, and only that of the instance's stack", async () => {
   // Without a port, no registry is asked.
   const registry = 'localhost';
-const other = 'other.localhost';
+  const other = 'other.localhost';
   await as('operator', async (secrets) => {
     for (const login of [
       loginOf(registry, 'shop', 'of shop'),
@@ -398,9 +400,9 @@ test('a deployer that writes without a pause is refused, and an operator is not'
         now
     )(systemClock.monotonic()),
   );
-  const content = { scope: 'flood', name: 'large', value: randomBytes(largestSecretBytes) };
+  const content = { scope: 'flood', name: 'large', value: randomBytes(maxSecretBytes) };
   const flood = async (secrets: Secrets): Promise<void> => {
-    for (let sent = 0; sent <= deployerRate.burst; sent += blocksOf(largestSecretBytes)) await secrets.put(content);
+    for (let sent = 0; sent <= deployerRate.burst; sent += blocksOf(maxSecretBytes)) await secrets.put(content);
   };
   await assert.rejects(as('deployer', flood), {
     code: 'too_many_requests',
@@ -426,7 +428,7 @@ test('a tag is resolved with the login of its stack; a viewer asks nothing, and 
   const image = `127.0.0.1:${port}/app`;
   const value = Buffer.from(JSON.stringify({ username: 'anna', password: 'sesame' }));
   await as('deployer', (secrets) => secrets.put({ ...loginId(`127.0.0.1:${port}`, 'tags'), value }));
-  const ask = async (role: PersonRole, stack: string) =>
+  const ask = async (role: UserRole, stack: string) =>
     JSON.stringify(await as(role, (secrets) => secrets.digestsOf(stack, [{ service: 'tags-web', image }])));
   await assert.rejects(ask('viewer', 'tags'), { code: 'api_denied' });
   assert.match(await ask('deployer', 'tags'), /needs a grant/);

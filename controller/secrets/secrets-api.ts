@@ -1,6 +1,6 @@
-// Gives secrets to people, and to the nodes of the instances that use them.
+// Gives secrets to users, and to the nodes of the instances that use them.
 // Guarantees: a node gets exactly the versions that one of its assignments, routes or orders names, as the store itself
-// has it now, and the login for its image. A person's reads, changes and refused requests are audited, and so is each
+// has it now, and the login for its image. A user's reads, changes and refused requests are audited, and so is each
 // internal certificate.
 import { randomBytes } from 'node:crypto';
 import type {
@@ -38,7 +38,7 @@ import { signingCa } from '#plan/certificates/ca-record.ts';
 import { hostsOfUrls } from '#plan/network/wireguard/addresses.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
-import { hasRole, type Person } from '#plan/access/person.ts';
+import { hasRole, type Principal } from '#plan/access/principal.ts';
 import { readJoined } from '#store/assignments.ts';
 import { decryptContent, publicKeyOf } from '#store/secrets/age.ts';
 import { loginIn } from '#plan/secrets/registry-logins.ts';
@@ -209,7 +209,7 @@ export class SecretsApi {
     const { csr_pem: csr, host } = asked;
     if (this.#issued.fail(nodeId) === 'limited') throw denied(`the node ${nodeId} has asked for too many certificates`);
     const own = await this.#internalCa();
-const external = await this.#externalCa();
+    const external = await this.#externalCa();
     const issuer = external && mayCertify(external, host) && !(await this.#isOwnHost(host)) ? external : own;
     const certificate = issueForRoute(issuer, { host, publicKey: readCsr(csr).publicKey, now: clock.now() });
     const actor = spiffeId({ clusterId, kind: 'node', name: nodeId });
@@ -266,25 +266,25 @@ const external = await this.#externalCa();
   }
 
   /**
-   * Answers a user's request. The caller must authenticate the person, and check the form of the request.
+   * Answers a user's request. The caller must authenticate the user, and check the form of the request.
    * `isInController`: the answer goes to an operation that this controller runs.
    */
   async answer(
-    person: Person,
+    principal: Principal,
     request: SecretsRequest | PublicKeyRequest | DigestsRequest,
     isInController = false,
   ): Promise<SecretsAnswer> {
     const { refusals, vault } = this.#options;
     if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };
-    if (request.action === 'digests') return { digests: await digestsFor(this.#options, person, request) };
+    if (request.action === 'digests') return { digests: await digestsFor(this.#options, principal, request) };
     const { action, is_encrypted: isEncrypted = false, name, scope, value = '', version } = request;
     if (action === 'root')
       return { value: ((await this.#externalCa())?.externalRootPem ?? '') + (await this.#internalCa()).certPem };
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
-    const user = person.name;
-const isOperator = hasRole(person, 'operator');
+    const user = principal.name;
+    const isOperator = hasRole(principal, 'operator');
     const isByDeployer = !isOperator || request.by_deployer === true;
-    const refusal = whyForbidden(person, {
+    const refusal = whyForbidden(principal, {
       type: 'secret',
       id: { scope, name },
       isChange: ['create', 'set', 'stage', 'delete', 'test'].includes(action),
@@ -302,7 +302,7 @@ const isOperator = hasRole(person, 'operator');
         return vault.fingerprintsOf(content);
       case 'create':
       case 'set': {
-        await keepReserve(this.#options.inspector, person);
+        await keepReserve(this.#options.inspector, principal);
         const plain = await decryptContent(vault, content);
         if (isLogReceiverSecret(plain)) await checkReceiver(this.#options, plain.value);
         const unchecked = await this.#checkLogin(plain, isOperator);
@@ -312,7 +312,7 @@ const isOperator = hasRole(person, 'operator');
         };
       }
       case 'stage':
-        await keepReserve(this.#options.inspector, person);
+        await keepReserve(this.#options.inspector, principal);
         // Only `set` checks a login, and a secret without a version would get this one as its current.
         if (loginIn(content)) throw denied('a registry login has no staged versions');
         return { version: await vault.stage({ ...(await decryptContent(vault, content)), isByDeployer }, user) };
@@ -334,7 +334,7 @@ const isOperator = hasRole(person, 'operator');
    */
   async #checkLogin(content: SecretContent, isOperator: boolean): Promise<string | undefined> {
     const { vault } = this.#options;
-const login = loginIn(content);
+    const login = loginIn(content);
     const unchecked = login && (await checkLogin(isOperator, login.registry, content.value));
     const current = unchecked === undefined ? undefined : await vault.current(content);
     if (!login || current === undefined || current === (await vault.versionsOf([content]))[0]) return unchecked;
@@ -347,8 +347,8 @@ const login = loginIn(content);
   async #test(id: SecretId, isOperator: boolean): Promise<LoginTest> {
     const { testTarget, vault } = this.#options;
     const login = loginIn(id);
-const name = targetIn(id);
-const version = await vault.current(id);
+    const name = targetIn(id);
+    const version = await vault.current(id);
     if (login && version !== undefined)
       return tryLogin(isOperator, login.registry, await vault.value({ ...id, version }));
     const target = name === undefined ? undefined : await getRecord(this.#options, 'backup-target', name);

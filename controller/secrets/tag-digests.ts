@@ -1,10 +1,10 @@
-// Asks registries what the tags of a stack name now, for a person who deploys it.
+// Asks registries what the tags of a stack name now, for a user who deploys it.
 // Guarantees: uses only the logins that hold for this stack. A deployer causes no request to loopback beyond the grant
 // of a service.
 import type { DigestsRequest } from '#api/protocol.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
-import { hasRole, type Person } from '#plan/access/person.ts';
+import { hasRole, type Principal } from '#plan/access/principal.ts';
 import { loopbackPortOf } from '#plan/images/registry-addresses.ts';
 import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
@@ -22,13 +22,17 @@ interface Ports extends ClusterStore {
 const registries = new RegistryClient();
 
 /** Returns an answer for each tag. Throws `api_denied`. */
-export function digestsFor(ports: Ports, person: Person, { stack, tags }: DigestsRequest): Promise<ImageAnswer[]> {
-  const refusal = whyForbidden(person, { type: 'operation', rule: { role: 'deployer', forStacks: true }, stack });
+export function digestsFor(
+  ports: Ports,
+  principal: Principal,
+  { stack, tags }: DigestsRequest,
+): Promise<ImageAnswer[]> {
+  const refusal = whyForbidden(principal, { type: 'operation', rule: { role: 'deployer', forStacks: true }, stack });
   if (refusal !== undefined) throw new PhotonError('api_denied', refusal);
   const answerFor = async ({ image, service }: ServiceTag): Promise<ImageAnswer> => {
     const host = registryHostOf(image);
     const port = loopbackPortOf(host);
-    if (port !== undefined && !hasRole(person, 'operator') && !(await isGranted(ports, stack, service, port)))
+    if (port !== undefined && !hasRole(principal, 'operator') && !(await isGranted(ports, stack, service, port)))
       return {
         refusal: `the registry ${host} is on loopback, which needs a grant`,
         advice: 'Ask an operator to deploy the stack',

@@ -33,7 +33,7 @@ export async function runTrial(options: TrialOptions, content: SecretContent): P
   const { channel: givenChannel, keys, target: givenTarget, url } = parsedObject(String(content.value)) ?? {};
   const isFor = (id: SecretId): boolean => secretKey(id) === secretKey(content);
   const channel = validateInput('alert-channel', givenChannel);
-const target = validateInput('backup-target', givenTarget);
+  const target = validateInput('backup-target', givenTarget);
   if (channel.ok && typeof url === 'string' && isFor(alertSecret(channel.record.name))) {
     const problem = await sendAlert({
       clusterId,

@@ -58,7 +58,7 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
   const { record, revision } = followed;
   const { stack } = record;
   const errors: string[] = [];
-const notes: string[] = [];
+  const notes: string[] = [];
   const step = (next: Omit<AttemptStep, 'commit' | 'request'>) =>
     save((status) => afterStep(status, { commit, request: git.request, ...next }, context.clock.now()));
   /** The outcome must be saved even if the secret can't be. */
@@ -78,7 +78,7 @@ const notes: string[] = [];
   await step({ state: 'fetching' });
   try {
     const remote = await remoteOf(context, stack, git);
-const variables = await readVariables(context, record);
+    const variables = await readVariables(context, record);
     const onBuild = () => step({ state: 'building', has_build_log: true });
     await follow(deployCommit(context, { record, git, remote, commit, variables, onBuild }), (event) => {
       if (event.type === 'finding') (event.effect === 'refused' ? errors : notes).push(describeFinding(event));

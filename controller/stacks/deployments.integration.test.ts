@@ -1,7 +1,7 @@
 // Deployments with the real permissions and the real vault. A deployer writes some of their records by hand.
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { startTestApi } from '#controller/api/people/testing/api.ts';
+import { startTestApi } from '#controller/api/users/testing/api.ts';
 import type { Deployment, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { follow } from '#ops/core/stream.ts';
@@ -20,7 +20,7 @@ import { readStackState, readVariables } from '#ops/stacks/record.ts';
 import { changeRecord } from '#ops/store/change.ts';
 import { readRecord } from '#ops/store/read.ts';
 import { carryOutDeployments, type Verdict } from '#ops/testing/deployments.ts';
-import type { Person } from '#plan/access/person.ts';
+import type { Principal } from '#plan/access/principal.ts';
 import { textsOf } from '#plan/stacks/deployment-records.ts';
 import { serviceOf } from '#plan/stacks/testing/plans.ts';
 
@@ -45,12 +45,12 @@ async function start(t: TestContext) {
   t.after(() => api.close());
   await api.put(keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1' });
 
-  const contextOf = (person: Person) => {
-    const { parse: _inWorker, ...context } = api.apis[0]?.contextOf(person, t.signal) ?? assert.fail();
+  const contextOf = (principal: Principal) => {
+    const { parse: _inWorker, ...context } = api.apis[0]?.contextOf(principal, t.signal) ?? assert.fail();
     return context;
   };
-  const userOf = (person: Person) => {
-    const context = contextOf(person);
+  const userOf = (principal: Principal) => {
+    const context = contextOf(principal);
     return {
       context,
       deploy: (...files: Parameters<typeof bundleOf>) =>

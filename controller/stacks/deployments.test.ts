@@ -26,7 +26,7 @@ function startController(t: TestContext, context = opContext()) {
   const election = { leads: true };
   // A leader that repeats a step without a pause would never let the test end.
   let steps = 0;
-  const contextOf: DeploymentsOptions['contextOf'] = (_person, signal) =>
+  const contextOf: DeploymentsOptions['contextOf'] = (_principal, signal) =>
     ++steps > 50 ? assert.fail('too many steps') : { ...context, signal };
   const deployments = new Deployments({ ...ports, mirror, lead: () => (election.leads ? lead : undefined), contextOf });
   t.after(() => deployments.close().then(() => mirror.close()));

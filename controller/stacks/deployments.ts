@@ -10,7 +10,7 @@ import { encodeRecord } from '#model/validation/validate.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { takeStep } from '#ops/stacks/carry-out.ts';
 import { mirroredEntries, mirroredEntry, mirroredHistory } from '#ops/store/mirrored-records.ts';
-import type { Person } from '#plan/access/person.ts';
+import type { Principal } from '#plan/access/principal.ts';
 import { afterFailure, type Backoff, type BackoffRule } from '#plan/core/backoff.ts';
 import { type DeploymentStep, nextStep, storableStatus } from '#plan/stacks/deployment-steps.ts';
 import { convertHistory } from '#plan/stacks/format-3.ts';
@@ -23,7 +23,7 @@ export interface DeploymentsOptions extends ClusterPorts {
   lead(): Lead | undefined;
   /** Of all the cluster's keys. */
   mirror: Pick<Mirror, 'entries' | 'get' | 'onChange'>;
-  contextOf(person: Person, signal: AbortSignal): SecretsContext;
+  contextOf(principal: Principal, signal: AbortSignal): SecretsContext;
 }
 
 /** `subject`: changes with the records on which the work was decided. */

@@ -5,7 +5,7 @@ import { createHmac } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { webhookPath } from '#model/stacks/git.ts';
-import { startTestApi } from '#controller/api/people/testing/api.ts';
+import { startTestApi } from '#controller/api/users/testing/api.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { memoryDisk } from '#loop/testing/kills.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -23,7 +23,7 @@ import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect } from '#ops/testing/context.ts';
 import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
-import type { Person } from '#plan/access/person.ts';
+import type { Principal } from '#plan/access/principal.ts';
 import type { Clock, Store } from '#platform/ports.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { openMirror } from '#store/mirror.ts';
@@ -44,10 +44,10 @@ async function bed(t: TestContext, controllers = 1) {
   const agents = new MemoryAgents({ n1: { git } });
   // Time passes for the follower while a test waits, and for operations only when the test says so.
   const polls = new SimulatedClock(Date.now());
-const clock = new SimulatedClock(Date.now());
+  const clock = new SimulatedClock(Date.now());
   const end = new AbortController();
-  const contextOf = (person: Person, signal = end.signal) => {
-    const { parse: _inWorker, ...context } = api.apis[0]?.contextOf(person, signal) ?? assert.fail();
+  const contextOf = (principal: Principal, signal = end.signal) => {
+    const { parse: _inWorker, ...context } = api.apis[0]?.contextOf(principal, signal) ?? assert.fail();
     const openSecrets = async () =>
       Object.assign(await context.openSecrets(), {
         digestsOf: async (_stack: string, tags: readonly unknown[]) =>
@@ -88,8 +88,8 @@ const clock = new SimulatedClock(Date.now());
       clock: polls,
       kills,
       lead: () => ({ term: life, fence, entries: (prefix) => mirror.entries(prefix) }),
-      contextOf: (person, signal) => {
-        const { audit, openSecrets, store, ...context } = contextOf(person, signal);
+      contextOf: (principal, signal) => {
+        const { audit, openSecrets, store, ...context } = contextOf(principal, signal);
         return {
           ...context,
           store: storeOf(store),
@@ -113,7 +113,7 @@ const clock = new SimulatedClock(Date.now());
   /** Ends each pull and each rollout at once: that of the image `bad` fails, and that of `slow` never ends. */
   async function rollOut(): Promise<void> {
     const node = await readRecord(api, 'node', ['n1']);
-const { images } = agents.nodes['n1'] ?? {};
+    const { images } = agents.nodes['n1'] ?? {};
     if (images && !sameJson(node?.images, images)) await api.put(keyOf('demo', 'node', 'n1'), { ...node, images });
     // A deployment polls for this report.
     if (images) await clock.advance(20);
@@ -170,7 +170,7 @@ const { images } = agents.nodes['n1'] ?? {};
   const attemptOf = async (commit: string, states = ends, name = stack) => {
     await until(async () => {
       const attempt = (await status(name))?.attempt;
-const record = await readRecord(api, 'stack', [name]);
+      const record = await readRecord(api, 'stack', [name]);
       return (
         attempt?.commit === commit && attempt.request === record?.source?.git?.request && states.includes(attempt.state)
       );
@@ -415,7 +415,7 @@ test('a commit says that a writable directory keeps its files, and is retried if
   });
   const lost = () => Promise.reject(new PhotonError('api_unreachable', 'it restarts'));
   const asks = t.mock.method(agents, 'hasProject', lost);
-const sends = t.mock.method(agents, 'sendArchive', lost);
+  const sends = t.mock.method(agents, 'sendArchive', lost);
   const more = '\n  db: { image: db, volumes: ["./html:/html", "data:/data"] }\nvolumes: { data: {} }';
   const commit = git.push(url, { 'compose.yaml': `services:${more}\n`, 'html/index.html': 'one' });
   await until(async () => (await notes()).includes('could not ask n1'));
@@ -498,7 +498,7 @@ test('a leader that is killed before any one of its writes is continued by the n
     const states = new Set<string | undefined>();
     for (let writes = 0, wasKilled = true; wasKilled; writes++) {
       const before = await image();
-const life = await lead(writes);
+      const life = await lead(writes);
       const commit = git.push(
         url,
         composeOf(isGood ? `web:${writes + 2}` : 'bad', `environment: { N: "${writes}" }\n  worker: { build: . }`),
@@ -531,7 +531,7 @@ test('an unreachable server is a problem after a while, refused credentials at o
   await until(async () => (await status())?.poll);
   assert.deepEqual(await problems(), ['notice following_retries']);
   const sinceMs = Date.parse((await status())?.poll?.since ?? '');
-const before = await revisions();
+  const before = await revisions();
   await polled();
   assert.deepEqual(await revisions(), before);
   await until(async () => (await status())?.poll?.is_lasting);
@@ -550,7 +550,7 @@ test('a rollback pauses the following until a user resumes it, and a variable do
   await push('web:2');
   await collect(ops.rollbackStack(admin, { stack, to: 1 }));
   const commit = git.push(url, composeOf('web:3'));
-const laterMs = polls.now() + 180_000;
+  const laterMs = polls.now() + 180_000;
   await until(() => polls.now() > laterMs);
   assert.deepEqual([await image(), await problems()], ['web:1', ['notice following_paused']]);
   await ops.resumeStack(admin, { stack });
@@ -704,7 +704,7 @@ test('a signed webhook at any controller causes a poll, and no other request doe
   await open();
   // The example of GitHub's documentation. The secret is split, because docs/words.md lists its last word.
   const secret = ["It's a Secret to", 'Everybody'].join(' ');
-const body = 'Hello, World!';
+  const body = 'Hello, World!';
   const github = { 'x-hub-signature-256': 'sha256=757107ea0eb2509fc211221cce984b8a37570b6d7586c22c46f4379c8b043e17' };
   await putText(admin, gitSecret(stack, 'webhook'), secret);
   const send = async (headers: Record<string, string>, name = stack, sent = body) =>
@@ -719,7 +719,7 @@ const body = 'Hello, World!';
   ];
   assert.deepEqual([refused, (await status())?.webhook_at], [[401, 401, 401, 401, 401], undefined]);
   const form = `payload=${encodeURIComponent('{"zen": "Grüße"}')}`;
-const large = 'ä'.repeat(12_500_000);
+  const large = 'ä'.repeat(12_500_000);
   const ping = { 'x-github-event': 'ping', 'content-type': 'application/x-www-form-urlencoded' };
   const requests: [Record<string, string>, string][] = [
     [github, body],
@@ -730,7 +730,7 @@ const large = 'ä'.repeat(12_500_000);
   for (const [headers, text] of requests) {
     await polled();
     const before = git.requests.length;
-const lateMs = polls.now() + 40_000;
+    const lateMs = polls.now() + 40_000;
     assert.equal(await send(headers, stack, text), 204);
     // The follower's time stops before its next regular poll.
     await waitFor(

@@ -17,7 +17,7 @@ import type { StackContext } from '#ops/stacks/directories.ts';
 import { openRepository } from '#ops/stacks/repository.ts';
 import { readValid } from '#ops/store/change.ts';
 import { readRecord } from '#ops/store/read.ts';
-import type { Person } from '#plan/access/person.ts';
+import type { Principal } from '#plan/access/principal.ts';
 import { afterFailure, type Backoff } from '#plan/core/backoff.ts';
 import { plainText } from '#plan/explain/problems/alert-texts.ts';
 import {
@@ -26,7 +26,7 @@ import {
   dueCommit,
   type Followed,
   followerOf,
-  longestMessage,
+  maxMessageLength,
   pollBackoff,
   pollEveryMs,
   withOutcome,
@@ -42,7 +42,7 @@ import { attemptUnlessFrozen, type Work } from './attempt.ts';
 
 export interface FollowerOptions extends ClusterPorts {
   lead(): Lead | undefined;
-  contextOf(person: Person, signal: AbortSignal): StackContext;
+  contextOf(principal: Principal, signal: AbortSignal): StackContext;
   kills: Kills;
 }
 
@@ -74,17 +74,18 @@ export class Follower {
       return new Map([...(lead?.entries(prefix) ?? [])].map((kv) => [kv.key.slice(prefix.length), kv]));
     };
     const stacks = byName('stack');
-const statuses = byName('stack-status');
+    const statuses = byName('stack-status');
     for (const [name, following] of this.#stacks) {
       const kv = stacks.get(name);
-      if (lead?.fence && lead.term === following.term && sameJson(kv && this.#stackIn(kv)?.source?.git, following.git)) continue;
+      if (lead?.fence && lead.term === following.term && sameJson(kv && this.#stackIn(kv)?.source?.git, following.git))
+        continue;
       // Its successor starts only after its last write.
       if (!following.isStopped) void following.stop().then(() => this.#stacks.delete(name));
     }
     if (!lead?.fence) return;
     for (const [stack, kv] of stacks) {
       const record = this.#stackIn(kv);
-const ofStatus = statuses.get(stack);
+      const ofStatus = statuses.get(stack);
       const git = record?.source?.git;
       // An invalid record may have a source.
       if (git || !record) statuses.delete(stack);
@@ -147,7 +148,7 @@ class Following {
     if (this.isStopped) return;
     const { clock } = this.#options;
     const last = this.#lastPoll;
-const webhookAt = followed.status?.webhook_at;
+    const webhookAt = followed.status?.webhook_at;
     if (!this.git.paused && (!last || clock.monotonic() >= last.nextMs || webhookAt !== last.webhookAt))
       this.#run('poll', webhookAt, (work) => this.#poll(work, webhookAt));
 
@@ -171,7 +172,7 @@ const webhookAt = followed.status?.webhook_at;
   #run(kind: 'poll' | 'attempt' | 'outcome', subject: unknown, run: (work: Tools) => Promise<void>): void {
     const { clock, log, random } = this.#options;
     const stack = this.#stack;
-const before = this.#tasks.get(kind);
+    const before = this.#tasks.get(kind);
     const isSame = sameJson(before?.subject, subject);
     // Frequent webhooks would otherwise let no poll end.
     if (before?.ended) return isSame || kind === 'poll' ? undefined : before.stop.abort();
@@ -215,13 +216,13 @@ const before = this.#tasks.get(kind);
   async #poll({ context, save }: Tools, webhookAt: string | undefined): Promise<void> {
     const { clock, random } = this.#options;
     const stack = this.#stack;
-const { ref, request } = this.git;
+    const { ref, request } = this.git;
     try {
       const remote = (this.#remote ??= await remoteOf(context, stack, this.git));
       this.#head = (await (await openRepository(context, { stack, remote })).resolve(ref)).commit;
     } catch (thrown) {
       const error = asPhotonError(thrown);
-      const failure = { code: error.code, message: plainText(error.explain(), longestMessage), request };
+      const failure = { code: error.code, message: plainText(error.explain(), maxMessageLength), request };
       this.#lastPoll = undefined;
       await save((status) => ({ ...status, poll: afterTrouble(status.poll, failure, clock.now()) }));
       throw error;

@@ -1,6 +1,6 @@
 // The context of a deployment's author in a controller that has no CA, and so neither an API nor the master key.
-import { OwnerCache } from '#controller/api/people/owner-cache.ts';
-import { limitOfActs, storeAccessOf } from '#controller/api/people/person-store.ts';
+import { OwnerCache } from '#controller/api/users/owner-cache.ts';
+import { limitOfActs, storeAccessOf } from '#controller/api/users/user-store.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
@@ -14,10 +14,10 @@ export function keylessContexts(
   const root = { audit, clusterId, store, owners: new OwnerCache(ports), acts: limitOfActs(clock) };
   const noKey = new PhotonError('invalid_config', 'the leading controller has no master key');
   return {
-    contextOf: (person, signal) => ({
-      ...storeAccessOf(root, person),
-      person,
-      operator: person.name,
+    contextOf: (principal, signal) => ({
+      ...storeAccessOf(root, principal),
+      principal,
+      operator: principal.name,
       clusterId,
       clock,
       random,

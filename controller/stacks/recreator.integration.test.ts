@@ -6,7 +6,7 @@ import { buffer } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { VolumeArchive } from '#api/agent-protocol.ts';
-import { startTestApi } from '#controller/api/people/testing/api.ts';
+import { startTestApi } from '#controller/api/users/testing/api.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import { memoryDisk } from '#loop/testing/kills.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -21,7 +21,7 @@ import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect } from '#ops/testing/context.ts';
 import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
-import type { Person } from '#plan/access/person.ts';
+import type { Principal } from '#plan/access/principal.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { openMirror } from '#store/mirror.ts';
 import { Recreator } from './recreator.ts';
@@ -60,8 +60,8 @@ async function bed(t: TestContext, files: Record<string, string>) {
   const builder = agents.nodes['n1'] ?? assert.fail();
   const clock = new SimulatedClock(Date.now());
   const end = new AbortController();
-  const contextOf = (person: Person, signal = end.signal) => {
-    const { parse: _inWorker, ...context } = api.apis[0]?.contextOf(person, signal) ?? assert.fail();
+  const contextOf = (principal: Principal, signal = end.signal) => {
+    const { parse: _inWorker, ...context } = api.apis[0]?.contextOf(principal, signal) ?? assert.fail();
     return { ...context, openAgents: agents.openAgents };
   };
   const admin = contextOf({ name: 'anna', roles: [{ role: 'admin' }] });
@@ -165,7 +165,7 @@ test('a lost image is built from the deployed commit, and other images and a pau
   const { admin, agents, builder, commit, deployment, imageOf, isPaused, until } = await bed(t, files);
   await ops.pauseStack(admin, { stack });
   const lost = await imageOf();
-const kept = await imageOf('shop-worker') ?? '';
+  const kept = (await imageOf('shop-worker')) ?? '';
   builder.images = [kept];
   await until(async () => (await imageOf()) !== lost);
 

@@ -30,7 +30,11 @@ export function ownCertificates({
     const { privateKey, privateKeyPem } = generateKey();
     const request = { clusterId, client: { kind: 'controller' }, publicKey: privateKey, now, lifetimeMs } as const;
     const { certPem, notAfter } = issueStoreCertificate(issuer, request);
-    const certificate = { cert: certPem + authorities.chainPem(issuer), key: privateKeyPem, untilMs: (now + notAfter) / 2 };
+    const certificate = {
+      cert: certPem + authorities.chainPem(issuer),
+      key: privateKeyPem,
+      untilMs: (now + notAfter) / 2,
+    };
     made.set(issuer.caId, certificate);
     return certificate;
   };

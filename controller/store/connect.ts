@@ -49,7 +49,7 @@ export function openOwnStore(cluster: ClusterSection, { authorities, directory, 
     users: new EtcdUserSync({ access, clock: systemClock, log }),
     inspector: {
       state: () => access.state(),
-      people: (user) => access.people(user),
+      operators: (user) => access.operators(user),
       voters: () => access.voters(),
     },
   };

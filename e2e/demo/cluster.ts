@@ -31,7 +31,7 @@ import { type Instance, instances, readyInstances, serviceOf } from '#e2e/scenar
 
 const project = join(import.meta.dirname, '../..');
 const publicHost = 'api.demo.example';
-/** A person who kills a program of the running cluster should see the effect soon. */
+/** A user who kills a program of the running cluster should see the effect soon. */
 const timings = process.stdout.isTTY ? { lease_s: 5, node_grace_s: 5, heartbeat_s: 10 } : {};
 
 /** Sends a request from outside, through Caddy and the mesh. */
@@ -91,7 +91,7 @@ async function runPrivateImage(cluster: Cluster, docker: DockerEngineHandle): Pr
 async function showHttps(cluster: Cluster): Promise<void> {
   heading('Serve a private name over HTTPS, with a certificate from the internal CA');
   const host = 'api.demo.internal';
-const ip = cluster.agents[0]?.ip;
+  const ip = cluster.agents[0]?.ip;
   const service = await cluster.ctlJson<{ routes: object[] }>(['get', 'service', 'apigateway']);
   const routes = [...service.routes, { host, tls: 'internal' }];
   await must(cluster, ['apply', '-f', '-', '--wait=120s'], JSON.stringify({ ...service, kind: 'Service', routes }));

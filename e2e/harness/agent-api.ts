@@ -1,7 +1,7 @@
 // The real API of an agent, for the tests of a controller's API on a store in memory.
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
 import { noFunctions } from '#agent/testing/no-functions.ts';
-import type { TestApi } from '#controller/api/people/testing/api.ts';
+import type { TestApi } from '#controller/api/users/testing/api.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
 import { selfSigned } from '#pki/ca/issue.ts';

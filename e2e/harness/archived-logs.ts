@@ -4,7 +4,7 @@ import { NodeLogs } from '#agent/api/sources.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { type Archived, LogArchive } from '#agent/logs/log-archive.ts';
 import { LogFiles } from '#agent/processes/log-file.ts';
-import type { TestApi } from '#controller/api/people/testing/api.ts';
+import type { TestApi } from '#controller/api/users/testing/api.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
 import { startAgentApi } from './agent-api.ts';
 import { ownDirectory } from './owned.ts';

@@ -33,7 +33,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import type { PersonRole } from '#plan/access/person.ts';
+import type { UserRole } from '#plan/access/principal.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 
 /** The longest lease that a controller accepts. */
@@ -279,7 +279,7 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
 }
 
 /** Logs in with a new token of this role. `flags`: of `token create`. Returns the flags of a command that uses it. */
-export async function logIn(cluster: Cluster, role: PersonRole, ...flags: string[]): Promise<string[]> {
+export async function logIn(cluster: Cluster, role: UserRole, ...flags: string[]): Promise<string[]> {
   const { token } = await cluster.ctlJson<{ token: string }>(['token', 'create', '--role', role, ...flags]);
   await addContext(cluster, role, ['--token-file', '-'], token);
   return ['--context', role];
@@ -297,7 +297,7 @@ async function logInAsAdmin(
     lifetimeMs: 86_400_000,
   });
   const cert = join(cluster.dir, 'admin.crt');
-const key = join(cluster.dir, 'admin.key');
+  const key = join(cluster.dir, 'admin.key');
   writeFileSync(cert, certPem, { mode: 0o600 });
   writeFileSync(key, privateKeyPem, { mode: 0o600 });
   const store = openEtcd({ endpoints });
@@ -322,7 +322,7 @@ async function addContext(
   input = '',
 ): Promise<void> {
   const env = ctlEnvironment(dir);
-const url = controllers[0]?.apiUrl ?? '';
+  const url = controllers[0]?.apiUrl ?? '';
   await waitFor('a login that knows all controllers', async () => {
     const { fingerprint } = await presentedRoot(url, patienceMs);
     const out = await runCtl(['login', url, '--context', name, '--ca-fingerprint', fingerprint, ...credential], {

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict';
 import { after, afterEach } from 'node:test';
 import type { Page } from 'playwright-core';
-import { startTestApi } from '#controller/api/people/testing/api.ts';
-import { linkOf } from '#controller/api/people/testing/logins.ts';
-import type { RoleBinding } from '#plan/access/person.ts';
+import { startTestApi } from '#controller/api/users/testing/api.ts';
+import { linkOf } from '#controller/api/users/testing/logins.ts';
+import type { RoleBinding } from '#plan/access/principal.ts';
 import { startBrowser } from './browser.ts';
 
 /**

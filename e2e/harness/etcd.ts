@@ -222,7 +222,7 @@ class Etcd implements RunningEtcd {
     const isHealthy = async (): Promise<boolean> => {
       const { hostname, port } = new URL(this.metricsUrl);
       const asked = { hostname, port, path: `/${this.#flavour.healthPath}` };
-      const { status, text } = await exchange(asked, { timeoutMs: 1000, largestAnswer: 10_000 });
+      const { status, text } = await exchange(asked, { timeoutMs: 1000, maxAnswerBytes: 10_000 });
       return status === 200 && !text.includes('false');
     };
     const inTime = await waitFor('the store', () => hasEnded() || isHealthy(), readyTimeoutMs).catch(() => false);

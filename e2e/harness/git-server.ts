@@ -50,13 +50,13 @@ export interface GitServer {
   stop(): Promise<void>;
 }
 
-const person = {
+const user = {
   GIT_AUTHOR_NAME: 'Anna',
   GIT_AUTHOR_EMAIL: 'a@example.com',
   GIT_COMMITTER_NAME: 'Anna',
   GIT_COMMITTER_EMAIL: 'a@example.com',
 };
-const env = { ...person, GIT_CONFIG_GLOBAL: '/dev/null', GIT_CONFIG_NOSYSTEM: '1' };
+const env = { ...user, GIT_CONFIG_GLOBAL: '/dev/null', GIT_CONFIG_NOSYSTEM: '1' };
 
 const data = (content: string | Buffer): (string | Buffer)[] => [`data ${Buffer.byteLength(content)}\n`, content, '\n'];
 
@@ -103,7 +103,7 @@ async function startSshd(scratch: Scratch, address: string) {
     return { privateKey: readFileSync(path, 'utf8'), publicKey: readFileSync(`${path}.pub`, 'utf8').trim() };
   };
   const host = await newKey();
-const sshPort = await freePort(address);
+  const sshPort = await freePort(address);
   const settings = [
     `ListenAddress ${address}:${sshPort}`,
     `HostKey ${file('key-0')}`,
@@ -172,7 +172,7 @@ export async function startGitServer(address: string, names: readonly string[] =
       if (!existsSync(file(`${name}.git`)))
         await git(name, ['init', '--bare', '--template=', `--initial-branch=${branch}`]);
       const ref = `refs/heads/${branch}`;
-const hasParent = branches.has(`${name} ${branch}`) && !force;
+      const hasParent = branches.has(`${name} ${branch}`) && !force;
       branches.add(`${name} ${branch}`);
       const head = [
         `commit ${ref}\nmark :1\ncommitter Anna <a@example.com> ${1_790_000_000 + commits++} +0000\n`,

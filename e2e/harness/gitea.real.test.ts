@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
-import { isSigned } from '#controller/api/people/webhooks.ts';
+import { isSigned } from '#controller/api/users/webhooks.ts';
 import { createDeployKey } from '#pki/deploy-key.ts';
 import { type Gitea, startGitea } from './gitea.ts';
 import { createNet, type Net } from './net.ts';

@@ -68,8 +68,8 @@ interface Server {
 async function createRepository({ api, dir, host: { ip, netns }, origin }: Server, name: string) {
   await api('POST', '/user/repos', { name, private: true, default_branch: 'main' });
   const work = join(dir, '..', name);
-const path = `/repos/${user}/${name}`;
-const https = `${origin}/${user}/${name}.git`;
+  const path = `/repos/${user}/${name}`;
+  const https = `${origin}/${user}/${name}.git`;
   const [enter, where] = entering(netns);
   const settings = [
     'user.name=Ada',
@@ -79,7 +79,10 @@ const https = `${origin}/${user}/${name}.git`;
   const env = { PATH: process.env['PATH'], GIT_SSL_CAINFO: join(dir, 'ca.pem'), GIT_CONFIG_NOSYSTEM: '1' };
   const git = async (...args: string[]): Promise<string> =>
     (
-      await execute(enter, [where, 'git', ...settings.flatMap((setting) => ['-c', setting]), ...args], { cwd: work, env })
+      await execute(enter, [where, 'git', ...settings.flatMap((setting) => ['-c', setting]), ...args], {
+        cwd: work,
+        env,
+      })
     ).stdout.trim();
   mkdirSync(work);
   await git('init', '--initial-branch=main');
@@ -120,7 +123,7 @@ export async function startGitea(host: HostNet) {
   const { ip, netns } = host;
   const scratch = await createScratch('gitea');
   const dir = join(scratch.dir, 'server');
-const origin = `https://${ip}:3000`;
+  const origin = `https://${ip}:3000`;
   const workshop = new OpensslWorkshop();
   const ca = workshop.certificate(undefined, {
     subject: '/CN=git',

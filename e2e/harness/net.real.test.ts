@@ -34,7 +34,7 @@ test('when a test run is killed, its network namespaces and interfaces are remov
   child.kill('SIGKILL');
   await new Promise((resolve) => child.once('close', resolve));
   const directory = join(left, '..');
-const name = left.slice(left.lastIndexOf('/') + 1);
+  const name = left.slice(left.lastIndexOf('/') + 1);
   await waitFor('its namespaces to be gone', () => !readdirSync(directory).some((entry) => entry.startsWith(name)));
   // The kernel removes the interface a moment after its namespace.
   await waitFor('its interface to be gone', () => networkInterfaces()[name] === undefined);

@@ -129,8 +129,8 @@ async function degrade(
   { delayMs, jitterMs, lossPercent }: CableFaults,
 ): Promise<() => Promise<void>> {
   const bridge = `b-${port}`;
-const near = `n-${port}`;
-const far = `f-${port}`;
+  const near = `n-${port}`;
+  const far = `f-${port}`;
   const link = (...args: string[]): Promise<string> => inNet(switchNs, 'ip', 'link', ...args);
   const [enter, where] = entering(switchNs);
   const program = [

@@ -81,7 +81,7 @@ export class OpensslWorkshop {
   /** Signs a request in PEM, and returns the file of the certificate. `what.subject` replaces that of the request. */
   sign(issuer: { certFile?: string; keyFile: string }, requestPem: string, what: OpensslTerms): string {
     const base = this.#ca(what.extensions ?? []);
-const request = this.write(requestPem);
+    const request = this.write(requestPem);
     const certFile = join(this.dir, `${this.#count++}.pem`);
     const times = ['-startdate', what.startDate ?? '20200101000000Z', '-enddate', what.endDate ?? '20991231235959Z'];
     const digest = ['-md', what.digest ?? 'sha256'];

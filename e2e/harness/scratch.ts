@@ -10,7 +10,7 @@ import { namesPortRange } from '#agent/network/firewall/names-ports.ts';
 import { memoryPrefixes, ownerFile } from '#agent/secrets/memory-directory.ts';
 import { removeNoted } from './containers.ts';
 import { endProcesses, noteStarted, ownDirectory, processesOf } from './owned.ts';
-import { removeTables } from './packet-filter.ts';
+import { removeTables } from './firewall.ts';
 
 export interface Scratch {
   dir: string;

@@ -48,7 +48,7 @@ export class StoreCertificates {
       lifetimeMs,
     });
     const certFile = join(this.dir, name, 'client.crt');
-const keyFile = join(this.dir, name, 'client.key');
+    const keyFile = join(this.dir, name, 'client.key');
     mkdirSync(join(this.dir, name), { recursive: true });
     writeFileSync(keyFile, privateKeyPem, { mode: 0o600 });
     writeFileSync(certFile, leaf.certPem + issuing.certPem);

@@ -26,10 +26,10 @@ export function archivedOn(machine: Machine, time = new Date().toISOString()): P
  */
 export async function archiveLagS(machine: Machine): Promise<number> {
   let end = endOf(await archivedOn(machine));
-let longestMs = 0;
+  let maxMs = 0;
   for (const lastMs = Date.now() + 120_000; Date.now() < lastMs; ) {
     const next = endOf(await archivedOn(machine, end));
-    [end, longestMs] = [next, Math.max(longestMs, Date.now() - Date.parse(end))];
+    [end, maxMs] = [next, Math.max(maxMs, Date.now() - Date.parse(end))];
   }
-  return longestMs / 1000;
+  return maxMs / 1000;
 }

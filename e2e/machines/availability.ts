@@ -62,7 +62,7 @@ export interface Writer {
 }
 
 /** Returns the longest pause between these times, in seconds. */
-export const longestGapS = (timesMs: readonly number[]): number =>
+export const maxGapS = (timesMs: readonly number[]): number =>
   Math.max(...timesMs.slice(1).map((ms, at) => ms - (timesMs[at] ?? ms))) / 1000;
 
 let writers = 0;
@@ -192,7 +192,7 @@ export const faults = {
   },
   'is rebooted': async (machine: Machine, { others: [other = machine] }: Others) => {
     const off = machine.untilOff();
-const command = operatorOn(other).ctl('node', 'reboot', machine.name, '--yes');
+    const command = operatorOn(other).ctl('node', 'reboot', machine.name, '--yes');
     await Promise.race([off, command.then(assert.fail)]);
     return () => Promise.all([machine.boot(), command]);
   },
@@ -205,7 +205,7 @@ export async function openShop(name: string, prepare?: (cluster: InstalledCluste
   const cluster = await installCluster({ name, machines: [{ roles: 'ingress' }, {}, {}], hasDefaultTimings: true });
   const { first, machines, net } = cluster;
   const apt = await serveApt(net.gateway);
-const address = net.address(100);
+  const address = net.address(100);
   const started: Writer[] = [];
   const stop = async (): Promise<void> => {
     for (const writer of started) writer.stop();
@@ -240,7 +240,7 @@ const address = net.address(100);
       started.push(inside);
       const [primary] = await Promise.all([operatorOn(first).redundant(), inside.writesAgain()]);
       const from = writer.acknowledged.length - 1;
-const others = machines.filter((candidate) => candidate !== machine);
+      const others = machines.filter((candidate) => candidate !== machine);
       const cause = (): Promise<() => Promise<unknown>> => faults[fault](machine, { others, writer });
       const repair = await (plannedFaults.includes(fault) && primary === machine.name
         ? switchingOver(machine, cause)
@@ -254,7 +254,7 @@ const others = machines.filter((candidate) => candidate !== machine);
       await healed();
       await writer.writesAgain();
       inside.stop();
-      const gapS = longestGapS(writer.acknowledged.slice(from).map(({ atMs }) => atMs));
+      const gapS = maxGapS(writer.acknowledged.slice(from).map(({ atMs }) => atMs));
       process.stderr.write(`${machine.name} ${fault}: the longest gap for writes was ${gapS.toFixed(1)} s\n`);
       await operatorOn(first).assertNoWriteIsLost(...started);
     };

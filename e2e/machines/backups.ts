@@ -41,7 +41,7 @@ export function backupCommands({ admin, first }: InstalledCluster) {
     ctl,
     fails: ending(1),
     resticEnvironment,
-    /** As a person runs it, on a directory. */
+    /** As a user runs it, on a directory. */
     restic: async (service: string, args: string) =>
       first.must(`${await resticEnvironment(service)}; restic --no-lock --quiet ${args}`),
     inside: (service: string, script: string) =>

@@ -5,11 +5,11 @@ import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { servedSerial } from '#e2e/scenarios/ingress/https.ts';
 import { call, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
-import { type InstalledCluster, installCluster, type Person } from './cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from './cluster.ts';
 import { busyboxImage } from './images.ts';
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 
 before(async () => {
   cluster = await installCluster({
@@ -17,7 +17,7 @@ before(async () => {
     machines: [{ roles: 'ingress', agent: { policy: { logs: false } } }],
     storeFlags: '--quota 128MiB',
   });
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());

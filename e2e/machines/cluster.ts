@@ -63,7 +63,7 @@ export interface InstallOptions {
 }
 
 /** A user with an account on the first machine. */
-export interface Person {
+export interface ApiUser {
   /** The account, for `machine.run`. */
   readonly user: string;
   /** Runs photoncloud-ctl, with any exit code. */
@@ -78,7 +78,7 @@ export interface Person {
 }
 
 /** A user with direct access to the store. */
-export type Operator = Person & Stored & { readonly identity: Identity };
+export type Operator = ApiUser & Stored & { readonly identity: Identity };
 
 export interface InstalledCluster extends Stored, Site {
   /** Runs the store and the controller. */
@@ -93,7 +93,7 @@ export interface InstalledCluster extends Stored, Site {
    * Creates an account without privileges, which is named after the role. An operator gets a certificate as
    * docs/guides/store.md says; others log in to the API with a token.
    */
-  addPerson(role: 'viewer' | 'deployer' | 'operator'): Promise<Person>;
+  addUser(role: 'viewer' | 'deployer' | 'operator'): Promise<ApiUser>;
   /** Changes the agent's settings, and restarts it. */
   configureAgent(machine: Machine, settings: AgentSettings): Promise<void>;
   /** For `afterEach`: prints the journals if the test has failed. */
@@ -136,7 +136,7 @@ async function bootInstalledFirst(first: Machine, install: string, system: Syste
     await first.must(`${install} >${outputFile}`);
     // Otherwise the next agent would wait to see whether the previous one renews its lease.
     await first.must('systemctl stop photoncloud-controller photoncloud-agent');
-    await revokeLease(await personOf(first, 'root', adminFile), `liveness/${first.name}`);
+    await revokeLease(await userAt(first, 'root', adminFile), `liveness/${first.name}`);
     // Without their agent, the sidecar and Caddy would delay the shutdown.
     await first.must('systemctl kill --signal=KILL photoncloud-agent');
   };
@@ -165,7 +165,7 @@ export async function installCluster(options: InstallOptions): Promise<Installed
       else if (isUsual) installOutput = await bootInstalledFirst(first, install, system);
       else installOutput = await installFirst(first, install, options);
     });
-    const admin = await personOf(first, 'root', adminFile);
+    const admin = await userAt(first, 'root', adminFile);
     if (!hasDefaultTimings) await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
     if (own.labels !== undefined)
       await first.must(`photoncloud-ctl node label ${first.name} ${own.labels.replaceAll(',', ' ')}`);
@@ -181,7 +181,7 @@ export async function installCluster(options: InstallOptions): Promise<Installed
       installOutput,
       machine,
       admin,
-      addPerson: (role) => addPerson(first, role),
+      addUser: (role) => addUser(first, role),
       configureAgent,
       explainFailure: async (test) => {
         if ('passed' in test && !test.passed) process.stderr.write(`${test.name} failed\n${await site.journals()}\n`);
@@ -195,7 +195,7 @@ export async function installCluster(options: InstallOptions): Promise<Installed
 }
 
 /** Creates a token, and returns the command that `node token create` prints. */
-export async function joinCommand(admin: Person, ...flags: string[]): Promise<string> {
+export async function joinCommand(admin: ApiUser, ...flags: string[]): Promise<string> {
   // A new leader publishes its address a moment later.
   return waitFor('a command to join with', async () => {
     const { code, stdout, stderr } = await admin.ctl(['node', 'token', 'create', ...flags]);
@@ -230,23 +230,23 @@ async function changeSettings(machine: Machine, settings: AgentSettings): Promis
   await machine.must(`cat >${agentFile}`, { input: stringify(config) });
 }
 
-export async function addPerson(first: Machine, role: string): Promise<Person> {
+export async function addUser(first: Machine, role: string): Promise<ApiUser> {
   const dir = `/home/${role}/access`;
   // Debian has a group `operator` already.
   await first.must(`useradd --create-home --no-user-group ${role}`);
   if (role === 'operator') {
     await first.must(`photoncloud-ctl store credentials --name ${role} --out ${dir}; chown -R ${role} ${dir}`);
-    return personOf(first, role, `${dir}/config.toml`);
+    return userAt(first, role, `${dir}/config.toml`);
   }
   const token = await first.must(`photoncloud-ctl token create --role ${role}`);
   await first.write(`${dir}/ca.crt`, await first.must('photoncloud-ctl cert root'));
-  const person = accountOf(first, role, '');
-  const { code, stderr } = await person.ctl(
+  const principal = accountOf(first, role, '');
+  const { code, stderr } = await principal.ctl(
     ['login', `${first.ip}:${installPorts.controller}`, '--ca-file', `${dir}/ca.crt`, '--token-file', '-'],
     token,
   );
   assert.equal(code, 0, stderr);
-  return person;
+  return principal;
 }
 
 async function grantProcesses(first: Machine, records: readonly Manifest[]): Promise<void> {
@@ -260,7 +260,7 @@ interface CtlConfig {
   cluster: { cluster_id: string; endpoints: string[]; ca_file: string; cert_file: string; key_file: string };
 }
 
-export async function personOf(first: Machine, user: string, configFile: string): Promise<Operator> {
+export async function userAt(first: Machine, user: string, configFile: string): Promise<Operator> {
   const { cluster } = parse(await first.read(configFile)) as unknown as CtlConfig;
   const read = async (file: string): Promise<Buffer> =>
     Buffer.from(await first.read(posix.resolve(configFile, '..', file)));
@@ -278,11 +278,11 @@ export async function personOf(first: Machine, user: string, configFile: string)
 }
 
 /** `variables`: more environment variables of photoncloud-ctl. */
-function accountOf(first: Machine, user: string, variables: string): Person {
+function accountOf(first: Machine, user: string, variables: string): ApiUser {
   const env = `${variables} PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
-  const ctl: Person['ctl'] = (args, input = '') =>
+  const ctl: ApiUser['ctl'] = (args, input = '') =>
     first.run(`${env} photoncloud-ctl ${args.map(quote).join(' ')}`, { input, user });
-  const tryApply: Person['tryApply'] = (records, ...flags) =>
+  const tryApply: ApiUser['tryApply'] = (records, ...flags) =>
     ctl(
       ['apply', '-f', '-', ...flags],
       records.map((record) => JSON.stringify({ kind: 'Service', ...record })).join('\n---\n'),

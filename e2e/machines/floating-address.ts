@@ -2,16 +2,16 @@
 import type { Output } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import type { FloatingState } from '#plan/ingress/floating-address.ts';
-import type { Person } from './cluster.ts';
+import type { ApiUser } from './cluster.ts';
 import type { Machine } from './machine.ts';
 
-export async function setFloatingAddress({ ctl }: Person, address: string): Promise<Output> {
+export async function setFloatingAddress({ ctl }: ApiUser, address: string): Promise<Output> {
   const meta = JSON.parse((await ctl(['get', 'cluster', '-o', 'json'])).stdout) as object;
   return ctl(['put', 'cluster', '-f', '-'], JSON.stringify({ ...meta, floating_address: address }));
 }
 
 /** Waits until `status` shows one holder and this many standbys. Returns the holder's name. */
-export function settledHolder({ ctl }: Person, standbys: number): Promise<string> {
+export function settledHolder({ ctl }: ApiUser, standbys: number): Promise<string> {
   return waitFor(`a holder with ${standbys} standbys`, async () => {
     const { floating } = JSON.parse((await ctl(['status', '-o', 'json'])).stdout) as { floating: FloatingState | null };
     return floating?.holders.length === 1 && floating.standbys.length === standbys && floating.holders[0];

@@ -37,7 +37,7 @@ test('a machine boots with systemd, no failed unit, and its own name, machine id
       `systemd\n${machine.name}\nrunning\n`,
     );
   const first = await identityOf(one);
-const second = await identityOf(two);
+  const second = await identityOf(two);
   assert.notEqual(first.machineId, second.machineId);
   assert.notEqual(first.hostKey, second.hostKey);
 });

@@ -72,7 +72,9 @@ export function groupsOf(files: readonly string[], readSource: (file: string) =>
   const rank = (group: Group): number => startOrder.findIndex((isOfKind) => isOfKind(group));
   // Within a kind, the length of the source is the best guess at the duration.
   const lengths = new Map(groups.map((group) => [group, group.files.map(readSource).join('').length]));
-  return groups.sort((group, other) => rank(group) - rank(other) || (lengths.get(other) ?? 0) - (lengths.get(group) ?? 0));
+  return groups.sort(
+    (group, other) => rank(group) - rank(other) || (lengths.get(other) ?? 0) - (lengths.get(group) ?? 0),
+  );
 }
 
 /** Groups at the same time, for each processor: `least` even on a busy machine, `most` on an idle one. */

@@ -65,7 +65,7 @@ const foldersOf = (file: string): string[] => dirname(file).split('/');
 
 /** Libraries and programs have names of their own. These serve one subject of docs/architecture.md. */
 const otherNames = new Map([
-  ['access', ['people', 'team']],
+  ['access', ['users', 'team']],
   ['backups', ['restic', 'restores', 'recovery']],
   ['certificates', ['pki', 'ca']],
   ['images', ['registry', 'build', 'builds']],

@@ -135,7 +135,7 @@ function killScene(engine: DockerEngineHandle, cluster: Cluster): KillScene {
     // An agent that an earlier test has killed may not be ready yet.
     for (const agent of cluster.agents) await healthy(agent);
     const life = await lifeOf(engine, cluster);
-const paths = await recordPaths();
+    const paths = await recordPaths();
     const calls = steadyCalls(ingressOf(cluster), host, '/call');
     try {
       await what();

@@ -94,7 +94,7 @@ export class Laws {
   /** Only the leading controller may write, even if another one believes to lead or its writes arrive late. */
   #checkLead(revision: number, events: readonly WatchEvent[]): void {
     const writer = this.#history.writerOf(revision);
-const leader = this.#history.leader();
+    const leader = this.#history.leader();
     if (writer === undefined || writer === leader || !this.#isController(writer)) return;
     for (const { key } of events)
       if (key !== leaderKey(clusterId))
@@ -149,7 +149,7 @@ const leader = this.#history.leader();
     if (kv.lease === '0') this.#violate(`${key} has no lease`);
     const { count, first_at, last_at, service } = JSON.parse(kv.value) as Event;
     const firstMs = parseTimestamp(first_at) ?? 0;
-const lastMs = parseTimestamp(last_at) ?? 0;
+    const lastMs = parseTimestamp(last_at) ?? 0;
     if (firstMs > lastMs) this.#violate(`${key} has a last occurrence before its first one`);
     const parsed = previous?.parsed;
     if (!parsed?.ok || parsed.kind !== 'event') return;
@@ -169,11 +169,12 @@ const lastMs = parseTimestamp(last_at) ?? 0;
       }
     };
     const before = parse(previous.value);
-const after = parse(value);
+    const after = parse(value);
     if (!before || !after) return;
     const { last_heartbeat: heartbeat, ...rest } = before;
     const { last_heartbeat: other, ...next } = after;
-    if (typeof heartbeat !== 'string' || typeof other !== 'string' || canonicalJson(rest) !== canonicalJson(next)) return;
+    if (typeof heartbeat !== 'string' || typeof other !== 'string' || canonicalJson(rest) !== canonicalJson(next))
+      return;
     // A record that the operator repaired may have an old heartbeat.
     if (this.#history.wasEditedWithin(key, this.#history.clock.monotonic() - previous.writtenAtMs)) return;
     // After a change of the node's clock, the heartbeat may be in the past or future.
@@ -296,7 +297,9 @@ const after = parse(value);
       history.wasEditedWithin(keyOf(clusterId, 'service', record.service), viewAgeMs)
     )
       return;
-    const own = others.filter((instance) => instance.revision === revision && (instance.desired ?? 'running') === 'running');
+    const own = others.filter(
+      (instance) => instance.revision === revision && (instance.desired ?? 'running') === 'running',
+    );
     if (new Set([record, ...own].map(({ slot }) => slot)).size > canary.instances)
       this.#violate(`${key} was created in addition to ${own.length} canaries; ${canary.instances} are desired`);
   }

@@ -23,7 +23,7 @@ test('after each fault one fit node announces the name, and it does not move wit
     for (const event of events) history.apply(event);
   });
   const operator = new Operator(world, history);
-const machines = new Machines(world);
+  const machines = new Machines(world);
   await operator.write(keyOf(clusterId, 'cluster'), {
     cluster_id: clusterId,
     environment: 'test',

@@ -81,8 +81,8 @@ function work(): void {
 async function runMany(first: number, count: number): Promise<void> {
   const startedMs = performance.now();
   let next = 0;
-let done = 0;
-let failed = 0;
+  let done = 0;
+  let failed = 0;
   const runWorker = (): Promise<void> =>
     new Promise((resolve) => {
       const worker: ChildProcess = fork(import.meta.filename, process.argv.slice(2), {

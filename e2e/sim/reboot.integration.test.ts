@@ -37,7 +37,7 @@ async function reboot({ history, machines, world }: Scene, rebooted: string[], s
 
 test('machines reboot one after another without the command while leaders end, and a repeated call reboots none again', async (t) => {
   const rebooted = [] as string[];
-const over = new AbortController();
+  const over = new AbortController();
   t.after(() => over.abort());
   let outcome: string | undefined;
   const law = (scene: Scene): string[] => {

@@ -43,7 +43,8 @@ async function update(isHeld: boolean): Promise<number> {
       };
       await operator.put(service);
       const isDone = (): boolean =>
-        instances().length === replicas && instances().every((instance) => instance.state === 'ready' && instance.version === version);
+        instances().length === replicas &&
+        instances().every((instance) => instance.state === 'ready' && instance.version === version);
       await world.clock.until(isDone, 600_000, 'the rollout');
     };
     await rollOut('1');

@@ -79,7 +79,7 @@ export function missingOfStack(scene: Observed): string[] {
   const found: string[] = [];
   for (const name of new Set([...desired.keys(), ...stored.keys()])) {
     const service = desired.get(name);
-const record = stored.get(name);
+    const record = stored.get(name);
     if (!service || !record || !sameService(service, record)) found.push(`the record of ${name} differs from ${title}`);
     const isReady = history.instancesOf(name).some((instance) => instance.record.state === 'ready');
     if (service && service.kind !== 'job' && !isReady) found.push(`${name} is not ready`);

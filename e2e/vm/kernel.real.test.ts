@@ -130,7 +130,7 @@ test("the kernel's WireGuard carries a call to a container's address with the ca
   const addressOf = async (machine: Shell, service: string): Promise<string> =>
     (await inside(machine, service, 'hostname -i')).trim();
   const front = await addressOf(one, 'front');
-const back = await addressOf(two, 'back');
+  const back = await addressOf(two, 'back');
   const serve = (port: number, line: string): string => `nc -ll -p ${port} -e ${line} </dev/null >/dev/null 2>&1 &`;
   await inside(two, 'back', `${serve(5000, 'netstat -tn')} ${serve(5001, 'head -c 1000000 /dev/zero')}`);
   const read = (port: number): string => `nc -w 60 ${back} ${port} </dev/null`;
@@ -166,7 +166,7 @@ const back = await addressOf(two, 'back');
 test("the kernel forwards an allowed call, and refuses a container's address to other containers and users", async () => {
   const addressOf = async (service: string): Promise<string> => (await inside(one, service, 'hostname -i')).trim();
   const front = await addressOf('front');
-const db = await addressOf('db');
+  const db = await addressOf('db');
   await one.waitFor('the rule', async () => (await one.must('nft list ruleset inet')).includes(`dnat ip to ${db}`));
   const virtual = /Name:.*Address: (\S+)/s.exec(await inside(one, 'front', 'nslookup -type=a db.'))?.[1];
   const signalSidecar = (name: string): Promise<string> =>

@@ -47,8 +47,8 @@ export interface IdentityText {
 /** Reads the files of an identity. Throws PhotonError `invalid_config`, naming the file. */
 export function readIdentity(files: IdentityFiles): IdentityText {
   const bundle = read(files.bundle);
-const cert = read(files.cert);
-const key = read(files.key);
+  const cert = read(files.cert);
+  const key = read(files.key);
   const digest = sha256Hex(JSON.stringify([files, bundle, cert, key]));
   return { bundle, cert, key, digest };
 }

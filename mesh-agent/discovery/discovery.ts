@@ -552,7 +552,9 @@ function describeTarget(records: Records, key: string): Target {
   // The file may be from the shutdown of this machine, and the ready instances may be off by now.
   const hasReturned = (instance: ServiceInstance): boolean =>
     records.isFromFile && instance.state === 'unhealthy' && instance.reason_code === 'rebooting';
-  const instances = saved.map((instance): ServiceInstance => (hasReturned(instance) ? { ...instance, state: 'ready' } : instance));
+  const instances = saved.map(
+    (instance): ServiceInstance => (hasReturned(instance) ? { ...instance, state: 'ready' } : instance),
+  );
   // An instance can arrive before the record of its service, which may require mTLS.
   const isUnknown = record
     ? record.invalid === true
@@ -624,7 +626,7 @@ function isLeaving(instance: ServiceInstance): boolean {
 /** Returns what a call reaches: the target at one port, or a subset or a slot of it. */
 function calledIn(service: Target, called: Omit<CalledPort, 'service'>): Target {
   const target = atPort(service, called);
-const { part } = called;
+  const { part } = called;
   if (part === undefined) return target;
   if (target.subset === undefined) return { ...target, endpoints: [] };
   if (!isSlot(part)) return { ...target, subset: part };
@@ -674,7 +676,9 @@ function everyPortOf(
   ]);
   const byPort = new Map(declaredPortsOf(service).map((port) => [port, new Set<ServiceInstance>()]));
   for (const instance of callable) {
-    const declared = [main, ...(instance.extra_ports ?? []).map(({ port }) => port)].filter((port) => port !== undefined);
+    const declared = [main, ...(instance.extra_ports ?? []).map(({ port }) => port)].filter(
+      (port) => port !== undefined,
+    );
     for (const port of [...declared, ...(instance.listening_ports ?? [])])
       byPort.set(port, (byPort.get(port) ?? new Set()).add(instance));
   }
@@ -684,7 +688,10 @@ function everyPortOf(
     const used = [preferredOf(reached), reached.filter(listens)].find((found) => found.length > 0) ?? [];
     const endpoints = used.map((instance) => {
       const extra = extraOf(instance, port);
-      return { ...endpointOf(instance, extra), ...(!extra && listens(instance) && { namedPort: { port, isUdp: false } }) };
+      return {
+        ...endpointOf(instance, extra),
+        ...(!extra && listens(instance) && { namedPort: { port, isUdp: false } }),
+      };
     });
     return [port, { ...target, hasPort: true, protocol: protocols.get(port) ?? 'tcp', endpoints, extra: new Map() }];
   });

@@ -73,7 +73,7 @@ before(async () => {
   mesh = await Mesh.create();
   control = await freePort();
   const app = await freePort();
-const meshPort = await freePort();
+  const meshPort = await freePort();
   const server = createServer((socket: Socket) => {
     socket.on('error', () => undefined);
     socket.on('data', (bytes: Buffer) => {
@@ -118,7 +118,7 @@ describe('fields that frame a request', () => {
     const { lines, received: expected, version = '1.1' } = row;
     it(`${nameOf(row)}: ${expected ? `the app receives ${JSON.stringify(expected)}` : '400, and the connection closes'}`, async () => {
       awaited = bodyOf(lines);
-answer = 'HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 2\r\n\r\nok';
+      answer = 'HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 2\r\n\r\nok';
       const request = [`POST / HTTP/${version}`, 'Host: web', ...lines, '', bodyOf(lines)].join('\r\n');
       // A second request shows whether the first one ends where the sidecar says.
       const got = await ask(`${request}GET /second HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n`);

@@ -195,7 +195,7 @@ class Exchange implements RequestUser, AnswerUser {
   answerEnd(trailers: Fields): void {
     const { downstream, pool, dropFromAnswer } = this.#options;
     const upstream = this.#upstream;
-const answer = this.#answer;
+    const answer = this.#answer;
     if (!upstream || !answer || this.#done) return;
     if (this.#answerFraming === 'chunked') downstream.outbox.text(`${passedTrailers(trailers, dropFromAnswer)}\r\n`);
     downstream.outbox.flush();
@@ -346,7 +346,7 @@ const answer = this.#answer;
     const { downstream, clock } = this.#options;
     downstream.outbox.flush();
     const near = downstream.detach();
-const far = upstream.detach();
+    const far = upstream.detach();
     splice(near, far, { ...this.#options.splice, backlog: downstream.backlog, clock })
       .then(() => this.#finish({ end: 'answered', status, headMs: this.#headMs ?? 0, code: undefined }))
       .catch((thrown: unknown) => endOwner('http1_request', this, thrown));

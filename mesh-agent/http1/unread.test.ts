@@ -54,7 +54,7 @@ const turn = (): Promise<void> => clock.advance(0);
 /** An HTTP/1 request from `near` to `far`. */
 async function ask(backlog: Backlog, head: string): Promise<{ near: Unread; far: Unread }> {
   const near = new Unread();
-const far = new Unread();
+  const far = new Unread();
   const pool = new Pool({
     connect: () => Promise.resolve(far as unknown as Socket),
     idleMs: 1000,

@@ -38,9 +38,9 @@ export class Outbox {
   /** Returns whether the stream accepts more now; if not, it emits `drain` later. */
   flush(): boolean {
     const text = this.#text;
-const chunks = this.#chunks;
-const size = this.#bytes;
-const spent = this.#spent;
+    const chunks = this.#chunks;
+    const size = this.#bytes;
+    const spent = this.#spent;
     const stream = this.#stream;
     if (text === '' && size === 0) return !stream.writableNeedDrain;
     this.#text = '';

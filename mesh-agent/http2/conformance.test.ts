@@ -33,7 +33,7 @@ const doors: Record<string, { service: string; open: () => Duplex }> = {
 
 before(async () => {
   mesh = await Mesh.create();
-app = await RawApp.listen();
+  app = await RawApp.listen();
   control = await freePort();
   for (const [name, traffic] of [
     ['unread', {}],

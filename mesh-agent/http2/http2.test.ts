@@ -41,7 +41,7 @@ let onBody: (() => void) | undefined;
 before(async () => {
   mesh = await Mesh.create('dev', clock);
   appPort = await freePort();
-control = await freePort();
+  control = await freePort();
   app = createServer({ maxSendHeaderBlockLength: 1_000_000, maxSessionMemory: 1000 });
   app.on('connection', (socket: Socket) => {
     appSockets.add(socket);
@@ -289,7 +289,7 @@ describe('HTTP/2 through the mesh', () => {
   it('waits for an app that is too busy to answer HTTP/2 within the connection timeout', async () => {
     const busy = createTcpServer();
     const port = await freePort();
-const bind = await freePort();
+    const bind = await freePort();
     await once(busy.listen(port, '127.0.0.1'), 'listening');
     mesh.onClose(() => void busy.close());
     await serve('busy', port, bind);
@@ -308,7 +308,7 @@ const bind = await freePort();
   it('an instance that is unreachable within try_timeout_ms fails no call', async () => {
     const silent = createTcpServer();
     const port = await freePort();
-const bind = await freePort();
+    const bind = await freePort();
     await once(silent.listen(port, '127.0.0.1'), 'listening');
     mesh.onClose(() => void silent.close());
     await mesh.service('pair', { traffic: { try_timeout_ms: 300 } });
@@ -585,7 +585,7 @@ const bind = await freePort();
       (req, res) => void res.end(req.url === '/large' ? large : 'small'),
     );
     const port = await freePort();
-const bind = await freePort();
+    const bind = await freePort();
     await once(patient.listen(port, '127.0.0.1'), 'listening');
     mesh.onClose(() => void patient.close());
     await serve('patient', port, bind);

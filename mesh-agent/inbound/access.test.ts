@@ -48,7 +48,7 @@ before(async () => {
   }
   for (const name of ['front', 'other', 'ingress']) {
     const control = await freePort();
-const tcp = await freePort();
+    const tcp = await freePort();
     ports.set(name, control).set(`${name} tcp`, tcp);
     await mesh.placeIdentity(name);
     await mesh.place({ name, control, upstreams: [{ service: 'tcp', port: tcp }] });
@@ -118,7 +118,7 @@ describe('a refused caller', () => {
     });
   }
 
-  it('gets a sentence for people', async () => {
+  it('gets a sentence for users', async () => {
     await access('front', 'http1', 'deny');
     await becomes('http1', 'front', refusals.http1);
     const answer = await new Promise<string>((resolve, reject) => {

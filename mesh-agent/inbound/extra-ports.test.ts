@@ -42,8 +42,8 @@ function web(name: string): Promise<number> {
 before(async () => {
   mesh = await Mesh.create('prod', clock);
   control = await freePort();
-names = await freePort();
-fixed = await freePort();
+  names = await freePort();
+  fixed = await freePort();
   const greeter = createTcpServer((socket) => void socket.on('error', () => undefined).end('sql'));
   const extra: ExtraPort[] = [
     { port: 9443, protocol: 'http', app: await web('admin'), mesh: await freePort() },

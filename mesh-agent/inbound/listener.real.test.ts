@@ -31,7 +31,7 @@ const echo = (socket: Socket): void => {
 before(async () => {
   mesh = await Mesh.create('dev', clock);
   appPort = await freePort();
-meshPort = await freePort();
+  meshPort = await freePort();
   app = createServer({ allowHalfOpen: true }, (socket) => {
     appSockets.push(socket);
     socket.on('error', () => undefined);

@@ -262,7 +262,7 @@ export class Inbound {
     const { clock, recentCalls, service } = this.#context;
     if (denial && peer.caller.transport === 'mtls') recentCalls.note(peer.caller.source, service, clock.now(), true);
     const { everyPort, protocol: own } = this.#instance;
-const { otherPort } = connection;
+    const { otherPort } = connection;
     if (denial && (own === 'tcp' || otherPort !== undefined)) return denyTcp(this.#context, connection, denial);
     // Unparsed, a caller could send any identity to an app that trusts `x-photoncloud-peer`.
     if (otherPort !== undefined && (!everyPort || (!otherPort.isUdp && everyPort.except.includes(otherPort.port))))

@@ -29,7 +29,7 @@ before(async () => {
   mesh = await Mesh.create('prod', clock);
   await mesh.cluster({ mesh_access: 'deny' });
   const app = await apps.tcp();
-const port = await freePort();
+  const port = await freePort();
   mesh.onClose(app.close);
   await mesh.service('shop-db', { stack: 'shop', protocol: 'tcp', ports: { tcp: 8080 } });
   await mesh.instance('shop-db', 'shop-db-0', port);

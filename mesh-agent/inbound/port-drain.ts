@@ -33,10 +33,10 @@ type DrainState =
 
 /**
  * Represents all callers that cannot confirm: those without mTLS, those of a previous process, and those beyond
- * `mostCallers`.
+ * `maxCallers`.
  */
 const unknownCaller = '';
-const mostCallers = 4096;
+const maxCallers = 4096;
 /** Callers should learn that their connections are closed before the app stops. */
 const beforeStopMs = 1000;
 
@@ -98,7 +98,7 @@ export class PortDrain {
 
   /** Notes that a caller was admitted. */
   noteCall(connection: Connection): void {
-    this.#callers.add((this.#callers.size < mostCallers ? callerOf(connection) : undefined) ?? unknownCaller);
+    this.#callers.add((this.#callers.size < maxCallers ? callerOf(connection) : undefined) ?? unknownCaller);
     if (this.#state.is === 'quiet') this.#state = { is: 'called', timer: this.#state.timer };
   }
 

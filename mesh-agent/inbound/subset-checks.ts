@@ -21,7 +21,7 @@ export interface SubsetChecksOptions {
 }
 
 const what = 'subset';
-const longestResponse = 65_536;
+const maxResponseLength = 65_536;
 /** While the instance is in no subset. */
 const logEveryMs = 60_000;
 
@@ -98,7 +98,7 @@ async function ask(clock: Clock, app: Address, subset: Subset, untilMs: number):
   const take = (text: string): void => {
     response += text;
     if (subset.send === undefined ? response.includes('\n') : passes(subset, response)) resolve(response);
-    if (response.length > longestResponse) socket.destroy();
+    if (response.length > maxResponseLength) socket.destroy();
   };
   socket.setEncoding('utf8').on('data', contain(what, socket, take));
   socket.once('end', () => socket.destroy());

@@ -56,7 +56,7 @@ async function listen(mesh: Mesh, server: Server): Promise<number> {
  */
 async function startMember(mesh: Mesh, slot: number, role: string) {
   const id = `db-${slot}`;
-const state = { role, checks: 0 };
+  const state = { role, checks: 0 };
   const app = createServer((socket) => {
     socket.on('error', () => undefined).write(id);
     socket.on('data', (text) => socket.write(String(text) === 'ROLE\r\n' ? `role:${state.role}` : text));
@@ -131,8 +131,8 @@ test('in a failover that no record shows, connections to both subsets end, and t
   const [previous, next] = members;
   await next.record({ state: 'unhealthy' });
   const writer = open('db');
-const reader = open('db.standby');
-const peer = open('db.0');
+  const reader = open('db.standby');
+  const peer = open('db.0');
   assert.deepEqual(await Promise.all([writer, reader, peer].map(({ greeting }) => greeting)), ['db-0', 'db-1', 'db-0']);
   previous.role = 'none';
   assert.match(await writer.ended, /ECONNRESET/);
@@ -227,7 +227,7 @@ test('an instance whose app does not respond to its check leaves its subset', as
   const writer = open('db');
   assert.equal(await writer.greeting, 'db-0');
   primary.role = 'frozen';
-primary.checks = 0;
+  primary.checks = 0;
   await clock.advance(defaultLimits.subsetPauseMs);
   await waitFor('the check', () => primary.checks > 0);
   await assertOpen(writer);

@@ -4,7 +4,7 @@ import { errorHeader, type MeshFailureCode, meshFailures } from '#client/failure
 import { noteException } from '#platform/exceptions.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 
-/** `message` is one line for people, in the response's body and the log. */
+/** `message` is one line for users, in the response's body and the log. */
 export class CallFailure extends Error {
   readonly code: MeshFailureCode;
   /** Of a request: the last instance that was tried. */

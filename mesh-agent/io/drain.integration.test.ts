@@ -60,7 +60,7 @@ describe('the connections that close in a step of the drain', () => {
 
   it('a caller that waits longer than the whole drain keeps its connection until the idle ones have closed', () => {
     const waits = idle(31_000, true);
-const rests = idle(5000);
+    const rests = idle(5000);
     assert.deepEqual(connectionsToClose([waits, rests], moment, 0.99).ending, [rests]);
     assert.deepEqual(connectionsToClose([waits], moment, 0.999).ending, [waits]);
   });
@@ -173,7 +173,7 @@ describe('a draining instance with protocol tcp', () => {
     mesh = await Mesh.create('prod', clock);
     port = await freePort();
     const one = { id: 'db-0', app: await startApp(mesh, 'db-0'), mesh: await freePort() };
-const other = { id: 'db-1', app: await startApp(mesh, 'db-1'), mesh: await freePort() };
+    const other = { id: 'db-1', app: await startApp(mesh, 'db-1'), mesh: await freePort() };
     for (const name of ['front', 'db']) await mesh.placeIdentity(name);
     await mesh.service('db', { protocol: 'tcp', ports: { tcp: 5432 } });
     await mesh.place({ name: 'front', upstreams: [{ service: 'db', port }] });
@@ -251,7 +251,7 @@ it('a replaced mesh agent accepts no connections, and closes idle ones one after
   const mesh = await Mesh.create('prod', clock);
   t.after(() => mesh.close());
   const port = await freePort();
-const app = await startApp(mesh, 'db-0');
+  const app = await startApp(mesh, 'db-0');
   const instance = { id: 'db-0', app, mesh: await freePort() };
   for (const name of ['front', 'db']) await mesh.placeIdentity(name);
   await mesh.service('db', { protocol: 'tcp', ports: { tcp: 5432 } });

@@ -11,14 +11,14 @@ import {
   frame,
   frameTypes,
   goawayFrame,
-  largestWindow,
+  maxWindowBytes,
   numberFrame,
   settingsFrame,
 } from '#http2/frames.ts';
 import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 import { Goaway } from './goaway.ts';
 
-const added = goawayFrame(largestWindow, errors.none, '');
+const added = goawayFrame(maxWindowBytes, errors.none, '');
 const frames = [
   settingsFrame([[3, 100]]),
   settingsFrame([]),

@@ -9,7 +9,7 @@ import {
   frameTypes,
   goawayFrame,
   headLength,
-  largestWindow,
+  maxWindowBytes,
 } from '#http2/frames.ts';
 
 const withFields: readonly number[] = [frameTypes.headers, frameTypes.push, frameTypes.continuation];
@@ -50,7 +50,7 @@ export class Goaway {
     const isBetweenFrames = this.isHttp2 && this.#headBytes + this.#payloadLeft === 0 && !this.#isInBlock;
     if (!this.#isDue || !isBetweenFrames || this.#isSent) return undefined;
     this.#isSent = true;
-    return goawayFrame(largestWindow, errors.none, '');
+    return goawayFrame(maxWindowBytes, errors.none, '');
   }
 
   /** Reads a part of one frame, and returns its length. */

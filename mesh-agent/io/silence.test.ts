@@ -15,7 +15,7 @@ for (const [what, connect, expected] of [
 ] as const) {
   test(`while a request waits, an endpoint that ${what}`, async () => {
     const clock = new SimulatedClock();
-const seen = [] as string[];
+    const seen = [] as string[];
     const silence = new Silence({
       clock,
       connect: () => (seen.push('check'), connect()),

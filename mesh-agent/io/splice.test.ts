@@ -90,7 +90,7 @@ for (const [state, limit, last] of [
     const options = optionsOn(clock);
     const inMemory = (): Duplex => new Duplex({ read: () => undefined, write: (_chunk, _encoding, done) => done() });
     const client = inMemory();
-const app = inMemory();
+    const app = inMemory();
     const ended = splice(client, app, options).then(({ end }) => [end, clock.monotonic()]);
     await clock.advance(1000);
     client.push(last);

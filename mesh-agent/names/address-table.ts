@@ -24,7 +24,7 @@ export interface AddressTableOptions {
 export type StackNames = ReadonlyMap<string, string>;
 
 /** Each takes a socket, and any stack can join a network. */
-const mostUdpPorts = 256;
+const maxUdpPorts = 256;
 
 export const noStack: StackNames = new Map();
 
@@ -91,7 +91,7 @@ export class AddressTable {
     if (this.#udpPorts.size === 0) return [];
     const known = new Set(this.namesIn(this.#inUse.find((address) => address.service === service)?.stack).values());
     const found = [...known].flatMap((name) => this.#udpPorts.get(name) ?? []);
-    return found.slice(0, mostUdpPorts).map((address) => [address.address, calledName(address)]);
+    return found.slice(0, maxUdpPorts).map((address) => [address.address, calledName(address)]);
   }
 
   /** Returns the service, or its extra port, that has, or had, this address. */

@@ -36,19 +36,21 @@ export class ComposeNames {
   readonly #networks = new Map<string, ReadonlyMap<string, string>>();
 
   constructor(addresses: readonly ServiceAddress[]) {
-    this.#services = new Map(addresses.filter(({ stack }) => stack !== undefined).map((address) => [address.service, address]));
+    this.#services = new Map(
+      addresses.filter(({ stack }) => stack !== undefined).map((address) => [address.service, address]),
+    );
   }
 
   /** Returns what a host name means to a calling service; undefined if it is not such a name. */
   find(host: string, caller: string): ComposeName | undefined {
     const name = normalizeHost(host);
-const own = this.#services.get(caller) ?? { stack: undefined };
+    const own = this.#services.get(caller) ?? { stack: undefined };
     if (own.stack === undefined) return this.#container(name);
     for (const network of joinedNetworksOf(own).filter((network) => name.endsWith(`.${normalizeHost(network)}`))) {
       const first = name.slice(0, -normalizeHost(network).length - 1);
       const names = this.#namesOn(network, own.stack);
       const service = names.get(first);
-const container = this.#container(first);
+      const container = this.#container(first);
       if (service !== undefined) return { service };
       if (container && names.get(container.service) === container.service) return container;
     }

@@ -131,7 +131,7 @@ export class DnsServer {
 
   async #answerLocally(query: Query, client: Client): Promise<Local | undefined> {
     const { addresses, caller, names } = client;
-const asker = askerOf(client);
+    const asker = askerOf(client);
     const local = answerLocally(query, addresses, names.current(), asker);
     if (local?.result !== 'unknown') return local;
     // The sidecar has just started, without saved addresses.
@@ -152,7 +152,7 @@ const asker = askerOf(client);
   async #answerComposeName(query: Query, client: Client): Promise<Local | undefined> {
     const { addresses, caller, names } = client;
     const name = addresses.composeName(query.name, caller);
-const load = names.target;
+    const load = names.target;
     if (!name || !load) return undefined;
     const target =
       name.slot === undefined

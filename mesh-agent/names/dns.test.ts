@@ -201,7 +201,11 @@ test('a missing name of the mesh does not exist, for a second', async () => {
   const { authorities = [] } = decode((await client.ask(queryFor('nope.mesh'))) ?? assert.fail());
   client.close();
   assert.deepEqual(
-    authorities.map((authority) => [authority.type, 'ttl' in authority && authority.ttl, authority.type === 'SOA' && authority.data.minimum]),
+    authorities.map((authority) => [
+      authority.type,
+      'ttl' in authority && authority.ttl,
+      authority.type === 'SOA' && authority.data.minimum,
+    ]),
     [['SOA', 1, 1]],
   );
 });
@@ -344,7 +348,7 @@ test('a resolver without a route counts as one that fails', async () => {
 test('a flood from one container leaves the others their answers', async () => {
   // The firewall sends the queries of a container to its gateway.
   const ofFront = { ...dns, address: '127.9.1.1' };
-const ofOther = { ...dns, address: '127.9.2.1' };
+  const ofOther = { ...dns, address: '127.9.2.1' };
   const flooding = flood(ofFront, front, queryFor('db'));
   await waitFor(
     'the flood to exceed its budget',

@@ -34,7 +34,7 @@ let port: number;
 
 async function serve(name: string, protocol: 'http' | 'grpc' | 'tcp', app: Server): Promise<void> {
   const appPort = await freePort();
-const meshPort = await freePort();
+  const meshPort = await freePort();
   await new Promise<void>((resolve) => app.listen(appPort, '127.0.0.1', resolve));
   mesh.onClose(() => void app.close());
   await mesh.service(name, { protocol, ports: { [protocol]: 1 } });

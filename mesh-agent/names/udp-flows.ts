@@ -12,7 +12,7 @@ import type { Caller } from './callers.ts';
 /** As long as the kernel remembers the address translation of an idle client. */
 const idleMs = 120_000;
 /** Clients such as resolvers use a new port for each query, so the least recently used flows make room. */
-const mostOfServices = { ofCaller: 256, inAll: Number.POSITIVE_INFINITY };
+const maxOfServices = { ofCaller: 256, inAll: Number.POSITIVE_INFINITY };
 
 type Sender = Pick<Caller, 'admits' | 'carry' | 'service'>;
 
@@ -27,14 +27,14 @@ export class UdpFlows {
   readonly #socket: Socket;
   readonly #target: string;
   readonly #clock: Clock;
-  readonly #most: typeof mostOfServices;
+  readonly #most: typeof maxOfServices;
   /** By caller, then by client; the least recently used first. */
   readonly #flows = new Map<string, Map<string, Flow>>();
   /** In the same order. */
   readonly #all = new Set<Flow>();
   #isClosed = false;
 
-  constructor(socket: Socket, target: string, clock: Clock, most = mostOfServices) {
+  constructor(socket: Socket, target: string, clock: Clock, most = maxOfServices) {
     this.#socket = socket;
     this.#target = target;
     this.#clock = clock;

@@ -80,7 +80,10 @@ describe('balancing', () => {
       balancer.begin(key);
       return key;
     });
-    assert.deepEqual([chosen.sort((a, b) => (a < b ? -1 : 1)), balancer.choose(candidates(), limits)], [keys, undefined]);
+    assert.deepEqual(
+      [chosen.sort((a, b) => (a < b ? -1 : 1)), balancer.choose(candidates(), limits)],
+      [keys, undefined],
+    );
   });
 
   it('with prefer_local, endpoints on the own node are used while one of them is healthy', () => {
@@ -95,8 +98,9 @@ describe('balancing', () => {
     const balancer = new Balancer(new SimulatedClock(), seededRandom(11));
     const groups = { canaries: candidates(['c']), replicas: candidates(['a', 'b']), near: candidates(['a']) };
     const share = (key: string, preference = usual): number =>
-      Array.from({ length: 3000 }, () => balancer.chooseBySite(groups, preference)).filter((chosen) => chosen?.key === key)
-        .length / 3000;
+      Array.from({ length: 3000 }, () => balancer.chooseBySite(groups, preference)).filter(
+        (chosen) => chosen?.key === key,
+      ).length / 3000;
     assert.equal(share('b'), 0);
     assert.ok(Math.abs(share('c') - 1 / 3) < 0.05);
     balancer.begin('a');

@@ -109,10 +109,10 @@ export class Balancer {
     const first = Math.floor(this.#random.next() * pool.length);
     const other = (first + 1 + Math.floor(this.#random.next() * (pool.length - 1))) % pool.length;
     const a = pool[first];
-const b = pool[other];
+    const b = pool[other];
     if (a === undefined || b === undefined) return a ?? b;
     const costA = this.#cost(a.key);
-const costB = this.#cost(b.key);
+    const costB = this.#cost(b.key);
     return this.#random.next() * (costA + costB) < costB ? a : b;
   }
 

@@ -291,7 +291,9 @@ export class Connections {
     const { discovery, identity, log } = this.#options;
     // Without a newer certificate the own one stays in use: refusing it is the server's task.
     const replacedOwn = own === identity()?.fingerprintSha256 ? undefined : own;
-    const revoked = [far, replacedOwn].some((fingerprint) => fingerprint !== undefined && discovery.revoked().has(fingerprint));
+    const revoked = [far, replacedOwn].some(
+      (fingerprint) => fingerprint !== undefined && discovery.revoked().has(fingerprint),
+    );
     const { members, target: found } = this.#routing.table(target) ?? {};
     const hasMeshPort =
       transport !== 'plain' ||

@@ -7,7 +7,7 @@ describe('connections to one endpoint', () => {
   it('are opened a few at a time, in order', async () => {
     const dials = new Dials();
     let now = 0;
-let most = 0;
+    let most = 0;
     const open = async (): Promise<void> => {
       most = Math.max(most, ++now);
       await turn();

@@ -56,7 +56,7 @@ async function start(t: TestContext, { caller = 'ingress', isRemote = false, lim
     return { id, ...ports, stop, report };
   };
   const previous = await startApp('old');
-const next = await startApp('new');
+  const next = await startApp('new');
 
   const port = await freePort();
   await mesh.service('web', service);

@@ -23,7 +23,7 @@ export interface SubsetWatchesOptions {
 
 const what = 'subset';
 /** Longer than two lines. */
-const mostUnread = 128;
+const maxUnread = 128;
 
 export class SubsetWatches {
   readonly #options: SubsetWatchesOptions;
@@ -55,7 +55,12 @@ export class SubsetWatches {
       const endpoints = target?.subset === undefined ? undefined : target.endpoints;
       for (const [id, watch] of watches) {
         const { host, port } = watch.address;
-        if (endpoints?.some((endpoint) => endpoint.instanceId === id && endpoint.ip === host && endpoint.meshPort === port)) continue;
+        if (
+          endpoints?.some(
+            (endpoint) => endpoint.instanceId === id && endpoint.ip === host && endpoint.meshPort === port,
+          )
+        )
+          continue;
         watches.delete(id);
         watch.close();
       }
@@ -110,7 +115,7 @@ class Watch {
     const resume = contain(what, stream, () => stream.resume());
     let unread = '';
     const take = (text: string): void => {
-      const lines = (unread + text).slice(-mostUnread).split('\n');
+      const lines = (unread + text).slice(-maxUnread).split('\n');
       unread = lines.pop() ?? '';
       const last = lines.at(-1);
       if (last === undefined) return;

@@ -14,7 +14,7 @@ const reported = [{ target: 'db', node: 'far' }];
 function duringCut(change: Partial<Endpoint> = {}) {
   const endpoint = { ip: way.address.host, port: 20_000, meshPort: 20_001, nodeId: 'far', isLeaving: false, ...change };
   const clock = new MeshClock();
-const path = { isCut: true, attempts: 0, tests: 0 };
+  const path = { isCut: true, attempts: 0, tests: 0 };
   const unreached = new Unreached({
     clock,
     nodeId: 'near',

@@ -33,7 +33,7 @@ async function serve(name: string, protocol: 'http' | 'grpc' | 'tcp', app: Serve
 
 before(async () => {
   control = await freePort();
-upstream = await freePort();
+  upstream = await freePort();
   [mesh, etcd] = await Promise.all([Mesh.create(), startStore()]);
   [mesh.endpoint = ''] = etcd.endpoints;
   const web = createServer((req, res) => void req.resume().on('end', () => res.end('ok')));

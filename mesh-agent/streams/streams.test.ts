@@ -87,7 +87,7 @@ async function flowOf(socket: DatagramSocket): Promise<string> {
 test('connections and flows continue while other routes are added, changed and removed', async () => {
   await serve([tcp(ports.first), udp(ports.first), tcp(ports.second)]);
   const socket = client(ports.first);
-const datagrams = await udpClient('127.0.0.1');
+  const datagrams = await udpClient('127.0.0.1');
   assert.ok(await echoes(socket));
   const flow = await flowOf(datagrams);
   await serve([tcp(ports.first), udp(ports.first), { ...tcp(ports.second), service: 'other' }, tcp(ports.third)]);

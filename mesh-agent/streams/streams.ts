@@ -45,7 +45,7 @@ interface Route {
 
 const lookMs = 1000;
 /** Below the limits of `Admission`, which also counts the flows that are ending. */
-const mostFlows = { ofCaller: 64, inAll: 512 };
+const maxFlows = { ofCaller: 64, inAll: 512 };
 const pending = 'pending';
 
 export class Streams {
@@ -106,7 +106,7 @@ export class Streams {
 
   #routeOf(config: StreamConfig): Route {
     const name = streamName(config);
-const hasRoom = this.#admission.forRoute();
+    const hasRoom = this.#admission.forRoute();
     const { outboundFor, service } = this.#options;
     const refusal = {
       service,
@@ -211,7 +211,7 @@ const hasRoom = this.#admission.forRoute();
 
   async #receive({ admits, config, outbound }: Route, host: string): Promise<() => void> {
     const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
-    const flows = new UdpFlows(socket, calledName({ ...config, udp: true }), this.#options.clock, mostFlows);
+    const flows = new UdpFlows(socket, calledName({ ...config, udp: true }), this.#options.clock, maxFlows);
     const carry = (stream: Duplex, target: string): Promise<void> => outbound.carry(stream, target);
     const take = (datagram: Buffer, from: { address: string; port: number }): void => {
       // The answer would go to loopback.

@@ -5,7 +5,7 @@ import { CallTally } from './call-counters.ts';
 
 test('calls to ever new targets are counted in a bounded number of series, and another source still gets its own', async () => {
   const registry = new Registry();
-const tally = new CallTally();
+  const tally = new CallTally();
   tally.register(registry, 'requests', 'seconds');
   for (let at = 0; at < 12_000; at++) tally.note('greedy', `name-${at}`, 'none', 'overloaded', undefined);
   tally.note('honest', 'web', 'mtls', 200, 1);

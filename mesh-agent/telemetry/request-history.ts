@@ -4,7 +4,7 @@ import { parseCalledName } from '#model/core/address.ts';
 import { type CountedRequests, countForInstance, countRequest } from '#plan/explain/usage/requests.ts';
 import type { Clock } from '#platform/ports.ts';
 
-const mostSeries = 2000;
+const maxSeries = 2000;
 /** The agent takes them every minute. It would record those of a longer time as a peak that never was. */
 const oldestMs = 150_000;
 
@@ -34,7 +34,7 @@ export class RequestHistory {
     stackOf: (target: string) => string | undefined,
   ): void {
     const key = `${target} ${route}`;
-    if (!this.#series.has(key) && this.#series.size < mostSeries)
+    if (!this.#series.has(key) && this.#series.size < maxSeries)
       this.#series.set(key, {
         stack: stackOf(target) ?? '',
         service: parseCalledName(target).service,

@@ -61,7 +61,7 @@ function http2({ port, service, framing }: Ask): Promise<Ending> {
     const stream = session.request({ ':method': 'POST', ':path': `/${framing}`, ':authority': service, ...sized });
     const parts: Buffer[] = [];
     let code = 0;
-let reason = '';
+    let reason = '';
     stream.on('response', (headers) => {
       code = headers[':status'] ?? 0;
       reason = String(headers['x-photoncloud-error']);

@@ -198,7 +198,7 @@ const sizeError = connectionError('FRAME_SIZE_ERROR');
 const compressionError = connectionError('COMPRESSION_ERROR');
 const flowError = connectionError('FLOW_CONTROL_ERROR');
 
-const mostPayload = ({ peer }: Trial): number => peer.theirs.get(setting.maxFrameSize) ?? 16_384;
+const maxPayload = ({ peer }: Trial): number => peer.theirs.get(setting.maxFrameSize) ?? 16_384;
 const unknownKind = 0x16;
 const bodyFollows = endHeaders;
 
@@ -254,17 +254,17 @@ const frames: Row[] = [
     '4.2',
     'DATA longer than the port takes',
     either('connection error FRAME_SIZE_ERROR', 'stream error FRAME_SIZE_ERROR'),
-    (t) => [headers(1, t.ask(), bodyFollows), data(1, Buffer.alloc(mostPayload(t) + 1), endStream)],
+    (t) => [headers(1, t.ask(), bodyFollows), data(1, Buffer.alloc(maxPayload(t) + 1), endStream)],
   ),
   sends('4.2', 'HEADERS longer than the port takes', sizeError, (t) => [
-    headers(1, Buffer.concat([t.ask(), literal('x-long', 'a'.repeat(mostPayload(t)))])),
+    headers(1, Buffer.concat([t.ask(), literal('x-long', 'a'.repeat(maxPayload(t)))])),
   ]),
   sends('4.2', 'CONTINUATION longer than the port takes', sizeError, (t) => [
     headers(1, t.ask(), endStream),
-    continuation(1, literal('x-long', 'a'.repeat(mostPayload(t)))),
+    continuation(1, literal('x-long', 'a'.repeat(maxPayload(t)))),
   ]),
   sends('4.2', 'SETTINGS longer than the port takes', sizeError, (t) => [
-    frame(kinds.settings, 0, 0, Buffer.alloc(6 * Math.ceil((mostPayload(t) + 1) / 6), 0xff)),
+    frame(kinds.settings, 0, 0, Buffer.alloc(6 * Math.ceil((maxPayload(t) + 1) / 6), 0xff)),
   ]),
   sends('5.5', 'a frame of an unknown kind within a field block', protocolError, (t) => [
     headers(1, t.ask(), endStream),

@@ -44,7 +44,7 @@ function begin(file: string, seed: number): void {
   const random = seededRandom(seed);
   const calls = new Map<string, number>();
   let on = false;
-let isHandled = true;
+  let isHandled = true;
   process.on('SIGUSR2', () => {
     on = !on;
     collectAll();

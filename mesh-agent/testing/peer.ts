@@ -162,7 +162,7 @@ export class Peer {
     );
   }
 
-  /** The received frames, for people. */
+  /** The received frames, for users. */
   get story(): string {
     const names = Object.keys(kinds);
     const frames = this.heard.map(({ kind, flags, stream, payload }) => {

@@ -96,7 +96,7 @@ export class Program {
   /** Starts the next process, as the node's agent does. */
   async replace(args = this.args): Promise<{ status: number; text: string }> {
     const launch = { command: process.execPath, args, env: this.#env };
-    const bounds = { timeoutMs: 90_000, largestAnswer: 10_000 };
+    const bounds = { timeoutMs: 90_000, maxAnswerBytes: 10_000 };
     const answer = await exchange(
       { socketPath: this.socketPath, method: 'POST', path: '/successor' },
       bounds,

@@ -39,7 +39,8 @@ export async function startReplicas(
   t.after(() => mesh.close());
   const replicas: Replica[] = [];
   let warming = Promise.resolve();
-  const timesOf = (path: string): number => replicas.flatMap(({ seen }) => seen).filter((requested) => requested === path).length;
+  const timesOf = (path: string): number =>
+    replicas.flatMap(({ seen }) => seen).filter((requested) => requested === path).length;
   const start = async (id: string) => {
     const sockets = new Set<Socket>();
     const handle = ({ socket, url = '' }: IncomingMessage, response: ServerResponse): unknown => {

@@ -137,7 +137,7 @@ function inputsModule(): string {
 const modules: [file: string, source: string][] = [
   ['src/model/validation/validators.ts', recordsModule()],
   ['src/compose/compose-validator.ts', composeModule()],
-  ['controller/api/people/input-validator.ts', inputsModule()],
+  ['controller/api/users/input-validator.ts', inputsModule()],
 ];
 for (const dir of configs) modules.push([`${dir}/config-validator.ts`, await configModule(dir)]);
 for (const [name, source] of modules) writeFileSync(join(root, name), source);

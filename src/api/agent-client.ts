@@ -33,7 +33,7 @@ export interface AgentServer {
 }
 
 const answerMs = 10_000;
-const longestItem = 1_000_000;
+const maxItemLength = 1_000_000;
 /** In characters. Callers keep all lines of a response, except those of an app's output. */
 const maxResponseLength = 16 * 2 ** 20;
 
@@ -82,7 +82,7 @@ export async function* readCalls(request: AgentRequest): AsyncGenerator<Instance
   for await (const lines of readLines(request)) {
     for (const line of lines) {
       const id = line['instance_id'];
-const count = parseCallCount(line);
+      const count = parseCallCount(line);
       if (isName(id) && count) yield { instance_id: id, ...count };
     }
   }
@@ -146,7 +146,7 @@ export async function openChannel({
   const options = {
     createConnection: () => socket,
     headers,
-    maxPayload: longestItem,
+    maxPayload: maxItemLength,
     perMessageDeflate: false,
     autoPong: false,
   };
@@ -197,7 +197,7 @@ export async function* readLines(request: AgentRequest, maxLength = maxResponseL
       if (length > maxLength) throw new Error('its response is too long');
       const lines = (rest + text).split('\n');
       rest = lines.pop() ?? '';
-      if (rest.length > longestItem) throw new Error('it sent a line that is too long');
+      if (rest.length > maxItemLength) throw new Error('it sent a line that is too long');
       yield lines.flatMap(parseLine);
     }
   } catch (error) {
@@ -267,7 +267,7 @@ async function readAgentError(
   limitMs = answerMs,
 ): Promise<PhotonError> {
   // Without a readable reason, the status is enough.
-  const text = await readBody(response, { timeoutMs: limitMs, largestAnswer: longestItem }).catch(() => '');
+  const text = await readBody(response, { timeoutMs: limitMs, maxAnswerBytes: maxItemLength }).catch(() => '');
   // A controller's own refusal has `detail`.
   const { detail, message: problem = detail } = parseLine(text)[0] ?? {};
   const status = response.statusCode ?? 0;

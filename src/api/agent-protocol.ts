@@ -1,4 +1,4 @@
-// The protocol of an agent's API, for people's tools. Both sides import this; docs/guides/logs.md and
+// The protocol of an agent's API, for users' tools. Both sides import this; docs/guides/logs.md and
 // docs/guides/usage.md describe it.
 //   GET /v1/logs/{service}/{instance_id}?after&since&until&tail&grep&follow&stack&archived → 200, a LogItem as JSON on
 //     each line
@@ -29,8 +29,8 @@
 // request, 404 if the node has no output of the instance, or no such volume, 409 if a container uses the volume, 429
 // over a limit, 503 if the store does not respond.
 import { unlessThrown } from '#model/core/unless-thrown.ts';
-import { mostPeers } from '#plan/explain/doctor/pairs.ts';
-import { type HistoryQuery, mostPoints, resolutions } from '#plan/explain/usage/history.ts';
+import { maxPeers } from '#plan/explain/doctor/pairs.ts';
+import { type HistoryQuery, maxPoints, resolutions } from '#plan/explain/usage/history.ts';
 import { type DataQuery, isDataQuery } from '#plan/volumes/outside-writers.ts';
 
 /** One line of an app's output. */
@@ -83,12 +83,12 @@ export function plainText(text: string): string {
   return text.replaceAll(/\p{Cc}+/gu, ' ');
 }
 
-export const mostTail = 100_000;
-export const longestGrep = 256;
+export const maxTail = 100_000;
+export const maxGrepLength = 256;
 /** In one request for removed instances. */
-export const mostGoneNames = 100;
+export const maxGoneNames = 100;
 /** In its response. A job that runs each minute leaves 4,320 in three days. */
-export const mostGone = 20_000;
+export const maxGone = 20_000;
 
 export const usagePath = '/v1/usage';
 
@@ -109,7 +109,7 @@ export function parseHistoryPath(text: string): HistoryQuery | undefined {
   const query: HistoryQuery = { sinceMs: numberOf('since'), untilMs: numberOf('until'), stepMs: numberOf('step') };
   for (const name of ['stack', 'service', 'route'] as const) if (search.has(name)) query[name] = search.get(name) ?? '';
   const { sinceMs, stepMs, untilMs } = query;
-  return resolutions.some((resolution) => resolution.stepMs === stepMs) && untilMs - sinceMs <= mostPoints * stepMs
+  return resolutions.some((resolution) => resolution.stepMs === stepMs) && untilMs - sinceMs <= maxPoints * stepMs
     ? query
     : undefined;
 }
@@ -142,7 +142,7 @@ export function networkPath(peers: readonly string[]): string {
 export function arePeers(peers: unknown): peers is string[] {
   const isPeer = (value: unknown): boolean =>
     typeof value === 'string' && /^[a-z0-9][a-z0-9.-]{0,62}(\/[a-z0-9-]{1,63}\/[a-z0-9-]{1,100})?$/.test(value);
-  return Array.isArray(peers) && peers.length <= mostPeers && peers.every(isPeer);
+  return Array.isArray(peers) && peers.length <= maxPeers && peers.every(isPeer);
 }
 
 /** Returns the peers in a request to try network paths; undefined for any other URL. */
@@ -152,7 +152,7 @@ export function parseNetworkPath(url: string): string[] | undefined {
 }
 
 /** In one request. */
-export const mostEnforcedKeys = 40;
+export const maxEnforcedKeys = 40;
 
 export function enforcementPath(keys: readonly string[]): string {
   return `/v1/enforcement?keys=${keys.map(encodeURIComponent).join()}`;
@@ -161,7 +161,7 @@ export function enforcementPath(keys: readonly string[]): string {
 /** Returns the keys; undefined for any other URL. */
 export function parseEnforcementPath(url: string): string[] | undefined {
   const keys = /^\/v1\/enforcement\?keys=(.+)$/.exec(url)?.[1]?.split(',');
-  return keys && keys.length <= mostEnforcedKeys ? unlessThrown(() => keys.map(decodeURIComponent)) : undefined;
+  return keys && keys.length <= maxEnforcedKeys ? unlessThrown(() => keys.map(decodeURIComponent)) : undefined;
 }
 
 export function dataPath(query: DataQuery): string {
@@ -223,7 +223,7 @@ export const archiveRoot = 'data';
 
 /** The name of the file in a volume with `file: true`. */
 export const singleFile = 'file';
-export const largestArchive = 2 ** 30;
+export const maxArchiveBytes = 2 ** 30;
 
 /** `send`: the agent waits for the archive. `done`: it has the archive, or does not need it. */
 export type ArchiveAnswer = { state: 'send' | 'done' } | { state: 'failed'; message: string };
@@ -236,7 +236,9 @@ export function archivePath({ bytes, sha256, volume }: VolumeArchive): string {
 export function parseArchivePath(url: string): VolumeArchive | undefined {
   const [, path = '', sha256 = '', bytes] = /^(.*)\/([0-9a-f]{64})\?bytes=(\d{1,10})$/.exec(url) ?? [];
   const volume = parseVolumesPath(path)?.name;
-  return volume !== undefined && Number(bytes) <= largestArchive ? { volume, sha256, bytes: Number(bytes) } : undefined;
+  return volume !== undefined && Number(bytes) <= maxArchiveBytes
+    ? { volume, sha256, bytes: Number(bytes) }
+    : undefined;
 }
 
 /** Returns the path and query for the output of one instance. Only the query is escaped. */
@@ -334,6 +336,6 @@ export function invalidParameterOf({
   if (after !== undefined && !/^[0-9.-]{1,64}$/.test(after)) return 'after';
   if (!Number.isSafeInteger(sinceMs) || sinceMs < 0) return 'since';
   if (untilMs !== undefined && (!Number.isSafeInteger(untilMs) || untilMs < sinceMs || follow)) return 'until';
-  if (grep.length > longestGrep) return 'grep';
-  return Number.isSafeInteger(tail) && tail >= 0 && tail <= mostTail ? undefined : 'tail';
+  if (grep.length > maxGrepLength) return 'grep';
+  return Number.isSafeInteger(tail) && tail >= 0 && tail <= maxTail ? undefined : 'tail';
 }

@@ -15,8 +15,8 @@ export async function sendArchive(
   onSent?: (bytes: number) => void,
 ): Promise<void> {
   let problem = 'the connection closed';
-let isSent = false;
-let bytes = 0;
+  let isSent = false;
+  let bytes = 0;
   try {
     for await (const [data] of on(channel, 'message', { close: ['close'], highWaterMark: 16 })) {
       const [{ message, state } = {}] = parseLine(String(data));

@@ -42,7 +42,7 @@ export const buildCodes: readonly ErrorCode[] = [
   'engine_unreachable',
 ];
 
-export const mostBuilds = 32;
+export const maxBuilds = 32;
 
 export function buildsPath(stack: string): string {
   return `/v1/builds/${stack}`;
@@ -64,7 +64,7 @@ function isBuild(value: unknown): boolean {
 export function parseBuildQuestion(text: string): BuildQuestion {
   const fields = parseJsonObject(text) ?? {};
   const { builds, commit = '', id, remote, type, variables } = fields;
-  const areBuilds = Array.isArray(builds) && builds.length <= mostBuilds && builds.every(isBuild);
+  const areBuilds = Array.isArray(builds) && builds.length <= maxBuilds && builds.every(isBuild);
   const isValid: Record<BuildQuestion['type'], boolean> = {
     build:
       areBuilds &&
@@ -79,6 +79,6 @@ export function parseBuildQuestion(text: string): BuildQuestion {
   if (isText(type) && ownField(isValid, type)) return fields as unknown as BuildQuestion;
   throw new PhotonError(
     'invalid_argument',
-    `the request for the builder is invalid, or has more than ${mostBuilds} builds`,
+    `the request for the builder is invalid, or has more than ${maxBuilds} builds`,
   );
 }

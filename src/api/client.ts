@@ -6,7 +6,7 @@ import { parseJsonObject } from '#model/core/json.ts';
 import { exchange, type HttpRequest } from '#platform/net/http-request.ts';
 import { PhotonError } from '#model/core/errors.ts';
 
-const maxAnswerBytes = 65_536;
+const defaultMaxAnswerBytes = 65_536;
 
 /** A request to a controller. `body` is sent as JSON. */
 export interface ApiCall {
@@ -20,7 +20,7 @@ export interface ApiCall {
   /** For the whole exchange; 15 s by default. */
   timeoutMs?: number | undefined;
   /** In bytes; 64 KiB by default. */
-  largestAnswer?: number | undefined;
+  maxAnswerBytes?: number | undefined;
 }
 
 /** A controller's response, with any status; `controllerError` turns an unsuccessful one into an error. */
@@ -32,7 +32,7 @@ export interface ApiAnswer {
 
 /** Rejects with `api_unreachable` if no complete response arrives. */
 export async function callApi(api: string, call: ApiCall): Promise<ApiAnswer> {
-  const { method, path, roots, own, body, timeoutMs = 15_000, largestAnswer = maxAnswerBytes } = call;
+  const { method, path, roots, own, body, timeoutMs = 15_000, maxAnswerBytes = defaultMaxAnswerBytes } = call;
   try {
     const url = new URL(path, api);
     if (url.protocol !== 'https:') throw new Error('the address must begin with https://');
@@ -44,7 +44,7 @@ export async function callApi(api: string, call: ApiCall): Promise<ApiAnswer> {
       minVersion: 'TLSv1.3',
       headers: body ? { 'content-type': 'application/json' } : {},
     };
-    const { status, text } = await exchange(request, { timeoutMs, largestAnswer }, body && JSON.stringify(body));
+    const { status, text } = await exchange(request, { timeoutMs, maxAnswerBytes }, body && JSON.stringify(body));
     return { status, fields: parseFields(text) };
   } catch (error) {
     throw unreachable(api, error);

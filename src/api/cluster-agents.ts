@@ -9,8 +9,8 @@ import { type PathFacts, parsePathFacts } from '#plan/explain/doctor/pairs.ts';
 import type { InstanceCalls } from '#plan/explain/usage/error-rates.ts';
 import {
   type HistoryQuery,
-  mostPoints,
-  mostSeries,
+  maxPoints,
+  maxSeries,
   type NodeHistory,
   parseHistory,
 } from '#plan/explain/usage/history.ts';
@@ -48,8 +48,8 @@ import {
   historyPath,
   type LogItem,
   type LogQuery,
-  mostEnforcedKeys,
-  mostGone,
+  maxEnforcedKeys,
+  maxGone,
   logsPath,
   networkPath,
   outdatedPath,
@@ -64,25 +64,25 @@ import {
 import { sendArchive } from './archive-client.ts';
 import { buildCodes, type BuildQuestion, buildsPath } from './build-protocol.ts';
 import { findAgent } from './find-agent.ts';
-import { openIdentity, type PersonOptions, withController } from './person.ts';
+import { openIdentity, type UserIdentityOptions, withController } from './user-identity.ts';
 import type { ClientIdentity } from './clients/register.ts';
 import { debugPath } from './debug-protocol.ts';
 import { askGit, gitPath, type GitRequest } from './git-protocol.ts';
 import { type ImageContent, type ImageOfStack, imagePath, type PushRequest, pushPath } from './image-protocol.ts';
 import { tunnelPath, type TunnelRequest } from './tunnel-protocol.ts';
 
-type AgentsOptions = Pick<PersonOptions, 'clock' | 'clusterId' | 'store'>;
+type AgentsOptions = Pick<UserIdentityOptions, 'clock' | 'clusterId' | 'store'>;
 /** Throws if the request is not allowed. */
 type IdentityFor = (path: string) => Promise<ClientIdentity>;
 type Instance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
 
 /** Short, so that a controller can still be asked. */
 const usageAnswerMs = 2000;
-const longestHistory = 4 * 2 ** 20;
+const maxHistoryLength = 4 * 2 ** 20;
 /** The head of a request has a limited size. */
 const sourcesAtOnce = 40;
 
-/** One person's access to the agents of a cluster. The caller must call `close`. */
+/** One user's access to the agents of a cluster. The caller must call `close`. */
 export class ClusterAgents {
   readonly #options: AgentsOptions;
   readonly close: () => Promise<void>;
@@ -99,7 +99,7 @@ export class ClusterAgents {
   }
 
   /** Opens the access of an operator that uses the store directly. */
-  static async open(options: PersonOptions): Promise<ClusterAgents> {
+  static async open(options: UserIdentityOptions): Promise<ClusterAgents> {
     const own = await openIdentity(options);
     return new ClusterAgents(
       options,
@@ -124,8 +124,8 @@ export class ClusterAgents {
   async goneInstances(nodeId: string, name: string, signal: AbortSignal): Promise<GoneInstance[]> {
     const found: GoneInstance[] = [];
     for await (const some of this.#ask(nodeId, gonePath(name), signal, readGone))
-      if (found.push(...some) > mostGone)
-        throw new PhotonError('api_unreachable', `the agent of ${nodeId} listed more than ${mostGone} instances`);
+      if (found.push(...some) > maxGone)
+        throw new PhotonError('api_unreachable', `the agent of ${nodeId} listed more than ${maxGone} instances`);
     return found;
   }
 
@@ -145,7 +145,7 @@ export class ClusterAgents {
     )) {
       length += JSON.stringify(some).length;
       // A hostile node could send lines without end.
-      if (lines.push(...some) > mostPoints + mostSeries + 2 || length > longestHistory)
+      if (lines.push(...some) > maxPoints + maxSeries + 2 || length > maxHistoryLength)
         throw new PhotonError('unsupported', 'its agent sent too much history');
     }
     const history = parseHistory(lines);
@@ -158,7 +158,8 @@ export class ClusterAgents {
     const found: InstanceCalls[] = [];
     const ask = (request: AgentRequest) => readCalls({ ...request, answerMs: usageAnswerMs });
     // A hostile node could send lines without end.
-    for await (const instance of this.#ask(nodeId, callsPath(service), signal, ask)) if (found.push(instance) >= 1000) break;
+    for await (const instance of this.#ask(nodeId, callsPath(service), signal, ask))
+      if (found.push(instance) >= 1000) break;
     return found;
   }
 
@@ -179,8 +180,8 @@ export class ClusterAgents {
 
   async lagging(nodeId: string, keys: readonly string[], signal: AbortSignal): Promise<Enforcer[]> {
     const isEnforcer = (name: unknown): name is Enforcer => typeof name === 'string' && Object.hasOwn(enforcers, name);
-    for (let at = 0; at < keys.length; at += mostEnforcedKeys) {
-      const found = await this.#found(nodeId, enforcementPath(keys.slice(at, at + mostEnforcedKeys)), signal);
+    for (let at = 0; at < keys.length; at += maxEnforcedKeys) {
+      const found = await this.#found(nodeId, enforcementPath(keys.slice(at, at + maxEnforcedKeys)), signal);
       if (!Array.isArray(found) || !found.every(isEnforcer))
         throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
       if (found.length > 0) return [...new Set(found)];
@@ -197,7 +198,7 @@ export class ClusterAgents {
 
   async findData(nodeId: string, query: DataQuery, signal: AbortSignal): Promise<ForeignData[]> {
     const all = [] as ForeignData[];
-const rest = [...query.sources];
+    const rest = [...query.sources];
     do {
       const found = await this.#found(nodeId, dataPath({ ...query, sources: rest.splice(0, sourcesAtOnce) }), signal);
       if (!Array.isArray(found) || !found.every(isForeignData))

@@ -1,10 +1,10 @@
-// Asks a controller about secrets, with the person's certificate. Implements the port `Secrets` of operations, which
+// Asks a controller about secrets, with the user's certificate. Implements the port `Secrets` of operations, which
 // describes each request.
 // Guarantees: a value goes only to a server with a certificate of the cluster's CA.
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import {
   internalCa,
-  largestSecretBytes,
+  maxSecretBytes,
   type LoginTest,
   type SecretContent,
   type SecretId,
@@ -15,10 +15,10 @@ import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
 import type { KeyAnswer, KeyRequest } from '#plan/secrets/master-keys.ts';
 import { type ApiAnswer, type ApiCall, callApi } from './client.ts';
-import { openIdentity, type PersonOptions, withController } from './person.ts';
+import { openIdentity, type UserIdentityOptions, withController } from './user-identity.ts';
 import {
   type DigestsRequest,
-  mostTags,
+  maxTags,
   paths,
   type PublicKeyRequest,
   secretMessageBytes,
@@ -54,9 +54,9 @@ export class ClusterSecrets {
     this.close = close;
   }
 
-  static async open(options: PersonOptions): Promise<ClusterSecrets> {
+  static async open(options: UserIdentityOptions): Promise<ClusterSecrets> {
     const own = await openIdentity(options);
-    const call = { path: paths.secrets, own, largestAnswer: secretMessageBytes };
+    const call = { path: paths.secrets, own, maxAnswerBytes: secretMessageBytes };
     const callOf = (body: Request) => ({ ...call, body, ...(body.action === 'test' && { timeoutMs: testMs }) });
     return new ClusterSecrets(
       (...requests) =>
@@ -117,8 +117,8 @@ export class ClusterSecrets {
 
   async digestsOf(stack: string, tags: readonly ServiceTag[]): Promise<ImageAnswer[]> {
     const requests: DigestsRequest[] = [];
-    for (let at = 0; at < tags.length; at += mostTags)
-      requests.push({ action: 'digests', stack, tags: tags.slice(at, at + mostTags) });
+    for (let at = 0; at < tags.length; at += maxTags)
+      requests.push({ action: 'digests', stack, tags: tags.slice(at, at + maxTags) });
     return (await this.#ask(...requests)).flatMap(({ digests = [] }) => digests);
   }
 
@@ -151,7 +151,7 @@ async function post(api: string, call: Omit<ApiCall, 'method'>): Promise<ApiAnsw
 
 /** Implements `askAboutKey` of operations. */
 export async function askAboutKey(
-  options: PersonOptions,
+  options: UserIdentityOptions,
   body: KeyRequest,
   apis?: readonly string[],
 ): Promise<KeyAnswer> {
@@ -167,10 +167,10 @@ export async function askAboutKey(
 
 function requestOf(action: SecretsRequest['action'], content: SecretContent): SecretsRequest {
   const { isByDeployer, isEncrypted, name, scope, value } = content;
-  if (value.length > largestSecretBytes)
+  if (value.length > maxSecretBytes)
     throw new PhotonError('too_large', `the value has ${value.length} bytes`, {
       where: secretTitle(content),
-      expected: `at most ${largestSecretBytes}`,
+      expected: `at most ${maxSecretBytes}`,
     });
   return {
     action,

@@ -54,10 +54,10 @@ export type DebugEnd = { exit_code: number } | { message: string };
 
 export const outputStreams = { stdout: 1, stderr: 2 } as const;
 
-const mostArguments = 256;
+const maxArguments = 256;
 /** The kernel accepts no longer argument. */
-const longestArgument = 131_071;
-const mostCells = 10_000;
+const maxArgumentLength = 131_071;
+const maxCells = 10_000;
 
 /** Returns the path of the websocket. Its arguments are not escaped. */
 export function debugPath(service: string, instanceId: string): string {
@@ -84,7 +84,7 @@ export function parseDebugRequest(text: string): DebugRequest | undefined {
   const own = size && { terminal: { ...size, type: type as string } };
   if (fields['attach'] === true) return isValid ? { attach: true, ...own } : undefined;
   const exec = execOf(fields['exec']);
-const copy = copyOf(fields['copy']);
+  const copy = copyOf(fields['copy']);
   if (fields['copy'] !== undefined) return copy && Object.keys(fields).length === 1 ? { copy } : undefined;
   if (!isValid || (fields['exec'] !== undefined && (!exec || command === undefined || image !== undefined)))
     return undefined;
@@ -133,8 +133,10 @@ export function parseDebugEnd(text: string): DebugEnd | undefined {
 }
 
 function isCommand(value: unknown): value is string[] {
-  if (!Array.isArray(value) || value.length === 0 || value.length > mostArguments) return false;
-  return value.every((value) => typeof value === 'string' && value.length <= longestArgument && !value.includes('\0'));
+  if (!Array.isArray(value) || value.length === 0 || value.length > maxArguments) return false;
+  return value.every(
+    (value) => typeof value === 'string' && value.length <= maxArgumentLength && !value.includes('\0'),
+  );
 }
 
 function isText(value: unknown, pattern: RegExp): boolean {
@@ -144,6 +146,6 @@ function isText(value: unknown, pattern: RegExp): boolean {
 function sizeOf(value: unknown): TerminalSize | undefined {
   const { columns, rows } = Object(value) as Partial<TerminalSize>;
   const isCount = (count: unknown): count is number =>
-    Number.isInteger(count) && Number(count) > 0 && Number(count) <= mostCells;
+    Number.isInteger(count) && Number(count) > 0 && Number(count) <= maxCells;
   return isCount(columns) && isCount(rows) ? { columns, rows } : undefined;
 }

@@ -45,7 +45,7 @@ export async function findRoot(api: string, fingerprints: readonly string[], tim
 }
 
 /**
- * Returns the root that a server presents, for a person to confirm. `isPublic`: this machine trusts the server's
+ * Returns the root that a server presents, for a user to confirm. `isPublic`: this machine trusts the server's
  * certificate already.
  */
 export async function presentedRoot(

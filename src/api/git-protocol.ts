@@ -34,8 +34,8 @@ export type GitEnd =
   | { state: 'failed'; code: ErrorCode; message: string; next?: string | undefined };
 
 /** Of the contents in one answer of JSON together, in bytes. */
-export const mostContent = 8 * 2 ** 20;
-const largestRequest = 500_000;
+export const maxContent = 8 * 2 ** 20;
+const maxRequestBytes = 500_000;
 
 export function gitPath(stack: string | undefined): string {
   return stack === undefined ? '/v1/git' : `/v1/git/${stack}`;
@@ -101,7 +101,7 @@ export async function* askGit(
   let end: Record<string, unknown> | undefined;
   try {
     const text = JSON.stringify(request);
-    if (Buffer.byteLength(text) > largestRequest)
+    if (Buffer.byteLength(text) > maxRequestBytes)
       throw new PhotonError('too_large', 'the compose files name too many or too long paths');
     channel.send(text);
     for await (const [data, isBinary] of on(channel, 'message', { close: ['close'], highWaterMark: 16 })) {

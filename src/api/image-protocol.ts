@@ -1,4 +1,4 @@
-// How a person sends an image to an agent. Both sides import this.
+// How a user sends an image to an agent. Both sides import this.
 //   GET /v1/images/{id} → 200 if the node has the image, and then it counts as just pushed; otherwise 404
 //   GET /v1/images/{id}?name=NAME&sizes=N,N,… → a websocket. The client sends the image's configuration and then its
 //     uncompressed layers,
@@ -8,11 +8,11 @@
 import { imageReference } from '#model/apps/startable.ts';
 import { isImageId } from '#plan/images/reference.ts';
 
-/** An image on the person's machine, or one that a node has built. */
+/** An image on the user's machine, or one that a node has built. */
 export interface LocalImage {
   /** `sha256:` and the digest of its configuration. */
   id: string;
-  /** For people and the audit log only. */
+  /** For users and the audit log only. */
   name: string;
   /** Absent if it is unknown. */
   arch?: string | undefined;
@@ -60,7 +60,7 @@ export function parseImagePath(url: string): ImageOfStack | PushRequest | undefi
   if (search === undefined) return image;
   const given = new URLSearchParams(search);
   const name = given.get('name') ?? '';
-const sizes = parseSizes(given.get('sizes') ?? '');
+  const sizes = parseSizes(given.get('sizes') ?? '');
   return sizes && name.length <= 256 && imageReference.test(name) ? { ...image, name, sizes } : undefined;
 }
 

@@ -21,7 +21,7 @@ export type JoinOutcome =
   | { joined: false; retryAfterMs: number; keySha256: string };
 
 /** The answer lists all peers. */
-const largestMeshBytes = 2 ** 24;
+const maxMeshBytes = 2 ** 24;
 
 /** Asks once. `next`: advice for the operator if the controller refuses. */
 export async function askToJoin(
@@ -31,7 +31,7 @@ export async function askToJoin(
 ): Promise<JoinOutcome> {
   const limits = {
     ...(timeoutMs && { timeoutMs }),
-    ...(request.wireguard_key !== undefined && { largestAnswer: largestMeshBytes }),
+    ...(request.wireguard_key !== undefined && { maxAnswerBytes: maxMeshBytes }),
   };
   const answer = await callApi(api, { method: 'POST', path: paths.join, roots: rootPem, body: request, ...limits });
   if (answer.status === 428 && request.wireguard_key === undefined)

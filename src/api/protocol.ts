@@ -19,9 +19,9 @@
 //   POST /v1/route-secrets  RouteSecretRequest; with a node's certificate → 200 RouteSecretAnswer
 //   POST /v1/backup-keys    BackupKeysRequest; with a node's certificate → 200 BackupKeysAnswer
 //   GET  /v1/repository     BackupKeysRequest as the query; with a node's certificate → 101, then `repositoryProtocol`
-//   POST /v1/secrets        SecretsRequest, PublicKeyRequest or DigestsRequest; with a person's certificate → 200
+//   POST /v1/secrets        SecretsRequest, PublicKeyRequest or DigestsRequest; with a user's certificate → 200
 //     SecretsAnswer
-//   POST /v1/master-key     KeyRequest (src/plan/secrets/master-keys.ts); with a person's certificate → 200 KeyAnswer
+//   POST /v1/master-key     KeyRequest (src/plan/secrets/master-keys.ts); with a user's certificate → 200 KeyAnswer
 //   POST /v1/peer-key       {id}; with a controller's certificate → 200 {key}, in hex
 // An error is {code, message, request_id}. 400 and 413 explain the fault; 401 and 403 do not, except
 // `identity_revoked`, for a node with a revoked certificate.
@@ -125,7 +125,7 @@ export interface RefusalsReport {
   refusals: { service: string; peer?: string; reason: string; count: number }[];
 }
 
-/** A person opens a terminal beside an instance of the calling node. */
+/** A user opens a terminal beside an instance of the calling node. */
 export interface DebugReport {
   user: string;
   service: string;
@@ -136,7 +136,7 @@ export interface DebugReport {
 
 /** Images that the calling node would remove. */
 export interface ImagesRequest {
-  /** At most `mostImages` names. */
+  /** At most `maxImages` names. */
   images: string[];
 }
 
@@ -146,7 +146,7 @@ export interface ImagesAnswer {
   needed?: string[];
 }
 
-export const mostImages = 100;
+export const maxImages = 100;
 
 /** Asks which agents may send an image to a node. Both the receiver and the sender ask. */
 export interface ImageSourcesRequest {
@@ -155,18 +155,18 @@ export interface ImageSourcesRequest {
   receiver: string;
 }
 
-/** A person deletes a volume of the calling node. */
+/** A user deletes a volume of the calling node. */
 export interface VolumeReport {
   user: string;
   volume: string;
 }
 
-/** A person sends an image to the calling node. */
+/** A user sends an image to the calling node. */
 export interface PushReport {
   user: string;
   /** Its id. */
   image: string;
-  /** Its name on the person's machine. */
+  /** Its name on the user's machine. */
   name: string;
 }
 
@@ -227,7 +227,7 @@ export interface RouteSecretAnswer {
 }
 
 /**
- * What a person asks about one secret. `version` and `fingerprints` only compute hashes of `value`, which is in base64.
+ * What a user asks about one secret. `version` and `fingerprints` only compute hashes of `value`, which is in base64.
  * `root` gives the certificate of the internal CA. The `value` of `test` is a `Trial` in JSON.
  */
 export interface SecretsRequest {
@@ -242,7 +242,7 @@ export interface SecretsRequest {
   version?: string;
 }
 
-/** Every person may ask for the key to which values are encrypted. */
+/** Every user may ask for the key to which values are encrypted. */
 export interface PublicKeyRequest {
   action: 'public-key';
 }
@@ -255,7 +255,7 @@ export interface DigestsRequest {
 }
 
 /** In one `DigestsRequest`. The controller asks for all of them at once. */
-export const mostTags = 16;
+export const maxTags = 16;
 
 export interface SecretsAnswer extends LoginTest {
   /** In the order of the tags. */

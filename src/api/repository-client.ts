@@ -56,7 +56,7 @@ async function connect(options: SignerOptions, orderId: string): Promise<Socket>
         options.onAnswer?.(api, []);
         return (socket as Socket).setKeepAlive(true, idleMs).setNoDelay();
       }
-      const fields = parseFields(await readBody(response, { timeoutMs, largestAnswer: 65_536 }));
+      const fields = parseFields(await readBody(response, { timeoutMs, maxAnswerBytes: 65_536 }));
       problems.push(controllerError(api, { status: response.statusCode ?? 0, fields }));
     } catch (error) {
       problems.push(unreachable(api, error));

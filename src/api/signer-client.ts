@@ -59,7 +59,7 @@ export interface SignerOptions extends Pick<NodePorts, 'clock' | 'clusterId' | '
 }
 
 /** Of `run.secrets`. */
-const mostSecrets = 64;
+const maxSecrets = 64;
 
 /**
  * Opens a new connection for each call. A refusal ends the call; after any other failure it tries the next controller.
@@ -77,7 +77,7 @@ export function createSigner(options: SignerOptions): Signer {
     secrets: (service, instance) => {
       const body: InstanceSecretsRequest = { service, instance_id: instance };
       return ask(
-        { ...options, largestAnswer: mostSecrets * secretMessageBytes },
+        { ...options, maxAnswerBytes: maxSecrets * secretMessageBytes },
         paths.instanceSecrets,
         body,
         readSecrets,
@@ -114,7 +114,7 @@ export function askBackupKeys(
 ): Promise<Pick<BackupKeysAnswer, 'keys'> & { secrets: ReturnType<typeof readSecrets> }> {
   const body: BackupKeysRequest = { order_id: orderId };
   return ask(
-    { ...options, largestAnswer: (mostSecrets + 1) * secretMessageBytes },
+    { ...options, maxAnswerBytes: (maxSecrets + 1) * secretMessageBytes },
     paths.backupKeys,
     body,
     (api, answer) => ({
@@ -125,7 +125,7 @@ export function askBackupKeys(
 }
 
 function askForRoute(options: SignerOptions, body: RouteSecretRequest): Promise<Buffer> {
-  return ask({ ...options, largestAnswer: secretMessageBytes }, paths.routeSecrets, body, (api, answer) => {
+  return ask({ ...options, maxAnswerBytes: secretMessageBytes }, paths.routeSecrets, body, (api, answer) => {
     const { value } = fieldsOf(api, answer) as Partial<RouteSecretAnswer>;
     if (typeof value !== 'string') throw controllerError(api, answer);
     return Buffer.from(value, 'base64');
@@ -195,7 +195,8 @@ function sign(
 export function askStoreEndpoints(options: SignerOptions): Promise<string[]> {
   return ask(options, paths.cluster, undefined, (api, answer) => {
     const { endpoints } = fieldsOf(api, answer) as Partial<ClusterFacts>;
-    if (Array.isArray(endpoints) && endpoints.every((endpoint) => /^https?:\/\/[^/]+:\d+$/.test(endpoint))) return endpoints;
+    if (Array.isArray(endpoints) && endpoints.every((endpoint) => /^https?:\/\/[^/]+:\d+$/.test(endpoint)))
+      return endpoints;
     throw new PhotonError('api_unreachable', 'the response does not follow the API', {
       where: api,
       expected: 'endpoints of the store',
@@ -209,19 +210,19 @@ export function apisOf({ api }: Pick<SignerOptions, 'api'>): readonly string[] {
 
 /** Tries the controllers in order until `read` accepts a response. */
 async function ask<T>(
-  options: SignerOptions & { largestAnswer?: number },
+  options: SignerOptions & { maxAnswerBytes?: number },
   path: string,
   body: object | undefined,
   read: (api: string, answer: ApiAnswer) => T,
 ): Promise<T> {
-  const { largestAnswer, timeoutMs, onAnswer } = options;
+  const { maxAnswerBytes, timeoutMs, onAnswer } = options;
   const { certPem, keyPem, bundlePem } = await options.credentials();
   const problems: PhotonError[] = [];
   for (const api of apisOf(options)) {
     try {
       const own = { certPem, keyPem };
       const what = body ? ({ method: 'POST', body } as const) : ({ method: 'GET' } as const);
-      const answer = await callApi(api, { ...what, path, roots: bundlePem, own, timeoutMs, largestAnswer });
+      const answer = await callApi(api, { ...what, path, roots: bundlePem, own, timeoutMs, maxAnswerBytes });
       const result = read(api, answer);
       onAnswer?.(api, controllersIn(answer));
       return result;
@@ -237,7 +238,9 @@ async function ask<T>(
 
 function controllersIn({ fields: { controllers } }: ApiAnswer): string[] {
   return Array.isArray(controllers)
-    ? controllers.filter((controller): controller is string => typeof controller === 'string' && /^https:\/\/[^/]+$/.test(controller))
+    ? controllers.filter(
+        (controller): controller is string => typeof controller === 'string' && /^https:\/\/[^/]+$/.test(controller),
+      )
     : [];
 }
 

@@ -1,4 +1,4 @@
-// Tunnels of people to apps, in the API of an agent. Both sides import this.
+// Tunnels of users to apps, in the API of an agent. Both sides import this.
 //   GET /v1/tunnel/{service}/{instance_id}?port → 101, a websocket that carries one TCP connection
 //     (src/platform/net/carry.ts)
 // Without a request for a websocket, the answer is 200 if the tunnel would be allowed. Errors are those of

@@ -297,7 +297,7 @@ test('requests that wait for the client to read a long response are answered whe
   };
   for (let at = 0; at < 10; at++) await put(`given-up/${at}`, 'x'.repeat(1_000_000));
   const single = { key: Buffer.from('given-up/1') };
-const all = { key: Buffer.from('given-up/'), range_end: Buffer.from('given-up0') };
+  const all = { key: Buffer.from('given-up/'), range_end: Buffer.from('given-up0') };
   assert.equal(await answeredAfter([all, all, all, all], all), 10, 'four long responses at a time');
   // With the last of these, the unread bytes exceed the limit.
   assert.equal(

@@ -38,9 +38,9 @@ async function tryWatch(stream: ReturnType<typeof watch>): Promise<string | unde
 
 test('a client gets no more watches than its limit, over all its connections; others do', async () => {
   const first = from('127.0.0.2');
-const second = from('127.0.0.2');
+  const second = from('127.0.0.2');
   const many = watch(first);
-const more = watch(second);
+  const more = watch(second);
   for (let at = 0; at < count; at++) assert.equal(await tryWatch(many), undefined);
   assert.equal(await tryWatch(more), 'rpc error: code = ResourceExhausted desc = etcdserver: too many watches');
   assert.equal(await tryWatch(watch(other)), undefined);

@@ -219,7 +219,7 @@ test('Chainfire answers ranges, puts, deletions, transactions and compactions li
       for (const act of acts) {
         const newest = await revisionOf(first);
         const expected = await answerOf(first, act, newest);
-const found = await answerOf(second, act, newest);
+        const found = await answerOf(second, act, newest);
         assert.deepEqual(found, expected, act.kind);
       }
     }),

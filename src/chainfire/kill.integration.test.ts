@@ -46,7 +46,7 @@ async function write(to: Client, writer: number, round: number, onWritten: () =>
   const done: Written[] = [];
   for (let at = 0; ; at++) {
     const key = `${writer}/${at % 20}`;
-const value = `${round}.${at}`;
+    const value = `${round}.${at}`;
     try {
       const answer = await to.call('KV/Put', wire.PutRequest, wire.PutResponse, {
         key: Buffer.from(key),

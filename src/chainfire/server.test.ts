@@ -9,9 +9,9 @@ import { startChainfire } from '#chainfire/testing/subjects.ts';
 
 test('the store presents a renewed certificate without a restart', async (t) => {
   const first = new StoreCertificates('prod');
-const next = new StoreCertificates('prod');
+  const next = new StoreCertificates('prod');
   const own = first.tls();
-const renewed = next.tls();
+  const renewed = next.tls();
   const server = await startChainfire({ tls: { cert: own.certFile, key: own.keyFile } });
   t.after(async () => {
     await server.stop();

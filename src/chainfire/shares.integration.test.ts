@@ -122,8 +122,8 @@ async function crowdedFor(client: Client): Promise<string[]> {
 test('however a node writes, it is refused at its share; others write, and compaction returns the whole share', async (t) => {
   const { as, compact, running } = await startStore(t);
   const root = await as('root');
-const evil = await as('evil');
-const honest = await as('honest');
+  const evil = await as('evil');
+  const honest = await as('honest');
   const lease = await grant(evil);
   const many = (at: number) =>
     Array.from({ length: 100 }, (_, index) => ({ request_put: { key: Buffer.from(own(`${at}/${index}`)) } }));
@@ -164,7 +164,7 @@ test('a share stays used up after a restart, until its history is compacted; the
   );
   await restart();
   const root = await as('root');
-const evil = await as('evil');
+  const evil = await as('evil');
   await assert.rejects(put(evil, own('node'), 20_000), usedUp);
   assert.deepEqual(
     [await crowdedFor(await as('operator')), await crowdedFor(await as('honest'))],
@@ -196,9 +196,9 @@ test('any other user leaves room for controllers and operators, and nodes write 
     return printed.out;
   };
   const root = await as('root');
-const operator = await as('operator');
-const other = await as('other');
-const honest = await as('honest');
+  const operator = await as('operator');
+  const other = await as('other');
+  const honest = await as('honest');
   const service = keyOf('prod', 'service', 'web');
   assert.match(await storeStatus(), /good/);
   await assert.rejects(
@@ -233,7 +233,7 @@ test('the leases of a deleted node expire, and those of others stay', async (t) 
 test('the keys of a node are deleted in pages, also those that are no text, and no keys of others', async (t) => {
   const running = await startChainfire();
   const client = new Client(running.url);
-const store = openEtcd({ endpoints: [running.url] });
+  const store = openEtcd({ endpoints: [running.url] });
   t.after(async () => {
     client.close();
     await store.close();

@@ -163,7 +163,7 @@ test('after a kill during a long deletion, the store starts on a full disk', asy
   const open = (dir: string): Promise<Store> =>
     Store.open({ dir, quotaBytes: 2 ** 33, onFault: assert.fail, onNotice: assert.fail, onLost: assert.fail });
   const dir = join(scratch.dir, 'data');
-const disk = mountDisk(join(scratch.dir, 'small'), '128m');
+  const disk = mountDisk(join(scratch.dir, 'small'), '128m');
   try {
     const keys = 10_000;
     const store = await open(dir);

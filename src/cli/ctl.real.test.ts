@@ -124,7 +124,7 @@ class Ctl {
 
 function collect(child: ChildProcess): Promise<Output> {
   let out = '';
-let err = '';
+  let err = '';
   child.stdout?.on('data', (data: Buffer) => (out += data.toString()));
   child.stderr?.on('data', (data: Buffer) => (err += data.toString()));
   const timer = setTimeout(() => child.kill('SIGKILL'), patienceMs);
@@ -595,7 +595,7 @@ describe('waiting and watching', () => {
   async function beController(ctl: Ctl, ready: number): Promise<void> {
     const service = (await ctl.json(['get', 'service', 'web'])) as Service & { mod_revision: number };
     const observed = service.mod_revision;
-const revision = revisionOf(service);
+    const revision = revisionOf(service);
     const status = {
       observed_mod_revision: observed,
       revision,

@@ -105,7 +105,7 @@ for (const { advice, age, format } of unsupported)
 for (const { advice, age, format } of unsupported)
   test(`an export or a cluster of ${age} format is neither imported, copied nor overwritten`, async (t) => {
     const source = await withCluster(t);
-const target = await emptyStore(t);
+    const target = await emptyStore(t);
     const empty = await target.revision();
     const [file, directory, ofOther] = ['all.jsonl', 'all/', 'other.jsonl'].map((name) => join(source.dir, name)) as [
       string,
@@ -128,9 +128,9 @@ const target = await emptyStore(t);
     assert.equal(await target.revision(), empty);
   });
 
-test('a cluster whose meta record a person wrote without a format is accepted, and its export too', async (t) => {
+test('a cluster whose meta record a user wrote without a format is accepted, and its export too', async (t) => {
   const source = await emptyStore(t);
-const target = await emptyStore(t);
+  const target = await emptyStore(t);
   await source.putMeta({ cluster_id: 'demo', environment: 'test', created_at: '2026-01-01T00:00:00Z' });
   assert.equal((await source.ctl(['put', 'service'], web)).code, 0);
   assert.match((await source.ctl(['status'])).text, /format 3$/m);

@@ -86,7 +86,7 @@ test('differences name each change, and are empty exactly if two values are equa
   assert.deepEqual(differences({ a: [1] }, { a: [1, 2] }).map(describeDifference), ['$.a: [1] → [1,2]']);
   assert.deepEqual(differences({ a: 1 }, {}).map(describeDifference), ['$.a: 1 removed']);
   const before = { DB_PASSWORD: 'geheim', MODE: 'a' };
-const after = { DB_PASSWORD: 'geheimer', MODE: 'b', DB_URL: 'db://me:geheim@db/x' };
+  const after = { DB_PASSWORD: 'geheimer', MODE: 'b', DB_URL: 'db://me:geheim@db/x' };
   const lines = ['$.run.env.DB_PASSWORD: "(hidden)" → "(hidden)"', '$.run.env.MODE: "a" → "b"'];
   const added = '$.run.env.DB_URL: "db://me:(hidden)@db/x" added';
   assert.deepEqual(differences({ run: { env: before } }, { run: { env: after } }).map(describeDifference), [

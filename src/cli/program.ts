@@ -4,7 +4,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { type Command, CommanderError, Option } from '@commander-js/extra-typings';
-import type { PersonOptions } from '#api/person.ts';
+import type { UserIdentityOptions } from '#api/user-identity.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { ClusterSection } from '#platform/config.ts';
 import { systemRandom } from '#platform/random.ts';
@@ -110,7 +110,7 @@ export interface Host {
   env: Readonly<Record<string, string | undefined>>;
   stdin: () => Promise<Uint8Array>;
   terminal: Terminal;
-  /** For commands that a person uses like local ones. */
+  /** For commands that a user uses like local ones. */
   streams: Streams;
   /** The operator: `user@host`. */
   operator: string;
@@ -159,7 +159,7 @@ async function openStore(flags: GlobalFlags, { env, terminal }: Host): Promise<S
 }
 
 /** Returns how agents and controllers know the user. */
-function personOf({ clock, connection, store }: StoreContext, clusterId: string, user: string): PersonOptions {
+function userAt({ clock, connection, store }: StoreContext, clusterId: string, user: string): UserIdentityOptions {
   const [certPem, keyPem] = [connection.certFile, connection.keyFile].map((file) => file && readFileSync(file, 'utf8'));
   return {
     store,
@@ -198,22 +198,22 @@ async function openContext(
       random: systemRandom,
       operator: user,
       openAgents: async () =>
-        (await import('#api/cluster-agents.ts')).ClusterAgents.open(personOf(opened, clusterId, user)),
+        (await import('#api/cluster-agents.ts')).ClusterAgents.open(userAt(opened, clusterId, user)),
       openSecrets: async () =>
-        (await import('#api/cluster-secrets.ts')).ClusterSecrets.open(personOf(opened, clusterId, user)),
+        (await import('#api/cluster-secrets.ts')).ClusterSecrets.open(userAt(opened, clusterId, user)),
       askAboutKey: async (...asked) =>
-        (await import('#api/cluster-secrets.ts')).askAboutKey(personOf(opened, clusterId, user), ...asked),
+        (await import('#api/cluster-secrets.ts')).askAboutKey(userAt(opened, clusterId, user), ...asked),
       resolveHost: async (host) => (await import('#platform/net/dns.ts')).resolveHost(host),
       audit: openOperatorChain(chain, auditKeyFile(env, clusterId), terminal.err),
       signal,
     };
-    const person = () => personOf(opened, clusterId, user);
+    const principal = () => userAt(opened, clusterId, user);
     return {
       ...context,
       ops: {
         ...directOperations(operations, context),
-        ...credentialOperations(context, person, settings.username !== undefined),
-        ...pastOperations(context, person, settings.timeoutMs),
+        ...credentialOperations(context, principal, settings.username !== undefined),
+        ...pastOperations(context, principal, settings.timeoutMs),
       },
     };
   };

@@ -12,7 +12,9 @@ function convert(services: string, ...routes: AddedRoute[]) {
   return {
     ...result,
     refused,
-    routes: Object.fromEntries(result.services.flatMap((service) => (service.routes ? [[service.name, service.routes]] : []))),
+    routes: Object.fromEntries(
+      result.services.flatMap((service) => (service.routes ? [[service.name, service.routes]] : [])),
+    ),
   };
 }
 

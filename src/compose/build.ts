@@ -108,7 +108,7 @@ function buildOf(part: Part, scope: Scope): ImageBuild {
   const given = keys.get('context');
   const context = pathOf(given ?? part, scope, textOf(given) || '.');
   const name = textOf(keys.get('dockerfile'));
-const dockerfile = textOf(keys.get('dockerfile_inline'));
+  const dockerfile = textOf(keys.get('dockerfile_inline'));
   const file = dockerfile ? '-' : name && (isRemote(context) ? name : scope.project.files.resolve(context, name));
   // A revision runs one image.
   const platform = textOf(scope.keys.get('platform') ?? itemsOf(keys.get('platforms'))[0]);

@@ -5,7 +5,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
-import { largestSecretBytes } from '#model/secrets/secrets.ts';
+import { maxSecretBytes } from '#model/secrets/secrets.ts';
 import { isImageId } from '#plan/images/reference.ts';
 import type { ImageBuild } from './build.ts';
 import { type ComposeInput, type Conversion, convertCompose } from './convert.ts';
@@ -13,7 +13,7 @@ import type { Variables } from './file/interpolate.ts';
 import type { FoundFile } from './file/load.ts';
 
 /** As much as a record can have in one file, in bytes. */
-export const largestFile = 262_144;
+export const maxFileBytes = 262_144;
 
 /** Compose files with the files and variables that they use. */
 export interface ComposeBundle {
@@ -57,7 +57,7 @@ export interface ComposeMachine {
 export function contentOf(bytes: Buffer): Pick<FoundFile, 'base64' | 'text'> {
   // The decoder drops a byte order mark.
   const text =
-    bytes.length <= largestFile
+    bytes.length <= maxFileBytes
       ? unlessThrown(() => new TextDecoder('utf8', { fatal: true }).decode(bytes))
       : undefined;
   const isExact = text !== undefined && Buffer.byteLength(text) === bytes.length;
@@ -190,9 +190,9 @@ function isFile(value: unknown): boolean {
   const { base64 = '', kind, text = '' } = isObject(value) ? value : {};
   const isSmall =
     isText(text) &&
-    text.length <= largestFile &&
+    text.length <= maxFileBytes &&
     isText(base64) &&
-    Buffer.byteLength(base64, 'base64') <= largestSecretBytes;
+    Buffer.byteLength(base64, 'base64') <= maxSecretBytes;
   return (kind === 'file' || kind === 'directory' || kind === 'other') && isSmall;
 }
 

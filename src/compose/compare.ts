@@ -31,10 +31,10 @@ const maxEditLength = 5000;
 export function compareBundles(stack: string, before: Side | undefined, after: Side): FileChange[] {
   const isDeployed = after.directories !== undefined;
   const had = before ? itemsOf(stack, before, isDeployed) : new Map<string, Item>();
-const has = itemsOf(stack, after, isDeployed);
+  const has = itemsOf(stack, after, isDeployed);
   return [...new Set([...had.keys(), ...has.keys()])].sort().flatMap((name): FileChange[] => {
     const old = had.get(name);
-const next = has.get(name);
+    const next = has.get(name);
     if (old?.value === next?.value) return [];
     const options = { context: 3, maxEditLength, headerOptions: FILE_HEADERS_ONLY };
     const patch =

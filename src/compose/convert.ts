@@ -61,7 +61,7 @@ export interface ComposeInput {
   built?: ReadonlySet<string>;
   /** The stack that all services belong to. Otherwise their names are those of the whole cluster. */
   stack?: string;
-  /** The caller stores the secrets, so they get names that no person can use. */
+  /** The caller stores the secrets, so they get names that no user can use. */
   isDeployment?: boolean;
   /** The records that are jobs already. They get no note that they become one. */
   knownJobs?: ReadonlySet<string>;
@@ -265,7 +265,7 @@ function draftsOf(project: Project, input: ComposeInput, backup: Service['backup
   const records = finished.map(({ record }) => record);
   return finished.map((draft) => {
     const record = withJoined(draft.record, records);
-const owner = ownerRecordOf(draft.scope);
+    const owner = ownerRecordOf(draft.scope);
     if (owner === undefined) return { ...draft, record };
     const group = finished.flatMap((converted) =>
       converted.record.name === owner || ownerRecordOf(converted.scope) === owner ? converted.record : [],

@@ -3,7 +3,7 @@ import { bytesText } from '#model/core/bytes.ts';
 import { nodeIdLabel } from '#model/placement/constraints.ts';
 import type { Service } from '#model/core/generated.ts';
 import { architectures } from '#model/install/installation.ts';
-import { leastMemory } from '#model/apps/startable.ts';
+import { minMemory } from '#model/apps/startable.ts';
 import { type Fields, fieldsOf, itemsOf, type Part, plainOf, textOf } from './file/part.ts';
 import { normalizeService } from './file/normalize.ts';
 import { restartPolicy } from './lifecycle.ts';
@@ -18,12 +18,12 @@ export const cpus: Rule = (part, scope) => {
 
 export const memory: Rule = (part, scope) => {
   const bytes = bytesOf(part, 'memory', scope);
-  if (bytes > 0 && bytes < leastMemory)
+  if (bytes > 0 && bytes < minMemory)
     scope.report(
       'refused',
       part,
       'the memory limit',
-      `it must be at least ${bytesText(leastMemory)}, such as 512m; found ${bytesText(bytes)}`,
+      `it must be at least ${bytesText(minMemory)}, such as 512m; found ${bytesText(bytes)}`,
     );
   return bytes > 0 ? { resources: { memory_bytes: bytes } } : {};
 };

@@ -37,7 +37,8 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
   const { files: given, variables: ofShell } = composeInputOf(whole);
   const read = packBundle(whole, { home: whole.home ?? '/', variables: ofShell, read: given.read }, stack, variables)
     .bundle.files;
-  const isMounted = (path: string): boolean => relative.some((relative) => isWithin(normalizePath(path), relative.path));
+  const isMounted = (path: string): boolean =>
+    relative.some((relative) => isWithin(normalizePath(path), relative.path));
   const { used = [], unused = [] } = Object.groupBy(
     Object.entries(whole.files).filter(([, file]) => bytesOfFile(file)),
     ([path]) => (bytesOfFile(read[path] ?? { kind: 'other' }) || isMounted(path) ? 'used' : 'unused'),
@@ -59,7 +60,9 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
   let root = directory;
   for (const path of [...kept, ...relative.map((relative) => relative.path)])
     while (!isWithin(path, root)) root = normalizePath(`${root}/..`);
-  const lacking = relative.filter(({ kind, path }) => kind !== undefined && !kept.some((directory) => isWithin(path, directory)));
+  const lacking = relative.filter(
+    ({ kind, path }) => kind !== undefined && !kept.some((directory) => isWithin(path, directory)),
+  );
   const volumes = `photoncloud-ctl volume list shows where the cluster has it`;
   return {
     directory: relativePath(root, directory),

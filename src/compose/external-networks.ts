@@ -36,7 +36,7 @@ export function attachmentFieldsOf(record: Piece, scope: Scope): Piece {
   ];
   const networks = composeNetworksOf(keys).flatMap((key): NonNullable<Run['external_networks']> => {
     const name = attachedNetworkOf(key, scope)?.name;
-const options = fieldsOf(fieldsOf(keys.get('networks')).get(key));
+    const options = fieldsOf(fieldsOf(keys.get('networks')).get(key));
     const aliases = [...new Set([...own, ...itemsOf(options.get('aliases')).map(textOf)])].filter(Boolean);
     const address = textOf(options.get('ipv4_address'));
     return name === undefined ? [] : [{ name, aliases, ...(address !== '' && { address }) }];

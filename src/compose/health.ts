@@ -33,8 +33,8 @@ function timesOf(part: Part, scope: Scope): Health {
     return time ? secondsOf(time, `healthcheck.${name}`, scope) : 0;
   };
   const timeout = seconds('timeout');
-const startPeriod = seconds('start_period');
-const startInterval = seconds('start_interval');
+  const startPeriod = seconds('start_period');
+  const startInterval = seconds('start_interval');
   const retries = keys.get('retries');
   const count = retries ? numberOf(retries, 'healthcheck.retries', scope) : 0;
   return {

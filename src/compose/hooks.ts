@@ -15,7 +15,7 @@ export const postStart: Rule = (part, scope) => {
   const hooks = itemsOf(part).map((item) => {
     const keys = fieldsOf(item);
     const user = textOf(keys.get('user'));
-const directory = textOf(keys.get('working_dir'));
+    const directory = textOf(keys.get('working_dir'));
     const env = variablesOf(keys.get('environment'), scope.project);
     return {
       command: wordsOf(keys.get('command') ?? item, 'post_start', scope),

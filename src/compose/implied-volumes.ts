@@ -39,8 +39,8 @@ export function withImpliedVolumes(
   const { run = {} } = record;
   const { volumes: own = [], ...rest } = run;
   const volumes = [...own];
-const files = [...(run.files ?? [])];
-const secrets = [...(run.secrets ?? [])];
+  const files = [...(run.files ?? [])];
+  const secrets = [...(run.secrets ?? [])];
   const targets = (): string[] => [
     ...volumes.map(({ target }) => target),
     ...secrets.flatMap((secret) => secretPathOf(secret) ?? []),
@@ -90,7 +90,7 @@ const secrets = [...(run.secrets ?? [])];
   const isUnnamed = ({ read_only: isReadOnly, source, target }: (typeof volumes)[number]): boolean =>
     !isLent && !isReadOnly && source === slotVolume(target, scope).source;
   const named = volumes.filter((volume) => !isUnnamed(volume));
-const added = volumes.filter(isUnnamed).map(({ target }) => target);
+  const added = volumes.filter(isUnnamed).map(({ target }) => target);
   const isKept = wasKept || !paths || unmounted.length + added.length > 0;
   return {
     ...rest,

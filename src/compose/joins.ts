@@ -120,7 +120,9 @@ function withTargets(
  * instances.
  */
 function asTarget(service: Service, all: readonly Service[]): Service {
-  const joiners = all.filter((candidate) => candidate !== service && candidate.run?.join && withTargets(candidate, all).includes(service));
+  const joiners = all.filter(
+    (candidate) => candidate !== service && candidate.run?.join && withTargets(candidate, all).includes(service),
+  );
   if (joiners.length === 0) return service;
   const constraints = [...new Set([service, ...joiners].flatMap(({ placement }) => placement?.constraints ?? []))];
   const placement = constraints.length > 0 && { placement: { ...service.placement, constraints } };

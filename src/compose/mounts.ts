@@ -143,7 +143,7 @@ function diskOf(part: Part | undefined, scope: Scope): Pick<Volume, 'pool' | 'si
   if (given && (keys.size === 0 || [...keys.keys()].some((key) => key !== 'pool' && key !== 'size_bytes')))
     scope.report('refused', given, 'x-photoncloud of a volume', 'it may have pool and size_bytes');
   const pool = keys.get('pool');
-const size = keys.get('size_bytes');
+  const size = keys.get('size_bytes');
   return {
     ...(pool && { pool: textOf(pool) }),
     ...(size && { size_bytes: bytesOf(size, 'x-photoncloud.size_bytes', scope) }),

@@ -33,7 +33,7 @@ function fixedAddressesOf(scope: Scope): [network: string, address: string][] {
     if (six && textOf(six))
       report('refused', six, 'networks.ipv6_address', 'only IPv4 addresses can be fixed; remove it');
     const address = textOf(four);
-const driver = textOf(fieldsOf(declared.get(key)).get('driver'));
+    const driver = textOf(fieldsOf(declared.get(key)).get('driver'));
     // On a network of Docker, the container has the address itself.
     if (!four || address === '' || attachedNetworkOf(key, scope)) return [];
     const refusal =
@@ -65,7 +65,9 @@ export function attachedNetworkOf(
   { project, service }: Scope,
 ): Attachment['networks'][number] | undefined {
   const name = dockerName(key, fieldsOf(fieldsOf(project.model).get('networks')).get(key), project.name);
-  return project.attached.get(project.names.get(service)?.record ?? '')?.networks.find((network) => network.name === name);
+  return project.attached
+    .get(project.names.get(service)?.record ?? '')
+    ?.networks.find((network) => network.name === name);
 }
 
 /** Returns the name that Docker Compose gives a network. */

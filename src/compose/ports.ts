@@ -7,14 +7,14 @@ import { publishedPorts } from './publish.ts';
 import type { Scope } from './scope.ts';
 
 /** The extra ports that a service can have, and its main one. */
-const mostPorts = 33;
+const maxPorts = 33;
 
 /**
  * Lists the ports of `80` or `80-89`; empty without a number. A range that is too long is cut one port past the limit.
  */
 function portsInRange(text: string): number[] {
   const [first = Number.NaN, last = first] = text.split('-').map((part) => Number.parseInt(part));
-  return Array.from({ length: Math.min(mostPorts + 1, last - first + 1) || 0 }, (_, at) => first + at);
+  return Array.from({ length: Math.min(maxPorts + 1, last - first + 1) || 0 }, (_, at) => first + at);
 }
 
 /** Checks whether a service can have ports: it is no job, and has a network that is not that of another service. */
@@ -34,7 +34,7 @@ export function withPorts(record: Service, scope: Scope): Service {
     ...exposed.filter((text) => !text.endsWith('/udp')).flatMap(portsInRange),
     ...routes.flatMap((route) => route.port ?? []),
   ];
-  const all = [...new Set(declared.filter((port) => port > 0))].slice(0, mostPorts);
+  const all = [...new Set(declared.filter((port) => port > 0))].slice(0, maxPorts);
   const appOf = (port: number): string => tcp.find(({ app, target }) => target === port && app !== '')?.app ?? '';
   const usual = routes.some((route) => route.port === undefined) ? portForRoutes(record, all, appOf, scope) : undefined;
   const [port, ...others] = all;
@@ -120,7 +120,7 @@ export function withUdpPorts(record: Service, { at, keys, report }: Scope): Serv
   );
   const ports = [...new Set([...exposed, ...published])].filter((port) => port > 0);
   if (ports.length === 0 || !hasEveryPort(record)) return record;
-  const kept = ports.slice(0, mostPorts - 1);
+  const kept = ports.slice(0, maxPorts - 1);
   if (kept.length < ports.length)
     report('note', at, 'UDP', `services on other machines reach only the first ${kept.length} ports`);
   return { ...record, udp_ports: record.udp_ports ?? kept };

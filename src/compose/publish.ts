@@ -22,7 +22,7 @@ interface Mapping {
 }
 
 /** As in the schema of `run.publish`: Docker starts processes for each port. */
-const mostPorts = 1024;
+const maxPorts = 1024;
 
 function mappingOf(part: Part): Mapping {
   const fields = fieldsOf(part);
@@ -54,7 +54,7 @@ const portsIn = (range: Range): number[] => Array.from({ length: sizeOf(range) }
  * publish.
  */
 export function publishedPorts(keys: Fields): { target: number; protocol: string; app: string }[] {
-  let room = mostPorts;
+  let room = maxPorts;
   return itemsOf(keys.get('ports')).flatMap((part) => {
     const { app, protocol, targets } = mappingOf(part);
     const range = parsePortRange(targets);
@@ -71,8 +71,8 @@ function publicationsOf(
   { keys, report }: Scope,
 ): Publication[] {
   const inside = parsePortRange(targets);
-const outside = parsePortRange(hosts);
-const ip = normalizedIp(address);
+  const outside = parsePortRange(hosts);
+  const ip = normalizedIp(address);
   const what = `the published port ${hosts || targets}`;
   const none = (effect: 'ignored' | 'refused', why: string): [] => {
     report(effect, part, what, why);
@@ -87,7 +87,7 @@ const ip = normalizedIp(address);
       : none('ignored', 'on the host network, the app listens at its own port');
   if (protocol !== 'tcp' && protocol !== 'udp') return none('refused', `its protocol is ${protocol}; use tcp or udp`);
   if (sizeOf(inside) > room)
-    return none('refused', `a service publishes at most ${mostPorts} ports; use network_mode: host`);
+    return none('refused', `a service publishes at most ${maxPorts} ports; use network_mode: host`);
   if (outside && sizeOf(outside) !== sizeOf(inside)) {
     if (sizeOf(inside) > 1) return none('refused', `it must have as many ports as ${targets}`);
     report('ignored', part, `the range ${hosts}`, 'only its first port counts');
@@ -116,7 +116,7 @@ export const ports: Rule = (part, scope) => {
   }
   const found = new Map<string, Publication>();
   for (const item of itemsOf(part))
-    for (const publication of publicationsOf(mappingOf(item), mostPorts - found.size, scope))
+    for (const publication of publicationsOf(mappingOf(item), maxPorts - found.size, scope))
       found.set(JSON.stringify(publication), publication);
   return found.size > 0 ? { run: { publish: [...found.values()] } } : {};
 };

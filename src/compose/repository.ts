@@ -23,7 +23,7 @@ export function packRepository(
   known: ReadonlyMap<string, RepositoryFile | undefined>,
 ): ReturnType<typeof packBundle> | { missing: string[] } {
   const missing = new Set<string>();
-const submodules = new Set<string>();
+  const submodules = new Set<string>();
   const read = (path: string): FoundFile | undefined => {
     if (!known.has(path) && isWithin(path, repositoryRoot)) missing.add(path);
     const found = known.get(path);

@@ -2,7 +2,7 @@
 // Guarantees: the content of a secret is only in `project.secrets`, never in a record or a finding.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Run, SecretUse } from '#model/core/generated.ts';
-import { deploymentSecretName, largestSecretBytes } from '#model/secrets/secrets.ts';
+import { deploymentSecretName, maxSecretBytes } from '#model/secrets/secrets.ts';
 import type { FoundFile } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { joinRuns, numberOf, type Rule, type Scope } from './scope.ts';
@@ -29,7 +29,7 @@ function add(
   path: string | undefined,
   { project }: Scope,
 ): string {
-  // Without a deployment, a person creates it.
+  // Without a deployment, a user creates it.
   const name = project.isDeployment ? deploymentSecretName(kind, own) : kind === 'secret' ? own : `${kind}.${own}`;
   project.secrets.set(name, { name, value, ...(path !== undefined && { path }) });
   return name;
@@ -96,7 +96,7 @@ function definitionOf(item: Part, section: Section, { project, report }: Scope) 
         'only the content reaches the container',
       );
   const file = keys.get('file');
-const variable = keys.get('environment');
+  const variable = keys.get('environment');
   const path = file && project.files.resolve(file.source.directory, textOf(file));
   const found = path === '/dev/null' ? emptyFile : path === undefined ? undefined : project.files.read(path);
   const text = variable && project.variables.get(textOf(variable));
@@ -130,7 +130,7 @@ function secretOf(item: Part, scope: Scope): Run {
   if (path !== undefined) {
     const value = found && bytesOfFile(found);
     if (!found) return refuse(`${path} does not exist`);
-    if (!value) return refuse(`${path} is not a file of up to ${largestSecretBytes / 1024} KiB that you may read`);
+    if (!value) return refuse(`${path} is not a file of up to ${maxSecretBytes / 1024} KiB that you may read`);
     ignore(item, 'secrets', ['uid', 'gid', 'mode'], 'as with Docker Compose, the file keeps its owner and mode', scope);
     return { secrets: [{ name: add('secret', name, value, path, scope), target, ...permissionsOf(found) }] };
   }

@@ -8,15 +8,15 @@ export interface Match {
 }
 
 /** As many routes as a service can have. */
-const mostMatches = 64;
-const mostTokens = 512;
+const maxMatches = 64;
+const maxTokens = 512;
 
 /**
  * Returns the alternatives of a rule such as ``Host(`a`) && PathPrefix(`/b`)``; undefined unless each has a host name.
  */
 export function parseRule(rule: string): Match[] | undefined {
   const tokens: string[] = rule.match(/`[^`]*`|"[^"]*"|&&|\|\||\w+|\S/g) ?? [];
-  const found = tokens.length > mostTokens ? undefined : alternatives(tokens);
+  const found = tokens.length > maxTokens ? undefined : alternatives(tokens);
   return tokens.length === 0 && found?.every(({ host }) => host !== undefined) ? found : undefined;
 }
 
@@ -50,8 +50,9 @@ function conjunction(tokens: string[]): Match[] | undefined {
   let found: Match[] = [{}];
   do {
     const next = operand(tokens);
-    if (!next || found.length * next.length > mostMatches) return undefined;
-    if (found.some((match) => next.some((other) => Object.keys(other).some((field) => field in match)))) return undefined;
+    if (!next || found.length * next.length > maxMatches) return undefined;
+    if (found.some((match) => next.some((other) => Object.keys(other).some((field) => field in match))))
+      return undefined;
     found = found.flatMap((match) => next.map((other) => ({ ...match, ...other })));
   } while (take(tokens, '&&'));
   return found;

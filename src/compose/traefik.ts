@@ -53,7 +53,11 @@ export function traefikRoutesOf(drafts: readonly Draft[]): Map<string, TraefikRo
   const all = new Map(labelled.flatMap(({ labels }) => [...labels]));
   const isUnrouted = ({ labels, record }: (typeof labelled)[number]): boolean =>
     labels.size > 0 && !/^(false|f|0)$/i.test(labels.get('enable') ?? '') && !record.routes?.length;
-  return new Map(labelled.filter(isUnrouted).map((labelledService) => [labelledService.record.name, translate(labelledService, labelledService.labels, all)]));
+  return new Map(
+    labelled
+      .filter(isUnrouted)
+      .map((labelledService) => [labelledService.record.name, translate(labelledService, labelledService.labels, all)]),
+  );
 }
 
 /** Reads `labels`, and `deploy.labels`, which Traefik reads in a Swarm. */
@@ -171,7 +175,7 @@ function withMiddleware(routes: readonly Route[], prefix: string, labels: Labels
   const [only, ...others] = [...labels].filter(([key]) => key.startsWith(prefix));
   if (!only || others.length > 0 || routes.length === 0) return undefined;
   const setting = only[0].slice(prefix.length);
-const values = listOf(only[1]);
+  const values = listOf(only[1]);
   if (/^ip(allow|white)list\.sourcerange$/.test(setting) && !routes[0]?.allow)
     return routes.map((route) => ({ ...route, allow: values }));
   const isStripped = ({ path }: Route): boolean =>

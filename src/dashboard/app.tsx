@@ -5,7 +5,7 @@ import { Link, Route, Switch, useLocation } from 'wouter';
 import { statusOf } from './api/client.ts';
 import { noteChanges, useLiveUpdates } from './api/live.ts';
 import { useHasFailed } from './api/queries.ts';
-import { describeRoles, logOut, useMay, usePerson } from './api/person.ts';
+import { describeRoles, logOut, useMay, useCurrentUser } from './api/current-user.ts';
 import { Login } from './pages/login.tsx';
 import { type PageRoute, routes } from './routes.ts';
 import { Empty, Failure, Loading, Notice, Page } from './ui/layout.tsx';
@@ -16,7 +16,7 @@ import { QuietButton, Status, wordsOf } from './ui/text.tsx';
 const Invitation = lazy(async () => ({ default: (await import('./pages/users/invitation.tsx')).Invitation }));
 
 export function App() {
-  const { data: person, error } = usePerson();
+  const { data: principal, error } = useCurrentUser();
   const [location] = useLocation();
   if (location === '/invitation')
     return (
@@ -26,7 +26,8 @@ export function App() {
     );
   if (location === '/login' || statusOf(error) === 401) return <Login />;
   // With other roles, each page asks again what it may offer.
-  if (person) return <Frame key={describeRoles(person.roles)} name={person.name} roles={describeRoles(person.roles)} />;
+  if (principal)
+    return <Frame key={describeRoles(principal.roles)} name={principal.name} roles={describeRoles(principal.roles)} />;
   return <main className="alone">{error ? <Failure error={error} /> : <Loading />}</main>;
 }
 
@@ -59,7 +60,7 @@ function Frame({ name, roles }: { name: string; roles: string }) {
             {wordsOf(connection)}
           </Status>
         </div>
-        <div className="person">
+        <div className="user">
           <div className="grow">
             <strong>{name}</strong>
             <small className="muted">{roles}</small>

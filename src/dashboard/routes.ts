@@ -22,7 +22,7 @@ export interface PageRoute {
   path: string;
   page: ComponentType;
   label?: string;
-  /** The navigation leaves the page out for a person who may not run this operation. */
+  /** The navigation leaves the page out for a user who may not run this operation. */
   needs?: OperationName;
 }
 

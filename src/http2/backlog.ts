@@ -18,15 +18,15 @@ const highShare = 0.25;
 const fullShare = 0.5;
 
 export class Backlog {
-  readonly #mostBytes: number;
+  readonly #maxBytes: number;
   readonly #clock: Clock;
   readonly #whole: Backlog | undefined;
   readonly #holders = new Set<Holder>();
   #bytes = 0;
 
   /** `whole`: a backlog of which this one is a part. */
-  constructor(mostBytes: number, clock: Clock, whole?: Backlog) {
-    this.#mostBytes = mostBytes;
+  constructor(maxBytes: number, clock: Clock, whole?: Backlog) {
+    this.#maxBytes = maxBytes;
     this.#clock = clock;
     this.#whole = whole;
   }
@@ -37,12 +37,12 @@ export class Backlog {
 
   /** Time to accept no more data for those that have not read the previous. */
   get isHigh(): boolean {
-    return this.#bytes > this.#mostBytes * highShare;
+    return this.#bytes > this.#maxBytes * highShare;
   }
 
   /** Time to accept no more requests. */
   get isFull(): boolean {
-    return this.#bytes > this.#mostBytes * fullShare;
+    return this.#bytes > this.#maxBytes * fullShare;
   }
 
   /** `bytes` is the change in what the holder keeps; it may be negative. */
@@ -50,7 +50,7 @@ export class Backlog {
     this.#bytes += bytes;
     if (holder.keptBytes === 0) this.#holders.delete(holder);
     else this.#holders.add(holder);
-    if (bytes > 0 && this.#bytes > this.#mostBytes) this.#endWorst(holder);
+    if (bytes > 0 && this.#bytes > this.#maxBytes) this.#endWorst(holder);
     this.#whole?.change(holder, bytes);
   }
 

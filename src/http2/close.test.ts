@@ -13,9 +13,9 @@ import { defaultLimits } from './limits.ts';
 test('the user learns of the close, even if its handling throws', async (t) => {
   continueAfterExceptions(silentLog);
   const socket = new PassThrough();
-const clock = new SimulatedClock();
-const cancel = t.mock.fn();
-const onClose = t.mock.fn();
+  const clock = new SimulatedClock();
+  const cancel = t.mock.fn();
+  const onClose = t.mock.fn();
   cancel.mock.mockImplementationOnce(() => assert.fail('thrown on purpose'));
   t.mock.method(clock, 'deadline', () => cancel);
   const limits = { ...defaultLimits, backlog: new Backlog(1000, clock) };

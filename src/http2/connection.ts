@@ -18,7 +18,7 @@ import {
   FrameReader,
   frameTypes,
   goawayFrame,
-  largestWindow,
+  maxWindowBytes,
   maxFrame,
   numberFrame,
   pingFrame,
@@ -87,7 +87,7 @@ export class Connection implements Carrier {
   /** The peer's limit of open streams. */
   #maxStreams = Number.POSITIVE_INFINITY;
   /** No stream has more `sendCredit`. */
-  #mostCredit = 0;
+  #maxCredit = 0;
   /** Bytes that the peer may still send over all streams. */
   #receiveWindow: number;
   #isPaused = false;
@@ -233,7 +233,7 @@ export class Connection implements Carrier {
     this.#isLeaving = true;
     if (!this.#isServer) return this.#closeIfDone();
     // Requests that are already on their way are served (RFC 9113 §6.8): after the answer to the ping, none can follow.
-    this.#sender.send(goawayFrame(largestWindow, errors.none, ''));
+    this.#sender.send(goawayFrame(maxWindowBytes, errors.none, ''));
     const refuse = (): void => {
       giveUp();
       if (this.#lastAcceptedId < Number.POSITIVE_INFINITY || this.#isClosing) return;
@@ -676,13 +676,13 @@ export class Connection implements Carrier {
   }
 
   #resizeWindows(initial: number): void {
-    if (initial + this.#mostCredit > largestWindow) {
+    if (initial + this.#maxCredit > maxWindowBytes) {
       // The stream with the most credit may have ended.
       this.#onIdleFrame(this.#streams.size);
-      this.#mostCredit = 0;
-      for (const { sendCredit } of this.#streams.values()) this.#mostCredit = Math.max(this.#mostCredit, sendCredit);
+      this.#maxCredit = 0;
+      for (const { sendCredit } of this.#streams.values()) this.#maxCredit = Math.max(this.#maxCredit, sendCredit);
     }
-    if (initial + this.#mostCredit > largestWindow)
+    if (initial + this.#maxCredit > maxWindowBytes)
       throw new Http2Error(errors.flowControl, 'a flow-control window is too large');
     this.#onIdleFrame(this.#sender.resizeWindows(initial));
   }
@@ -725,7 +725,7 @@ export class Connection implements Carrier {
     const more = payload.readUInt32BE(0) & 0x7fffffff;
     const stream = id === 0 ? undefined : this.#streamOf(id);
     if (id !== 0 && !stream) return;
-    if (stream) this.#mostCredit = Math.max(this.#mostCredit, (stream.sendCredit += more));
+    if (stream) this.#maxCredit = Math.max(this.#maxCredit, (stream.sendCredit += more));
     else this.#sender.window += more;
     const wrong = faultOfWindow(more, stream ? this.#sender.windowOf(stream) : this.#sender.window);
     if (!wrong) return stream && this.#sender.queue(stream);
@@ -746,7 +746,7 @@ export class Connection implements Carrier {
 
 function faultOfWindow(more: number, window: number): Http2Error | undefined {
   if (more === 0) return new Http2Error(errors.protocol, 'WINDOW_UPDATE must not be 0');
-  return window > largestWindow ? new Http2Error(errors.flowControl, 'a flow-control window is too large') : undefined;
+  return window > maxWindowBytes ? new Http2Error(errors.flowControl, 'a flow-control window is too large') : undefined;
 }
 
 /** Names the likely cause for the operator instead of a frame error. */

@@ -56,8 +56,8 @@ export function valueOf(fields: readonly Field[], name: string): string | undefi
 }
 
 const known = new Map<string, Field>();
-const mostKnown = 4096;
-const mostKnownLength = 256;
+const maxKnown = 4096;
+const maxKnownLength = 256;
 
 /** Returns the same object for the same field of ours: tables recognise fields by identity. */
 export function knownField(name: string, value: string): Field {
@@ -65,6 +65,6 @@ export function knownField(name: string, value: string): Field {
   const found = known.get(key);
   if (found) return found;
   const field = new Field(name, value, 'indexed');
-  if (known.size < mostKnown && key.length <= mostKnownLength) known.set(key, field);
+  if (known.size < maxKnown && key.length <= maxKnownLength) known.set(key, field);
   return field;
 }

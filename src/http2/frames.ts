@@ -49,7 +49,7 @@ export const headLength = 9;
 /** Largest payload of a frame, in both directions: we ask no peer for more. */
 export const maxFrame = 16_384;
 export const defaultWindow = 65_535;
-export const largestWindow = 2 ** 31 - 1;
+export const maxWindowBytes = 2 ** 31 - 1;
 
 /** A frame with its head written; the caller fills the payload. */
 export function frame(type: number, flags: number, stream: number, length: number): Buffer {

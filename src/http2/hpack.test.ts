@@ -80,7 +80,7 @@ describe('header blocks', () => {
     fc.assert(
       fc.property(pool, fc.array(step, { maxLength: 12 }), (fields, steps) => {
         const writer = new HeaderWriter();
-const reader = new HeaderReader(1_000_000);
+        const reader = new HeaderReader(1_000_000);
         for (const { resized, picks } of steps) {
           if (resized !== null) writer.resize(resized);
           const sent = picks.map((pick) => fields[pick % fields.length] ?? assert.fail());

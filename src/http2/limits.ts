@@ -1,6 +1,6 @@
 // The limits of one HTTP/2 connection, which bound its cost to this side.
 import type { Backlog } from './backlog.ts';
-import { largestWindow } from './frames.ts';
+import { maxWindowBytes } from './frames.ts';
 
 export interface Http2Limits {
   /** Streams that the peer may have open at once. */
@@ -37,7 +37,7 @@ export const defaultLimits: Omit<Http2Limits, 'backlog'> = {
   windowBytes: 262_143,
   // Unlimited: a slow reader must not stop other streams, and node's server resets a stream if this window delays its
   // last frame.
-  connectionWindowBytes: largestWindow,
+  connectionWindowBytes: maxWindowBytes,
   unconsumedBytes: 4_194_304,
   // Callers with short deadlines cancel hundreds of requests a second. Each completed request returns one.
   resets: { burst: 3000, perS: 250 },

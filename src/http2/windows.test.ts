@@ -117,7 +117,7 @@ test('a peer that returns the window of each frame gets long responses in large 
   socket.write = (bytes: Buffer): boolean => written.push(bytes) > 0;
   const clock = new SimulatedClock();
   const streams = 20;
-const pieces = 60;
+  const pieces = 60;
   const limits = { ...defaultLimits, backlog: new Backlog(Number.POSITIVE_INFINITY, clock) };
   const connection = new Connection(socket, limits, clock, {
     onRequest: (stream) => {

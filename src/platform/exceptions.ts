@@ -99,9 +99,9 @@ export function noteException(what: string, thrown: unknown): void {
   tally.count++;
   if (!servingLog) return process.nextTick(() => rethrow(thrown));
   if (now - tally.periodFrom > periodMs) {
-tally.logged = 0;
-tally.periodFrom = now;
-}
+    tally.logged = 0;
+    tally.periodFrom = now;
+  }
   if (tally.logged++ < maxLogged)
     servingLog.error({ err: thrown, what, count: tally.count }, 'caught an unexpected exception');
 }

@@ -1,4 +1,4 @@
-// The log of every program: pino, one JSON object per line on stderr, or `pretty` for people.
+// The log of every program: pino, one JSON object per line on stderr, or `pretty` for users.
 // Guarantees: an error in the field `err` is written with code, message and cause; fields that commonly hold secrets
 // are masked on the first two levels; no call waits for the output or throws: lines that it does not take are dropped,
 // and a later line says how many.

@@ -7,7 +7,7 @@ import type { StoredImage } from '#plan/core/node/images-view.ts';
 import type { HookTarget, ServedView } from '#plan/core/node/snapshot.ts';
 import type { AddressPair, LocalConnection } from '#plan/network/firewall/local-connections.ts';
 import type { Cgroup, FirewallRules } from '#plan/core/node/firewall-rules.ts';
-import type { FilterView } from '#plan/core/node/network-view.ts';
+import type { FirewallView } from '#plan/core/node/network-view.ts';
 import type { ProbeTarget } from '#plan/apps/health/probing.ts';
 import type { RegistryPassword } from '#plan/secrets/registry-logins.ts';
 import type { CallCount } from '#plan/explain/usage/error-rates.ts';
@@ -415,9 +415,9 @@ export interface CaddyAdmin {
  * The agent's own table in the machine's firewall, the route of virtual addresses, and their names. `range`: their
  * CIDR.
  */
-export interface PacketFilter {
+export interface Firewall {
   /** Fails if this agent may not read it, or if the machine has no firewall. */
-  view(range: string): Promise<FilterView>;
+  view(range: string): Promise<FirewallView>;
   /** Replaces the table in one transaction. With `range`, these addresses belong to this machine. */
   write(rules: FirewallRules, range: string | undefined): Promise<void>;
   /** Removes the table, and the route unless another agent on this machine needs it. */

@@ -1,10 +1,10 @@
-// The terminal of a person who runs a command, and the texts that are safe to show there.
+// The terminal of a user who runs a command, and the texts that are safe to show there.
 import { styleText } from 'node:util';
 
 export interface Terminal {
   out: (text: string) => void;
   err: (text: string) => void;
-  /** Prints a question and returns the typed line; absent if no person can answer. A secret is not shown. */
+  /** Prints a question and returns the typed line; absent if no user can answer. A secret is not shown. */
   ask?: (question: string, isSecret?: boolean) => Promise<string>;
   /** Stdout is a terminal on which progress can be drawn in place. */
   interactive: boolean;

@@ -1,4 +1,4 @@
-// The directories of the person who runs a command, as environment variables name them.
+// The directories of the user who runs a command, as environment variables name them.
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 

@@ -371,7 +371,7 @@ function signed(...signatures: { payload: string; signature: string }[]): Promis
 test('an image is signed if a key has signed a payload with its digest', async () => {
   const keyPair = () => generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const own = keyPair();
-const foreign = keyPair();
+  const foreign = keyPair();
   const signatureOf = (key: KeyObject, payload: string) => ({
     payload,
     signature: sign('sha256', Buffer.from(payload), key).toString('base64'),
@@ -510,7 +510,7 @@ test('a registry with endless lists of referrers gets a limited number of reques
   assert.equal(await findingWith({ [referrersPath]: JSON.stringify({ manifests }) }), 'too_many');
   assert.equal(requests.splice(0).length, 2 + 64);
   const again = `${referrersPath}?again`;
-const link = '<?again>; rel="next"';
+  const link = '<?again>; rel="next"';
   assert.equal(
     await findingWith({ [referrersPath]: '{}', [again]: '{}' }, madeKeys, { [referrersPath]: link, [again]: link }),
     'too_many',

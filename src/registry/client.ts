@@ -63,12 +63,12 @@ export interface RegistryOptions {
 }
 
 const daemonFile = '/etc/docker/daemon.json';
-const largestAnswer = 4_000_000;
+const maxAnswerBytes = 4_000_000;
 /** Requests for one answer: redirects, and the one without a login. */
-const mostRequests = 6;
+const maxRequests = 6;
 /** What is read of the list of things that refer to an image. */
-const mostReferrers = 64;
-const mostPages = 8;
+const maxReferrers = 64;
+const maxPages = 8;
 const redirects: ReadonlySet<number> = new Set([301, 302, 303, 307, 308]);
 
 /** The real `Registries`. Reads logins and CAs for each question, so that a change needs no restart. */
@@ -220,8 +220,8 @@ async function referrersOf(
   for (let pages = 1; page; pages++) {
     digests = digests.concat(listedReferrers(page.text));
     const query = nextPageQuery(page.headers['link']);
-    if (digests.length > mostReferrers || (query !== undefined && pages === mostPages))
-      return { digests: digests.slice(0, mostReferrers), isComplete: false };
+    if (digests.length > maxReferrers || (query !== undefined && pages === maxPages))
+      return { digests: digests.slice(0, maxReferrers), isComplete: false };
     page = query === undefined ? undefined : await repository.read('GET', `referrers/${digest}${query}`);
   }
   return { digests, isComplete: true };
@@ -356,7 +356,7 @@ class Repository {
     const { address, path } = this.#options;
     let at = path === undefined ? address : new URL(`${path}/${what}`, address);
     let authorization = this.#authorization;
-    for (let sent = 0; sent < mostRequests; sent++) {
+    for (let sent = 0; sent < maxRequests; sent++) {
       const answer = await this.#send(at, method, {
         accept: manifestTypes.join(', '),
         ...(authorization !== undefined && { authorization }),
@@ -412,7 +412,7 @@ class Repository {
 
   async #send(url: URL, method: string, headers: Record<string, string>, body?: string): Promise<Answer> {
     const { context, host, timeoutMs, untilMs } = this.#options;
-    const bounds = { timeoutMs: Math.max(1, untilMs - performance.now()), largestAnswer };
+    const bounds = { timeoutMs: Math.max(1, untilMs - performance.now()), maxAnswerBytes };
     try {
       const tls = url.protocol === 'https:' && { secureContext: context(), agent: agentFor(url) };
       return await exchange(

@@ -15,9 +15,9 @@ export type ImageSignature =
   | { form: 'skipped'; found: 'attestation' | 'unsupported' | 'too_many' };
 
 /** A hostile registry may list any number. */
-const mostSignatures = 16;
+const maxSignatures = 16;
 /** In bytes. A signature with its proof of a transparency log has about ten thousand. */
-const largestBundle = 1_000_000;
+const maxBundleBytes = 1_000_000;
 
 const bundleFamily = 'application/vnd.dev.sigstore.bundle';
 const bundleType = `${bundleFamily}.v0.3+json`;
@@ -46,7 +46,7 @@ export function listedSignatures(manifest: string): { payloadDigest: string; sig
     const signature = fieldsOf(annotations)['dev.cosignproject.cosign/signature'];
     return isDigest(digest) && typeof signature === 'string' ? [{ payloadDigest: digest, signature }] : [];
   });
-  return listed.slice(0, mostSignatures);
+  return listed.slice(0, maxSignatures);
 }
 
 function isAttestation({ annotations }: Fields): boolean {
@@ -77,7 +77,7 @@ export function bundleIn(manifest: string): string | ImageSignature | undefined 
       : undefined;
   }
   if (isAttestation(fields)) return { form: 'skipped', found: 'attestation' };
-  return typeof size === 'number' && size <= largestBundle ? digest : { form: 'skipped', found: 'unsupported' };
+  return typeof size === 'number' && size <= maxBundleBytes ? digest : { form: 'skipped', found: 'unsupported' };
 }
 
 type Finding = 'signed' | MissingSignature;
@@ -97,7 +97,10 @@ export async function checkSignatures(
   const findings = new Set<Finding>();
   for await (const signature of signatures) {
     if (signature.form === 'skipped') findings.add(signature.found);
-    else findings.add(signature.form === 'bundle' ? checkBundle(keys, digest, signature.text) : checkPayload(keys, digest, signature));
+    else
+      findings.add(
+        signature.form === 'bundle' ? checkBundle(keys, digest, signature.text) : checkPayload(keys, digest, signature),
+      );
     if (findings.has('signed')) return 'signed';
   }
   return ranking.find((finding) => findings.has(finding)) ?? 'none';

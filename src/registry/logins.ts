@@ -12,7 +12,7 @@ import { type FoundLogin, helperLogin, savedLogin, serverAddressOf } from './log
 
 const helperMs = 10_000;
 /** Maximum length of a helper's output; a token has a few thousand characters. */
-const longestAnswer = 65_536;
+const maxAnswerLength = 65_536;
 /** A helper's output if it has no login: the image may be public. */
 const notFound = /credentials not found/i;
 
@@ -82,7 +82,7 @@ function askHelper(
     );
     child.stdout.setEncoding('utf8').on('data', (chunk: string) => {
       output += chunk;
-      if (output.length > longestAnswer) kill('returned no valid login');
+      if (output.length > maxAnswerLength) kill('returned no valid login');
     });
     // A helper may answer without reading its input.
     child.stdin.on('error', () => undefined);

@@ -64,7 +64,7 @@ test('registries use TLS, except on loopback without a CA', () => {
 
 test('no response leads from TLS to plain HTTP, or from loopback to plain HTTP elsewhere', () => {
   const remote = new URL('https://hub.example/v2/');
-const local = new URL('http://localhost:5000/v2/');
+  const local = new URL('http://localhost:5000/v2/');
   for (const [from, to, address] of [
     [remote, 'https://cdn.example/x', 'https://cdn.example/x'],
     [remote, '/other', 'https://hub.example/other'],

@@ -74,7 +74,7 @@ test('a stale group gets the current values, and does not affect the others', as
     'dddcddddddc'.split('').map((letter) => (letter === 'd' ? 'done' : 'conflict')),
   );
   const stale = outcomes[3];
-const mixed = outcomes[10];
+  const mixed = outcomes[10];
   assert.ok(stale?.status === 'conflict' && mixed?.status === 'conflict');
   assert.equal(stale.current.get('k/3')?.modRevision, theirs.revision);
   assert.deepEqual(

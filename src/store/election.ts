@@ -21,7 +21,7 @@ export interface Leadership {
 export interface ElectionOptions extends LeasePorts {
   /** leaderKey(clusterId). */
   key: string;
-  /** Value of the key while this process leads: its name, for people. */
+  /** Value of the key while this process leads: its name, for users. */
   value: string;
   ttlS: number;
   onElected: (leadership: Leadership) => void;
@@ -117,7 +117,7 @@ export class Election {
       const { kv, revision } = await this.#store.get(key);
       this.#leader = kv?.value;
       if (kv && kv.lease !== '0') return { kv, revision };
-      // A key without a lease came from a backup or from a person, and would never expire: delete it.
+      // A key without a lease came from a backup or from a user, and would never expire: delete it.
       const guard: Guard = kv ? { key, modRevision: kv.modRevision } : { key, createRevision: 0 };
       await this.#store.transact([guard], [kv ? { type: 'delete', key } : { type: 'put', key, value, lease }]);
     }

@@ -19,7 +19,7 @@ import { TlsPin } from './tls-pin.ts';
 
 test('a failure to find the store is logged once, and as an error if an operator must act', async () => {
   const clock = new SimulatedClock();
-const log = new TestLog();
+  const log = new TestLog();
   let asked = 0;
   const find = (): Promise<never> =>
     Promise.reject(

@@ -119,7 +119,7 @@ test('an event with changing messages is written every ten seconds: the last mes
 test("the count continues after another writer's, but not after that of another service with the same id", async () => {
   const bed = new Bed();
   const one = await bed.recorder();
-const other = await bed.recorder({ by: 'agent/node-2' });
+  const other = await bed.recorder({ by: 'agent/node-2' });
   one.note([ready]);
   await bed.clock.advance(1000);
   other.note([ready]);

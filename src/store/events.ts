@@ -16,7 +16,7 @@ import { commit, type Outcome, type WriteGroup } from './commit.ts';
 
 /** The writer of the events, and how long the store keeps them. */
 export interface EventOptions extends Omit<ClusterPorts, 'random'> {
-  /** The program's name, for people. */
+  /** The program's name, for users. */
   by: string;
   /** The node below whose reports an agent writes its events; absent for controllers. */
   nodeId?: string;
@@ -95,7 +95,7 @@ export class EventRecorder {
     if (notes.length === 0 || this.#closed) return;
     const { clock, clusterId, nodeId } = this.#options;
     const now = clock.now();
-const monotonic = clock.monotonic();
+    const monotonic = clock.monotonic();
     for (const note of notes) {
       const ids = [note.kind, note.id, note.reason];
       const key =

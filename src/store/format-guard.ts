@@ -24,7 +24,7 @@ export async function checkClusterFormat(
 }
 
 function refuseChange(key: string, before: number | undefined, after: number | undefined): void {
-  // A new record, or one that a person wrote without the field, may get any format that this program supports.
+  // A new record, or one that a user wrote without the field, may get any format that this program supports.
   if (before === undefined ? !isUnsupportedFormat(after) : after === before) return;
   throw new PhotonError('invalid_record', '$.format changes only with an upgrade', {
     where: key,

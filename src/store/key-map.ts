@@ -50,7 +50,8 @@ export class KeyMap {
     for (const key of this.#sorted) {
       // A key that was deleted and added again is among the added.
       if (!this.#values.has(key) || this.#added.has(key)) continue;
-      for (let addedKey = added[next]; addedKey !== undefined && addedKey < key; addedKey = added[++next]) merged.push(addedKey);
+      for (let addedKey = added[next]; addedKey !== undefined && addedKey < key; addedKey = added[++next])
+        merged.push(addedKey);
       merged.push(key);
     }
     while (next < added.length) merged.push(added[next++] as string);

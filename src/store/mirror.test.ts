@@ -13,7 +13,7 @@ function setUp() {
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
   const store = server.client('mirror');
-const writer = server.client('writer');
+  const writer = server.client('writer');
   const put = (key: string, value: string) => writer.transact([], [{ type: 'put', key, value }]);
   const remove = (key: string) => writer.transact([], [{ type: 'delete', key }]);
   const log = new TestLog();
@@ -92,7 +92,7 @@ test('waits for an unreachable store, and can be closed meanwhile', async () => 
   await put('a/1', 'one');
   store.setPartition('refused');
   const mirror = open(['a/']);
-const closed = open(['a/']);
+  const closed = open(['a/']);
   await clock.advance(60_000);
   assert.equal(mirror.state(), 'listing');
   closed.close();

@@ -136,7 +136,7 @@ async function learned(pin: TlsPin, endpoints: readonly string[], answer: string
 test('a controller names http endpoints: a program that has used TLS, or is configured with https, does not follow to plaintext', async () => {
   const evil = 'http://127.0.0.1:1';
   const plain = ['http://127.0.0.1:2'];
-const secure = ['https://127.0.0.1:2'];
+  const secure = ['https://127.0.0.1:2'];
   assert.deepEqual(await learned(new TlsPin(dir, 'demo', plain), plain, evil), [evil]);
   assert.deepEqual(await learned(new TlsPin(dir, 'demo', secure), secure, evil), ['https://127.0.0.1:1']);
   new TlsPin(dir, 'demo', plain).set();

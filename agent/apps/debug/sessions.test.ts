@@ -1,4 +1,4 @@
-// Terminals through the real API, beside a simulated app: with people who may not open them, and with clients that
+// Terminals through the real API, beside a simulated app: with users who may not open them, and with clients that
 // misbehave.
 import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
@@ -28,7 +28,7 @@ const store = new MemoryStore(systemClock).client('test');
 const ports = { store, clock: systemClock, random: systemRandom, log: silentLog, clusterId: 'demo' };
 const policy: NodePolicy = {};
 const { signal } = new AbortController();
-const people: ClientIdentity[] = [];
+const principals: ClientIdentity[] = [];
 /** What the node has reported, and what happened to the commands. */
 const seen = { reports: [] as DebugReport[], sizes: [] as TerminalSize[], started: 0, removed: 0, sent: 0 };
 let report: (report: DebugReport) => Promise<void>;
@@ -81,7 +81,7 @@ before(async () => {
 
 after(async () => {
   await api.close();
-  for (const user of people) await user.close();
+  for (const user of principals) await user.close();
 });
 
 beforeEach(() => {
@@ -89,9 +89,9 @@ beforeEach(() => {
   report = (report) => Promise.resolve(void seen.reports.push(report));
 });
 
-async function person(user: string): Promise<ClientIdentity> {
+async function principal(user: string): Promise<ClientIdentity> {
   const own = await registerClient({ ...ports, user });
-  people.push(own);
+  principals.push(own);
   return own;
 }
 
@@ -101,8 +101,8 @@ const open = (own: ClientIdentity, service = 'web') =>
 /** A client's input and output. */
 function streamsWith(input = '') {
   const stdin = new PassThrough();
-const stdout = new PassThrough();
-const stderr = new PassThrough();
+  const stdout = new PassThrough();
+  const stderr = new PassThrough();
   stdin.end(input);
   return { stdin, stdout, stderr };
 }
@@ -111,7 +111,7 @@ const refused = (code: string, message: RegExp) => (error: PhotonError) =>
   error.code === code && message.test(error.message);
 
 test('a terminal needs a listed certificate, a policy that allows it, and an instance on this node', async () => {
-  const anna = await person('anna');
+  const anna = await principal('anna');
   const { privateKey, privateKeyPem: keyPem } = generateKey();
   const { certPem } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
   const unknown = { certPem, keyPem, close: () => Promise.resolve() };
@@ -124,7 +124,7 @@ test('a terminal needs a listed certificate, a policy that allows it, and an ins
 });
 
 test('the input of run needs what exec needs, is in the audit log, and reaches only a container that waits for it', async () => {
-  const anna = await person('anna');
+  const anna = await principal('anna');
   policy.exec = false;
   await assert.rejects(open(anna, 'task'), refused('policy_refused', /policy\.exec/));
   delete policy.exec;
@@ -137,7 +137,7 @@ test('the input of run needs what exec needs, is in the audit log, and reaches o
 });
 
 test('a policy can forbid exec alone; the audit log has each exec and cp, without the values of variables', async () => {
-  const anna = await person('anna');
+  const anna = await principal('anna');
   const request = { command: ['psql'], exec: { env: ['PASSWORD=secret'], user: 'root' } };
   policy.exec = false;
   await assert.rejects(converse(await open(anna), request, streamsWith()), /policy\.exec.*photoncloud-ctl debug web-0/);
@@ -150,11 +150,11 @@ test('a policy can forbid exec alone; the audit log has each exec and cp, withou
   await waitFor('their removal', () => seen.removed === 2);
 });
 
-test('input, output, sizes and the exit code pass; the audit log has the person and the command', async () => {
+test('input, output, sizes and the exit code pass; the audit log has the user and the command', async () => {
   const streams = streamsWith('hello');
   const terminal = { columns: 80, rows: 24, type: 'xterm' };
   const code = await converse(
-    await open(await person('anna')),
+    await open(await principal('anna')),
     { command: ['cat', "it's"], image: 'tools:1', terminal },
     streams,
   );
@@ -170,29 +170,29 @@ test('input, output, sizes and the exit code pass; the audit log has the person 
 test('nothing starts without a record in the audit log', async () => {
   report = () => Promise.reject(new Error('no controller'));
   await assert.rejects(
-    converse(await open(await person('anna')), {}, streamsWith()),
+    converse(await open(await principal('anna')), {}, streamsWith()),
     /could not write this to the audit log: .*no controller/,
   );
   assert.equal(seen.started, 0);
 });
 
-test('a person has few terminals at once; those of a client that disappears are removed', async () => {
-  const anna = await person('anna');
+test('a user has few terminals at once; those of a client that disappears are removed', async () => {
+  const anna = await principal('anna');
   const channels = await Promise.all(Array.from({ length: 4 }, () => open(anna)));
   for (const channel of channels) channel.send('{}');
   await waitFor('four terminals', () => seen.started === 4);
   await assert.rejects(
-    open(await person('anna')),
+    open(await principal('anna')),
     refused('api_unreachable', /429: .* 4 open terminals already, 4 of them yours/),
   );
-  const other = await open(await person('ben'));
+  const other = await open(await principal('ben'));
   for (const socket of [...channels, other]) socket.terminate();
   await waitFor('their removal', () => seen.removed === 4);
   await waitFor('room for another one', async () => (await open(anna)).terminate() === undefined);
 });
 
 test('unread output, thousands of sizes and huge messages need little memory, and delay no other terminal', async () => {
-  const mallory = await person('mallory');
+  const mallory = await principal('mallory');
   const [unread, restless, huge] = await Promise.all([open(mallory), open(mallory), open(mallory)]);
   unread.send(JSON.stringify({ command: ['endless'] }));
   unread.pause();
@@ -201,7 +201,7 @@ test('unread output, thousands of sizes and huge messages need little memory, an
   huge.send('{}');
   huge.send(Buffer.alloc(2_000_000));
   await new Promise((resolve) => huge.once('close', resolve));
-  const anna = await person('anna');
+  const anna = await principal('anna');
   await waitFor('the first output and size', () => seen.sent > 0 && seen.sizes.length > 0);
   // The output has stopped if there is none during a whole other terminal.
   for (let before = 0; before < seen.sent; ) {

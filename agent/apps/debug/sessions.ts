@@ -1,4 +1,4 @@
-// Terminals in and beside instances, and copies of their files, for people.
+// Terminals in and beside instances, and copies of their files, for users.
 // Guarantees: each is in the audit log before it starts anything. What it has started is removed when it ends, even if
 // the client disappears. A client that sends too much, or reads nothing, delays only its own terminal and needs little
 // memory.
@@ -32,11 +32,11 @@ export interface DebugOptions {
   report: (report: DebugReport) => Promise<void>;
 }
 
-/** Terminals at the same time: of one person, and of all. */
-const most = { ofPerson: 4, ofAll: 8 };
-const longestLine = 400;
+/** Terminals at the same time: of one user, and of all. */
+const most = { ofUser: 4, ofAll: 8 };
+const maxLineLength = 400;
 /** Messages that may wait in memory. */
-const mostWaiting = 2;
+const maxWaiting = 2;
 
 export class DebugSessions {
   readonly #options: DebugOptions;
@@ -58,7 +58,7 @@ export class DebugSessions {
     if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
     const { user } = client;
     const own = [...this.#open].filter((session) => session.user === user).length;
-    if (own >= most.ofPerson || this.#open.size >= most.ofAll)
+    if (own >= most.ofUser || this.#open.size >= most.ofAll)
       return refuse(
         response,
         429,
@@ -82,7 +82,7 @@ export class DebugSessions {
           throw new PhotonError('policy_refused', forbidden, {
             next: `Open a shell beside the app instead: photoncloud-ctl debug ${instanceId}`,
           });
-        const command = plainText(typed(instanceId, asked)).slice(0, longestLine);
+        const command = plainText(typed(instanceId, asked)).slice(0, maxLineLength);
         await report({ user, service, instance_id: instanceId, command }).catch((thrown: unknown) => {
           throw new PhotonError(
             'api_unreachable',
@@ -101,7 +101,7 @@ export class DebugSessions {
   }
 }
 
-/** Returns the command line that the person could have typed. */
+/** Returns the command line that the user could have typed. */
 function typed(instanceId: string, { attach, command, copy, exec, image }: DebugRequest): string {
   if (attach) return commandLine(['run', instanceId]);
   if (copy)
@@ -134,7 +134,7 @@ async function converse(channel: WebSocket, start: DebugTarget['start']): Promis
   channel.once('close', () => over.abort());
   const stream = createWebSocketStream(channel, {
     readableObjectMode: true,
-    readableHighWaterMark: mostWaiting,
+    readableHighWaterMark: maxWaiting,
     decodeStrings: false,
   });
   // The loop below ends too.

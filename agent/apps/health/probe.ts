@@ -24,7 +24,7 @@ const late = (timeoutMs: number): Failure => ({ ...fail(`no response within ${ti
 /** The engine's proxy accepts every connection, and closes it if the app refuses. Wait this long for that. */
 const proxyTellsWithinMs = 300;
 /** A health answer has only a few bytes. */
-const longestGrpcAnswer = 1_024;
+const maxGrpcAnswerLength = 1_024;
 const closed = unreached('the connection was closed before a response');
 const reset = unreached('connection reset before a response');
 const unserved = '; set health: {type: tcp}, or serve grpc.health.v1 in the app';
@@ -57,7 +57,9 @@ export function createProber(): Prober {
  */
 function fromApp({ container, pid, port }: ProbeTarget): Answer {
   if (container !== 'host' || pid === undefined || process.getuid?.() !== 0) return pass;
-  return listenersOf(pid).some((listener) => listener.port === port) ? pass : fail(`port ${port} is in use by another process`);
+  return listenersOf(pid).some((listener) => listener.port === port)
+    ? pass
+    : fail(`port ${port} is in use by another process`);
 }
 
 /** Adds where the app listens instead. If the app answered, its listeners are not searched. */
@@ -239,7 +241,7 @@ function checkHealth(session: ClientHttp2Session, service: string, done: (answer
   };
   const takeBody = (chunk: Buffer): void => {
     length += chunk.length;
-    if (length > longestGrpcAnswer) done(fail('the response to a health check is too long'));
+    if (length > maxGrpcAnswerLength) done(fail('the response to a health check is too long'));
     else chunks.push(chunk);
   };
   const end = (): void => {

@@ -39,7 +39,9 @@ export class Verifications implements Part {
 
   /** Probes exactly the instances whose assignments ask for it. While an engine is unreachable, probes continue. */
   follow({ snapshot, work }: Pick<PassResult, 'snapshot' | 'work'>): void {
-    const asked = work.filter((instance) => instance.assignment.verify && !isLeaving(instance) && !hasOwnCheck(instance.unit));
+    const asked = work.filter(
+      (instance) => instance.assignment.verify && !isLeaving(instance) && !hasOwnCheck(instance.unit),
+    );
     const names = new Set(asked.map(({ name }) => name));
     for (const name of this.#all.keys()) if (!names.has(name)) this.#drop(name);
 

@@ -47,7 +47,7 @@ test('a built image has the settings of its base, keeps that in use, and loads a
   }, 'echo built >/built');
   assert.deepEqual([code, await images.listPushed(), await readdir(directory)], [0, [id], []]);
   const base = await images.configOf(benchImage);
-const own = await images.configOf(id);
+  const own = await images.configOf(id);
   assert.deepEqual([own.Entrypoint ?? [], own.Cmd, own.OpenStdin], [base.Entrypoint ?? [], base.Cmd, false]);
   assert.deepEqual(Object.values(own.Labels ?? {}).filter(Boolean), Object.values(base.Labels ?? {}));
   assert.equal((await images.list()).find(({ names }) => names.includes(benchImage))?.usedBy, 'cluster');

@@ -108,7 +108,7 @@ test('a client uses the newest common version of the API, even after the engine 
   const directory = mkdtempSync(join(tmpdir(), 'photoncloud-client-'));
   const socketPath = join(directory, 'docker.sock');
   let least = '1.12';
-let most = '1.41';
+  let most = '1.41';
   const engine = createEngineServer(
     ({ url = '' }, answer) => {
       const [, used = ''] = /^\/v([\d.]+)\/info$/.exec(url) ?? [];

@@ -46,7 +46,7 @@ const networksLabel = 'photoncloud.networks';
 export const resolvConfTarget = '/etc/resolv.conf';
 const nanoCpusPerMillicore = 1_000_000;
 /** The engine rejects less than a hundredth of a CPU. */
-const leastMillicores = 10;
+const minMillicores = 10;
 const tmpfsBytes = 67_108_864;
 
 /**
@@ -169,7 +169,7 @@ export function imageVolumesOf(
 
 /** Converts millicores to Docker's unit, up to the number of CPUs: the engine rejects more. */
 function nanoCpus(millicores: number, cpus: number): number {
-  return Math.max(leastMillicores, Math.min(millicores, cpus * 1_000)) * nanoCpusPerMillicore;
+  return Math.max(minMillicores, Math.min(millicores, cpus * 1_000)) * nanoCpusPerMillicore;
 }
 
 /** Converts the options of a container to Docker's. Docker treats empty values as absent ones. */
@@ -222,7 +222,7 @@ function boundedLogs({ log_file_bytes: size, log_files: files = 2 }: ContainerOp
   return { LogConfig: { Type: 'json-file', Config: { 'max-size': String(size ?? '16m'), 'max-file': String(files) } } };
 }
 
-/** What a person types and reads must not be kept. */
+/** What a user types and reads must not be kept. */
 const withoutLogs: HostConfig = { LogConfig: { Type: 'none', Config: {} } };
 
 /** Checks whether the container has `run.attached`. No image can set this option. */
@@ -538,7 +538,7 @@ export function fillContainerBody(
   };
 }
 
-/** A container for a person, in the network and among the processes of the container `target`. */
+/** A container for a user, in the network and among the processes of the container `target`. */
 export interface DebugSpec {
   clusterId: string;
   nodeId: string;

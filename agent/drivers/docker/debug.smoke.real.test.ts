@@ -118,8 +118,8 @@ async function areRemoved(): Promise<boolean> {
 /** Runs a command without a terminal. */
 async function run(command: string[], input = ''): Promise<{ code: number | undefined; out: string; err: string }> {
   const stdin = new PassThrough();
-const stdout = new PassThrough();
-const stderr = new PassThrough();
+  const stdout = new PassThrough();
+  const stderr = new PassThrough();
   const printed = { out: '', err: '' };
   stdout.on('data', (bytes: Buffer) => (printed.out += bytes.toString()));
   stderr.on('data', (bytes: Buffer) => (printed.err += bytes.toString()));
@@ -147,7 +147,7 @@ test('a container that the engine lists, but does not find yet, is removed later
 
 test('a shell beside the app has a terminal that follows the size of the client, and passes its exit code', async () => {
   const stdin = new PassThrough();
-const stderr = new PassThrough();
+  const stderr = new PassThrough();
   const stdout = Object.assign(new PassThrough(), { columns: 77, rows: 31 });
   let printed = '';
   stdout.on('data', (bytes: Buffer) => (printed += bytes.toString()));
@@ -209,7 +209,7 @@ test('a container is removed when its client is killed, and by the next agent', 
   await closed;
 });
 
-test('a person cannot name an image that the node has only for a stack', async () => {
+test('a user cannot name an image that the node has only for a stack', async () => {
   const { Id: image } = await docker.getImage(benchImage).inspect();
   const target = (await containers().find('web', 'web-0')) ?? assert.fail('the app is not found');
   await assert.rejects(target.start({ image, command: ['/busybox', 'true'] }, signal), { code: 'image_missing' });

@@ -1,4 +1,4 @@
-// Containers beside those of apps, for people, and their connections to containers with `run.attached`.
+// Containers beside those of apps, for users, and their connections to containers with `run.attached`.
 // Guarantees: changes only containers with this node's debug label. Each is removed after its use, also by the next
 // agent, and as soon as the engine answers. Only `exec` and `cp` use Docker's EXEC.
 import { randomBytes } from 'node:crypto';
@@ -30,11 +30,11 @@ import type { DebugRun, DebugTarget } from '#agent/core/driver.ts';
 export interface DebugContainersOptions
   extends Pick<NodePorts, 'clock' | 'clusterId' | 'log' | 'nodeId'>,
     EngineSocket {
-  /** If the person names none. */
+  /** If the user names none. */
   image: string;
   engine: ContainerEngine & { held: HeldStarts; images: Pick<DockerImages, 'localName'> };
   policy: LocalPolicy;
-  /** For an image that a person names: the operator of one stack must not get the private image of another. */
+  /** For an image that a user names: the operator of one stack must not get the private image of another. */
   mayUse: MayUseImage;
 }
 

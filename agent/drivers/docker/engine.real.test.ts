@@ -197,7 +197,7 @@ describe('docker', () => {
 
   it('a probe passes only if the app accepts on its port; otherwise it reports where the app listens', async () => {
     const engine = engineOf('node-1');
-const prober = createProber();
+    const prober = createProber();
     const httpd = (listen: string): string[] => ['httpd', '-f', '-p', listen, '-h', '/www'];
     const refused = /^(connection (refused|reset before a response)|the connection was closed before a response)$/;
     const onLoopback = /listens on 127\.0\.0\.1:8080 in its container.*listen on 0\.0\.0\.0$/;
@@ -267,7 +267,7 @@ const prober = createProber();
 
   it('a container follows the resolv.conf that it is given, and dockerd never writes to it; an unseen file is replaced by its DNS server', async (t) => {
     const engine = engineOf('node-1');
-const dir = await mkdtemp(join(tmpdir(), 'photoncloud-resolv-'));
+    const dir = await mkdtemp(join(tmpdir(), 'photoncloud-resolv-'));
     t.after(() => rm(dir, { recursive: true }));
     const resolvConf = join(dir, 'resolv.conf');
     await withNetwork(engine, async (network) => {
@@ -296,7 +296,7 @@ const dir = await mkdtemp(join(tmpdir(), 'photoncloud-resolv-'));
 
   it("a container with the agent's resolv.conf finds services at Docker's own DNS server too", async (t) => {
     const engine = engineOf('node-1');
-const dir = await mkdtemp(join(tmpdir(), 'photoncloud-resolv-'));
+    const dir = await mkdtemp(join(tmpdir(), 'photoncloud-resolv-'));
     t.after(() => rm(dir, { recursive: true }));
     const resolvConf = join(dir, 'resolv.conf');
     await withNetwork(engine, async ({ gateway, name }) => {
@@ -350,7 +350,7 @@ const dir = await mkdtemp(join(tmpdir(), 'photoncloud-resolv-'));
           return engine.create({ ...(await specOf('node-1', instance, benchImage)), network: network.name, command });
         };
         const first = await make('address-1');
-const second = await make('address-2');
+        const second = await make('address-2');
         await waitFor('the event stream', () => isLive);
         await engine.start(first);
         const [before] = await addresses();
@@ -513,7 +513,7 @@ const second = await make('address-2');
 
   it('chooses a subnet that is not in use, and reports an exhausted pool', async () => {
     const first = engineOf('node-1', '10.230.0.0/28', 29);
-const second = engineOf('node-2', '10.230.0.0/28', 29);
+    const second = engineOf('node-2', '10.230.0.0/28', 29);
     const made = await Promise.all([first.networks.ensure('one'), second.networks.ensure('one')]);
     assert.deepEqual(made.map((network) => network?.subnet ?? '').sort(), ['10.230.0.0/29', '10.230.0.8/29']);
     await assert.rejects(first.networks.ensure('two'), /no free subnet of \/29.*two/);

@@ -251,7 +251,7 @@ export class DockerEngine implements ContainerEngine {
       log: this.#log,
     });
     const create = this.create.bind(this);
-const start = this.#startInTurn.bind(this);
+    const start = this.#startInTurn.bind(this);
     this.oneShots = new DockerOneShots({
       ...options,
       docker: this.#work,

@@ -50,7 +50,7 @@ test('after its directories are replaced, a copy of /etc has its files, and an o
 
 test("a symlink as a container's /etc makes the agent write no file of the machine", async (t) => {
   const layer = await scratch(t);
-const ofMachine = await scratch(t);
+  const ofMachine = await scratch(t);
   await symlink(ofMachine, `${layer}/etc`);
   await mkdir(layer + ofMachine, { recursive: true });
   await writeFile(`${layer}${ofMachine}/passwd`, 'app::0:0::/:/bin/sh');

@@ -106,7 +106,7 @@ export async function replaceLinkedUserFiles(
 export async function replaceDirectories(copy: string): Promise<void> {
   // Beside the copy, where no container can reach them, and Docker deletes them with the volume.
   const next = `${copy}.next`;
-const previous = `${copy}.previous`;
+  const previous = `${copy}.previous`;
   const clear = (): Promise<unknown> => runProgram('rm', ['-rf', '--one-file-system', '--', next, previous]);
 
   await clear();
@@ -131,7 +131,7 @@ async function linkTree(from: Buffer, to: Buffer, budget: { entries: number }): 
     if (--budget.entries < 0) throw new Error(`it has more than ${maxEntries} files`);
     const name = Buffer.from(`/${entry.name}`, 'latin1');
     const source = Buffer.concat([held, name]);
-const target = Buffer.concat([to, name]);
+    const target = Buffer.concat([to, name]);
     await (entry.isDirectory() ? linkTree(source, target, budget) : link(source, target));
   }
 }

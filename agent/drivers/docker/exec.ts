@@ -1,5 +1,5 @@
-// Commands in the containers of apps, for people. The only use of Docker's EXEC.
-// Docker cannot end such a command: if the person disappears, it only sees the end of its input.
+// Commands in the containers of apps, for users. The only use of Docker's EXEC.
+// Docker cannot end such a command: if the user disappears, it only sees the end of its input.
 import { type Duplex, Writable } from 'node:stream';
 import type Docker from 'dockerode';
 import { copyCommand, copyProbe } from '#agent/apps/debug/copy-command.ts';

@@ -37,7 +37,9 @@ export class ExternalNetworks {
     ]);
     // A stopped container that belongs to no service is a leftover of `docker run`.
     const foreign = all.filter(
-      (container) => labelsOf(container.Labels).cluster === '' && (container.State === 'running' || placeInCompose(container).service !== ''),
+      (container) =>
+        labelsOf(container.Labels).cluster === '' &&
+        (container.State === 'running' || placeInCompose(container).service !== ''),
     );
     return networks
       .filter(

@@ -23,7 +23,7 @@ test('a failed or interrupted fill leaves nothing and is repeated, but never int
   t.after(() => handle.stop());
   await ensureBenchImage(handle);
   const docker = new Docker({ socketPath: handle.socketPath });
-const archives = new Archives(join(top, 'archives'));
+  const archives = new Archives(join(top, 'archives'));
   const { cluster: clusterId, node: nodeId } = unitSpec({}).labels;
   const fills = new VolumeFills(
     docker,
@@ -32,7 +32,7 @@ const archives = new Archives(join(top, 'archives'));
   );
   const fill = async (bytes: Buffer, isSent = true): Promise<void> => {
     const content = sha256Hex(bytes);
-const sentFor = { stack: 'shop', slot: 'shop-db/0' };
+    const sentFor = { stack: 'shop', slot: 'shop-db/0' };
     if (isSent) await archives.add({ volume: 'sent', sha256: content, bytes: bytes.length }, Readable.from([bytes]));
     const volumes = [{ source: 'sent', target: '/data', readOnly: false, content, sentFor }];
     await fills.fromArchives(unitSpec({ image: benchImage, volumes }));
@@ -91,12 +91,12 @@ const sentFor = { stack: 'shop', slot: 'shop-db/0' };
   await fill(archive);
   assert.deepEqual([await left(), readFileSync(file).length], [[[], ['sent']], 100_000]);
 
-  // A person has created a volume with that name since the crash.
+  // A user has created a volume with that name since the crash.
   await docker.getVolume('sent').remove();
   for (const Name of ['sent', `${name}.slot-0`]) await docker.createVolume({ Name });
-  writeFileSync(file, 'of a person');
+  writeFileSync(file, 'of a user');
   await fill(archive);
-  assert.deepEqual([await left(), readFileSync(file, 'utf8')], [[[], ['sent']], 'of a person']);
+  assert.deepEqual([await left(), readFileSync(file, 'utf8')], [[[], ['sent']], 'of a user']);
 
   // A running container writes to an empty volume while Docker copies the files of the image.
   await docker.createVolume({ Name: 'used' });

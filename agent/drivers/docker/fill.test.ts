@@ -10,7 +10,7 @@ test('the files of an image are moved without a list of them all, even if a name
   const scratch = await createScratch('fill-move');
   t.after(() => scratch.close());
   const from = join(scratch.dir, 'from');
-const to = join(scratch.dir, 'to');
+  const to = join(scratch.dir, 'to');
   for (const directory of [from, to]) await mkdir(directory);
   for (let at = 0; at < 2000; at++) await writeFile(join(from, `file-${at}`), '');
   await writeFile(Buffer.from(`${from}/\xff`, 'latin1'), '');

@@ -123,7 +123,7 @@ export class VolumeFills {
     if (directory === undefined)
       throw new PhotonError('engine_failed', `could not fill the volume ${volume}: Podman runs on another machine`);
     const { to } = this.#partsOf(volume);
-const staging = await emptyBeside(directory);
+    const staging = await emptyBeside(directory);
     const files = await get({ docker: this.#docker, to, spec, staging });
     if (files !== undefined && (await isEmpty(directory))) await moveEntries(files, directory);
     await removeIfPresent(to);

@@ -94,7 +94,9 @@ export class ForeignDataFinder {
       const [lost] =
         Object.entries(NetworkSettings.Networks ?? {}).find(
           ([key, { NetworkID: id }]) =>
-            id && !builtInNetworks.includes(key) && !networks.some((network) => network.Id === id || network.Name === id),
+            id &&
+            !builtInNetworks.includes(key) &&
+            !networks.some((network) => network.Id === id || network.Name === id),
         ) ?? [];
       found.push({
         id: Id,

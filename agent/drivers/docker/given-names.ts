@@ -31,7 +31,7 @@ export class GivenNames {
     const holder = listed.find(({ Names: names }) => names.includes(`/${name}`));
     if (holder) {
       const own = labelsOf(labels);
-const other = labelsOf(holder.Labels);
+      const other = labelsOf(holder.Labels);
       if (other.cluster === '')
         throw new PhotonError(
           'process_failed',

@@ -1,5 +1,5 @@
-// Containers with `run.attached`, whose start waits for a person.
-// Guarantees: such a container never starts without a person, so none of its output is lost. A person starts only what
+// Containers with `run.attached`, whose start waits for a user.
+// Guarantees: such a container never starts without a user, so none of its output is lost. A user starts only what
 // the planner has decided to start, with all checks of the engine.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -15,7 +15,7 @@ export class HeldStarts {
     this.#clock = clock;
   }
 
-  /** Calls `start` when a person has connected. Throws its error, or `process_failed` if no person connects in time. */
+  /** Calls `start` when a user has connected. Throws its error, or `process_failed` if no user connects in time. */
   async hold(id: string, start: () => Promise<void>): Promise<void> {
     const { promise: connected, reject, resolve } = Promise.withResolvers<void>();
     const started = connected.then(start);
@@ -43,7 +43,7 @@ export class HeldStarts {
     return this.#waiting.has(id);
   }
 
-  /** Returns the start of the container, to only one person. Throws `conflict` if it does not wait. */
+  /** Returns the start of the container, to only one user. Throws `conflict` if it does not wait. */
   take(id: string): () => Promise<void> {
     const start = this.#waiting.get(id);
     this.#waiting.delete(id);

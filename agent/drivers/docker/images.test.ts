@@ -6,7 +6,7 @@ const [id, engineId] = ['1', '2'].map((digit) => `sha256:${digit.repeat(64)}`) a
 
 test('no name of a private image opens it, and the result of a running build has none', async (t) => {
   const pushed = id.replace('sha256', 'localhost/photoncloud-pushed/prod');
-const building = 'localhost/photoncloud-building/prod:build-1';
+  const building = 'localhost/photoncloud-building/prod:build-1';
   const found = { Id: engineId, RepoTags: [building] };
   const unary = { getImage: () => ({ inspect: async () => found }) };
   const images = new DockerImages({

@@ -320,7 +320,7 @@ export class DockerImages implements ImageStore, PushStore {
     if (!found) return undefined;
     const { digest, name } = referenceOf(image);
     const tags = found.RepoTags ?? [];
-const pushed = this.#pushedIds(found.RepoTags);
+    const pushed = this.#pushedIds(found.RepoTags);
     if (pushed.includes(image)) return { digest: image, id: image };
     // Any deployer can guess the name of a build's result, and the agent does not know yet whose it is.
     if (pushed.length === 0 && tags.some((tag) => tag.startsWith(`${ownRepositories}building/`))) return undefined;
@@ -328,9 +328,13 @@ const pushed = this.#pushedIds(found.RepoTags);
     // The engine also finds an image by the first digits of its id, which any deployer can guess.
     if (/^(sha256:)?[0-9a-f]+$/.test(image) && !isImageId(image) && !hasTag) return undefined;
     // With containerd's image store, images that no registry has get such digests too.
-    const digests = (found.RepoDigests ?? []).filter((candidate) => digest !== undefined || !candidate.startsWith('localhost/'));
+    const digests = (found.RepoDigests ?? []).filter(
+      (candidate) => digest !== undefined || !candidate.startsWith('localhost/'),
+    );
     // One image may have several digests: one for each manifest that contains it.
-    const own = digests.find((candidate) => candidate === `${name}@${digest}`) ?? digests.find((digest) => digest.startsWith(`${name}@`));
+    const own =
+      digests.find((candidate) => candidate === `${name}@${digest}`) ??
+      digests.find((digest) => digest.startsWith(`${name}@`));
     const isLoaded = hasTag && !digests.some((digest) => repositoryOf(digest) === repositoryOf(image));
     return { digest: own ?? digests[0] ?? found.Id, id: pushed[0] ?? found.Id, isLoaded };
   }

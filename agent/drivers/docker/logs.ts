@@ -19,7 +19,7 @@ const againMs = 500;
 /** The position of the last line can depend on the lines before it. */
 const lastLines = 100;
 /** More than the files of a container have. */
-const mostLines = 2 ** 24;
+const maxLines = 2 ** 24;
 /** The engine responds with 409 during a removal, and after one that failed. */
 const removedStatuses = new Set([404, 409]);
 
@@ -150,14 +150,14 @@ export class DockerLogs {
    * removal.
    */
   async #isDamaged(container: Docker.Container, last: string | undefined, signal: AbortSignal): Promise<boolean> {
-    return !(await this.#reaches(container, last, mostLines, signal)) && this.#reaches(container, last, 1, signal);
+    return !(await this.#reaches(container, last, maxLines, signal)) && this.#reaches(container, last, 1, signal);
   }
 
   /** Returns the number of lines after the last damage, of which there are at least `known`. */
   async #readableLines(container: Docker.Container, last: string, known: number, signal: AbortSignal): Promise<number> {
     let count = known;
-let step = 1;
-    for (; count < mostLines && (await this.#reaches(container, last, count + step, signal)); step *= 2) count += step;
+    let step = 1;
+    for (; count < maxLines && (await this.#reaches(container, last, count + step, signal)); step *= 2) count += step;
     for (step /= 2; step >= 1; step /= 2) if (await this.#reaches(container, last, count + step, signal)) count += step;
     return count;
   }

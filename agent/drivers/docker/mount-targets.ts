@@ -43,7 +43,7 @@ const initFile = '/sbin/docker-init';
 /** Podman mounts files of its own there. */
 const podmanFiles = ['/run/.containerenv', '/run/podman-init', '/run/secrets'];
 /** Docker keeps a whole line of /etc/group in memory. */
-const mostUserBytes = 16 * 1024 * 1024;
+const maxUserBytes = 16 * 1024 * 1024;
 
 /** Has an empty file for each shared volume, and for each container that has shared a namespace. */
 const sharedDirectory = '/run/photoncloud-shared-volumes';
@@ -288,7 +288,7 @@ async function userFilesProblem(root: string, copy: string | undefined): Promise
 
 async function isHarmless(path: string): Promise<boolean> {
   const found = await lstat(path).catch((error: unknown) => (isMissing(error) ? undefined : Promise.reject(error)));
-  return !found || (found.isFile() && found.size <= mostUserBytes);
+  return !found || (found.isFile() && found.size <= maxUserBytes);
 }
 
 function isMissing(error: unknown): boolean {

@@ -122,7 +122,7 @@ test('the next agent checks the paths of a container against its own ceiling', a
 
 test('the next agent observes the volume or path that a container can write to, even before its start', async () => {
   const engine = engineOf();
-const path = join(top, 'host');
+  const path = join(top, 'host');
   const sleep = '/busybox sleep 600';
   const ids = [
     await create(engine, 'written-0', 'data', sleep),
@@ -159,7 +159,7 @@ test('only the agent can start a container with a path: Docker alone gives it no
 test('no mount below a read-only directory is writable, also not below /', async (t) => {
   const warn = t.mock.fn<typeof silentLog.warn>();
   const engine = engineOf(undefined, { ...silentLog, warn });
-const disk = join(top, 'media/disk');
+  const disk = join(top, 'media/disk');
   mkdirSync(disk, { recursive: true });
   execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', disk]);
   t.after(() => execFileSync('umount', [disk]));

@@ -347,7 +347,7 @@ async function pinDevices(pins: Pins, name: string, directory: OpenPath, source:
   for (const entry of await readdir(directory.held, { withFileTypes: true })) {
     if (!entry.isDirectory() && !entry.isBlockDevice() && !entry.isCharacterDevice()) continue;
     const path = join(directory.real, entry.name);
-const below = join(name, entry.name);
+    const below = join(name, entry.name);
     count += await withHostPath({ ...source, path }, undefined, async (found) => {
       if (found.real !== path) return 0;
       if (found.stats.isDirectory()) return pinDevices(pins, below, found, source);

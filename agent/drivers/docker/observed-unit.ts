@@ -1,7 +1,7 @@
 // Converts the engine's description of a container to a Unit. Pure.
 import type Docker from 'dockerode';
 import { volumePrefixOf } from '#model/volumes/slot-volumes.ts';
-import { mostStartIntervalS } from '#plan/apps/health/container-check.ts';
+import { maxStartIntervalS } from '#plan/apps/health/container-check.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
 import type { Unit, UnitState } from '#platform/ports.ts';
 import type { CheckFailure, UnitHealth } from '#plan/core/unit.ts';
@@ -69,7 +69,7 @@ function lateCommandOf(
   config: Docker.ContainerInspectInfo['Config'] & { Shell?: string[] | null },
 ): string[] | undefined {
   const { Interval: interval = 0, StartInterval: early, Test: [kind, ...words] = [] } = config.Healthcheck ?? {};
-  if (early || (interval / nanosPerMs || defaultMs) <= 1000 * mostStartIntervalS) return undefined;
+  if (early || (interval / nanosPerMs || defaultMs) <= 1000 * maxStartIntervalS) return undefined;
   if (kind === 'CMD-SHELL') return [...(config.Shell ?? ['/bin/sh', '-c']), ...words];
   return kind === 'CMD' && words.join() !== '' ? words : undefined;
 }

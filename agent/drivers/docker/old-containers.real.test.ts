@@ -75,7 +75,12 @@ test('containers stop against the order of their stages, and return as they were
   await old.stop(containers, signal);
   assert.deepEqual(
     await list('shop'),
-    containers.map((container) => ({ ...container, name: `${container.name}.taken-over`, is_running: false, restart: 'no' })),
+    containers.map((container) => ({
+      ...container,
+      name: `${container.name}.taken-over`,
+      is_running: false,
+      restart: 'no',
+    })),
   );
   const endOf = async (id: string): Promise<number> =>
     Date.parse((await docker.getContainer(id).inspect()).State.FinishedAt);

@@ -72,7 +72,9 @@ export class DockerOldContainers implements OldContainers {
         problems.set(container, message);
       });
     for (const stage of stagesOf(containers)) {
-      const isNeeded = containers.some((other) => other.is_running && stage.every((container) => container.stage < other.stage));
+      const isNeeded = containers.some(
+        (other) => other.is_running && stage.every((container) => container.stage < other.stage),
+      );
       await Promise.all(stage.map((container) => attempt(container, () => this.#restore(container, isNeeded, signal))));
     }
     await clock.sleep(settleMs, signal);
@@ -103,7 +105,7 @@ export class DockerOldContainers implements OldContainers {
 
   async #change(old: OldContainer, restart: string, name: string): Promise<void> {
     const found = await this.#inspect(old);
-const container = this.#docker.getContainer(old.id);
+    const container = this.#docker.getContainer(old.id);
     const [policy, retries = 0] = restart.split(':');
     if (restartOf(found.HostConfig) !== restart)
       await container

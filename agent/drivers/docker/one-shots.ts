@@ -119,7 +119,7 @@ export class DockerOneShots implements OneShots {
   ): ReturnType<OneShots['run']> {
     const { clusterId, images } = this.#options;
     const repo = `${ownRepositories}building/${clusterId}`;
-const tag = spec.labels.instance;
+    const tag = spec.labels.instance;
     const name = `${repo}:${tag}`;
     this.#beside.add(spec.order);
     try {

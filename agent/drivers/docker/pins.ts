@@ -61,7 +61,7 @@ export class Pins {
     // Otherwise a lease of an app would block one of the agent's few threads.
     await using source = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
     const held = `/proc/${process.pid}/fd/${source.fd}`;
-const stats = await source.stat();
+    const stats = await source.stat();
     if (!stats.isDirectory()) {
       if (stats.size > maxCopiedBytes) throw new Error(`the file has more than ${bytesText(maxCopiedBytes)}`);
       const { buffer, bytesRead } = await source.read(Buffer.alloc(stats.size));
@@ -70,7 +70,7 @@ const stats = await source.stat();
     }
 
     const upper = join(this.#directory, `upper-${name}`);
-const work = join(this.#directory, `work-${name}`);
+    const work = join(this.#directory, `work-${name}`);
     for (const directory of [place, upper, work]) await mkdir(directory);
     // The top directory has the owner and the mode of the upper one.
     await takeOwnerAndMode(upper, stats);

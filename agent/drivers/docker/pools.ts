@@ -91,7 +91,7 @@ export async function checkPlace(place: Place, needed = place.directory): Promis
 /** Deletes the directory with its data. No container may use it. */
 export async function removePlace({ directory }: Place): Promise<void> {
   const own = dirname(directory);
-const deleted = `${directory}.deleted`;
+  const deleted = `${directory}.deleted`;
   // After a crash, the rest of the files must not count as the volume.
   await rename(directory, deleted).catch(() => undefined);
   await inDirectory(dirname(own), true, (held) =>
@@ -108,7 +108,7 @@ export async function checkPool(pool: string, path: string): Promise<void> {
   await checkMounted({ field, path });
   const branch = await missingBranchOf(path);
   const [found, root] = await Promise.all([stat(path).catch(() => undefined), stat('/')]);
-  // A disk that a person unlocks and mounts may be in no table.
+  // A disk that a user unlocks and mounts may be in no table.
   if (branch === undefined && found?.isDirectory() && found.dev !== root.dev) return;
   throw new PhotonError('mount_missing', `${field}: the pool ${pool} needs ${branch ?? path}, which is not mounted`, {
     next: 'Mount it on the node. The agent then starts the app',

@@ -78,7 +78,7 @@ describe('images of a registry with a login', () => {
     docker = dockerClient({ socketPath: handle.socketPath });
     await ensureBenchImage(handle);
     basic = await startPasswordRegistry(scratch);
-tokens = await startTokenRegistry(scratch);
+    tokens = await startTokenRegistry(scratch);
     await pushPrivate(handle, `${basic}/team/app`);
   });
   beforeEach(async () => {

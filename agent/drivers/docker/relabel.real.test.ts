@@ -23,7 +23,7 @@ after(() => rmSync(top, { recursive: true }));
 function machine(): { app: string; host: string } {
   const base = mkdtempSync(join(top, 'case-'));
   const app = join(base, 'app');
-const host = join(base, 'host');
+  const host = join(base, 'host');
   for (const directory of [join(app, 'below'), host]) {
     mkdirSync(directory, { recursive: true });
     writeFileSync(join(directory, 'file'), '');

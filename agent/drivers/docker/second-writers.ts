@@ -137,7 +137,10 @@ export class SecondWriters {
 
   #note(writer: SecondWriter): void {
     const { clock, onChange } = this.#options;
-    this.#writers = recentWriters([...this.#writers.filter((candidate) => !isSame(candidate, writer)), writer], clock.now());
+    this.#writers = recentWriters(
+      [...this.#writers.filter((candidate) => !isSame(candidate, writer)), writer],
+      clock.now(),
+    );
     void this.#save();
     onChange();
   }

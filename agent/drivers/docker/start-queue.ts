@@ -1,11 +1,11 @@
 // Limits how many containers the engine starts at once.
-// Guarantees: the first caller starts first; a start that hangs delays the others only for `longestTurnMs`.
+// Guarantees: the first caller starts first; a start that hangs delays the others only for `maxTurnMs`.
 import PQueue from 'p-queue';
 import type { Clock } from '#platform/ports.ts';
 
 /** With more at once, the last container is ready no sooner, and all others are ready later. */
 const startsPerCpu = 2;
-const longestTurnMs = 10_000;
+const maxTurnMs = 10_000;
 
 export class StartQueue {
   readonly #clock: Clock;
@@ -26,7 +26,7 @@ export class StartQueue {
       const turn = new AbortController();
       const started = start().finally(() => turn.abort());
       started.then(resolve, reject);
-      await this.#clock.sleep(longestTurnMs, turn.signal).catch(() => undefined);
+      await this.#clock.sleep(maxTurnMs, turn.signal).catch(() => undefined);
     });
     return promise;
   }

@@ -23,7 +23,7 @@ import { ApiMismatch } from '#plan/apps/instances/engine-api.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import type { UnitNetwork } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { listTable } from '#platform/system/packet-filter.ts';
+import { listTable } from '#platform/system/nftables.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { savedEndpoints } from '#store/endpoint-discovery.ts';
@@ -173,7 +173,7 @@ class NetworkTrial {
     for (const { Created, Id } of await this.#docker.listImages({ filters: { label: [imageLabel] } }))
       if (systemClock.now() - 1000 * Created > trialMs) await remove(Id).catch(() => undefined);
     const repo = 'localhost/photoncloud-doctor';
-const tag = String(systemClock.now());
+    const tag = String(systemClock.now());
     this.#removals.push(() => remove(`${repo}:${tag}`));
     const emptyArchive = Readable.from([Buffer.alloc(1024)]);
     await text(

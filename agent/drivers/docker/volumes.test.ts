@@ -71,7 +71,7 @@ test('a deleted, changed or new file counts, even after the clock was set back a
 test('the deletion of a volume may take longer than other changes', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'photoncloud-volumes-'));
   const socketPath = join(directory, 'docker.sock');
-const timeoutMs = 500;
+  const timeoutMs = 500;
   const volume = JSON.stringify({ Name: name, Labels: volumeLabelsOf({ cluster: 'demo', node: 'a' }) });
   const server = createEngineServer(({ method }, response) => {
     if (method === 'DELETE') setTimeout(() => response.writeHead(204).end(), 9 * timeoutMs);

@@ -237,7 +237,7 @@ export class DockerVolumes implements VolumeStore {
  */
 function placeOf(volume: Docker.VolumeInspectInfo | undefined): Place | undefined {
   const pool = volume?.Labels?.[poolLabel];
-const directory = volume?.Options?.['device'];
+  const directory = volume?.Options?.['device'];
   return pool !== undefined && directory?.endsWith(`/${volume?.Name}/_data`) ? { pool, directory } : undefined;
 }
 

@@ -1,4 +1,4 @@
-// Commands beside the processes of apps, for people: with the app's user and environment, except `env_file`.
+// Commands beside the processes of apps, for users: with the app's user and environment, except `env_file`.
 // Guarantees: has the same limits as the app, but of its own. Everything that a command starts ends with it, or when
 // the next agent starts.
 import { randomBytes } from 'node:crypto';

@@ -115,7 +115,9 @@ export class ExistingUnits {
     const { clusterId, files, nodeId } = this.#options;
     const names = (await files.list(this.#file())).filter((name) => name.endsWith('.json')).sort();
     const claims = await Promise.all(names.map((name) => files.readAs(join(this.#file(), name), parseClaim)));
-    return claims.flatMap((claim) => (claim?.labels.cluster === clusterId && claim.labels.node === nodeId ? [claim] : []));
+    return claims.flatMap((claim) =>
+      claim?.labels.cluster === clusterId && claim.labels.node === nodeId ? [claim] : [],
+    );
   }
 
   async #claim(instance: string): Promise<Claim | undefined> {

@@ -130,7 +130,7 @@ test('a module gets exactly its arguments and variables, and none of them change
 
 test('a binary module runs, but not the machine code that wasmer compiles from it', async (t) => {
   const plain = moduleAt('an "exit".wasm');
-const compiled = moduleAt('exit.wasmu');
+  const compiled = moduleAt('exit.wasmu');
   writeFileSync(plain, binary);
   execFileSync(condaProgram('wasmer'), ['compile', plain, '-o', compiled], { stdio: 'ignore' });
   assert.deepEqual(await run(t, { command: [plain], digest: digestOf(binary) }), [9, '']);

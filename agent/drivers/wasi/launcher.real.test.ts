@@ -21,7 +21,7 @@ for (const [end, script, code] of [
     const directory = mkdtempSync(join(tmpdir(), 'photoncloud-launcher-'));
     t.after(() => rmSync(directory, { recursive: true }));
     const module = join(directory, 'probe.wat');
-const runtime = join(directory, 'wasmer');
+    const runtime = join(directory, 'wasmer');
     writeFileSync(module, probe);
     writeFileSync(runtime, `#!/bin/sh\n${script}\n`, { mode: 0o700 });
 

@@ -17,7 +17,7 @@ export interface DirectorySize {
   tookMs: number;
 }
 
-const longestMs = 3_600_000;
+const maxMs = 3_600_000;
 const kibibyte = 1024;
 
 export class DirectorySizes {
@@ -68,7 +68,7 @@ async function measureDirectory(path: string): Promise<number | undefined> {
     await access(held, constants.R_OK | constants.X_OK);
     // -H follows only the link to the open directory.
     const command = ['-c', '3', 'nice', '-n', '19', 'du', '-Hskx', '--', held];
-    await followTool('ionice', command, AbortSignal.timeout(longestMs), async (lines) => void printed.push(...lines));
+    await followTool('ionice', command, AbortSignal.timeout(maxMs), async (lines) => void printed.push(...lines));
   });
   const [, size] = /^(\d+)\s/.exec(printed[0] ?? '') ?? [];
   return size === undefined ? undefined : Number(size) * kibibyte;

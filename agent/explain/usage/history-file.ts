@@ -35,7 +35,7 @@ const stepsAtOnce = 24;
 /** The rest is room for the next minute. */
 const fullest = 0.9;
 /** Limits the work of one minute. */
-const mostEvictions = 100;
+const maxEvictions = 100;
 
 /** Each query has some of these columns. */
 type Row = Required<Omit<SeriesSums, 'sums'>> & Sums & { at: number };
@@ -43,8 +43,8 @@ type Row = Required<Omit<SeriesSums, 'sums'>> & Sums & { at: number };
 export class HistoryFile {
   readonly #file: SqliteFile;
 
-  constructor(path: string, log: Log, mostBytes = 64 * 2 ** 20) {
-    this.#file = new SqliteFile({ path, schema, mostBytes, log });
+  constructor(path: string, log: Log, maxBytes = 64 * 2 ** 20) {
+    this.#file = new SqliteFile({ path, schema, maxBytes, log });
   }
 
   /** Records the minute that begins at this time. Rejects if the file can't be written. */
@@ -80,7 +80,7 @@ export class HistoryFile {
     const hasSums = query.stack !== undefined || query.service === '';
     const stepMs = this.#file.read((database) => stepOf(database, query));
     const points = new Map<number, Sums>();
-const totals = new Map<string, SeriesSums>();
+    const totals = new Map<string, SeriesSums>();
     for (let fromMs = floorTo(query.sinceMs, stepMs); fromMs < query.untilMs; fromMs += stepsAtOnce * stepMs) {
       const untilMs = Math.min(fromMs + stepsAtOnce * stepMs, query.untilMs);
       const select = (sql: string, given: string[]) =>
@@ -108,7 +108,7 @@ const totals = new Map<string, SeriesSums>();
     // Two for each new step: this catches up after downtime.
     for (const { keptMs, stepMs } of resolutions)
       if (nowMs % stepMs === 0 && evict(stepMs, keptMs)) evict(stepMs, keptMs);
-    for (let count = 0; count < mostEvictions && this.#file.fullness() > fullest; count++)
+    for (let count = 0; count < maxEvictions && this.#file.fullness() > fullest; count++)
       if (!resolutions.some(({ stepMs }) => evict(stepMs, 60 * stepMs)))
         for (const { stepMs } of resolutions) evict(stepMs, -Infinity);
   }

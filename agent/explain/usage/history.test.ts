@@ -26,10 +26,10 @@ const startMs = Date.UTC(2026, 11, 1);
 const node = { stack: '', service: '', route: '', sums: { minutes: 1, memory_bytes: 100 } };
 const of = (service: string, sums: Sums): SeriesSums => ({ stack: service.slice(0, 4), service, route: '', sums });
 
-async function fileOf(t: TestContext, mostBytes?: number) {
+async function fileOf(t: TestContext, maxBytes?: number) {
   const directory = await mkdtemp(join(tmpdir(), 'history-'));
   const path = join(directory, 'history.db');
-  const file = new HistoryFile(path, silentLog, mostBytes);
+  const file = new HistoryFile(path, silentLog, maxBytes);
   t.after(() => file.close().then(() => rm(directory, { recursive: true })));
   const read = (query: Partial<HistoryQuery>) =>
     file.read({ sinceMs: startMs, untilMs: startMs + hourMs, stepMs: minuteMs, ...query });
@@ -67,7 +67,7 @@ test('each resolution has the sums of its minutes, even after a restart, and a q
 test('a long range has each step once and the whole sums, even of a large disk, and its reader can stop', async (t) => {
   const { file, read } = await fileOf(t);
   const web = of('shop-web', { running_minutes: 1, memory_bytes: 5 });
-const db = of('shop-db', { running_minutes: 1, memory_bytes: 2 });
+  const db = of('shop-db', { running_minutes: 1, memory_bytes: 2 });
   for (let at = 5; at < 30; at++)
     await file.add(startMs + at * minuteMs, [of('', { minutes: 1, disk_used_bytes: 2 ** 52 }), web, db]);
   const { points, series } = await read({ stack: 'shop', untilMs: startMs + 29 * minuteMs });
@@ -105,18 +105,18 @@ test('minutes are kept for two days, tens of minutes for a week, and hours for 3
 });
 
 test('a file that is too small for all services keeps its size and the newest minutes, and responds with coarser steps', async (t) => {
-  const mostBytes = 400_000;
-  const { file, path, read } = await fileOf(t, mostBytes);
+  const maxBytes = 400_000;
+  const { file, path, read } = await fileOf(t, maxBytes);
   const minute = [node, ...Array.from({ length: 40 }, (_, at) => of(`shop-${at}`, { memory_bytes: 5 }))];
   for (let at = 0; at < 200; at++) await file.add(startMs + at * minuteMs, minute);
   const first = await read({ stack: 'shop' });
-const last = await read({ sinceMs: startMs + 3 * hourMs, untilMs: startMs + 4 * hourMs });
+  const last = await read({ sinceMs: startMs + 3 * hourMs, untilMs: startMs + 4 * hourMs });
   assert.deepEqual(
     [first.stepMs, first.points.length, last.stepMs, last.points.length],
     [10 * minuteMs, 6, minuteMs, 20],
   );
   await file.close();
-  assert.ok((await stat(path)).size <= mostBytes);
+  assert.ok((await stat(path)).size <= maxBytes);
 });
 
 test('a range of any age has each minute that was recorded in its steps, also at the edge of a resolution', async (t) => {

@@ -25,8 +25,8 @@ interface Running extends RunningUnit, Pick<InstanceReading, 'service' | 'instan
 
 const everyMs = 2000;
 /** A rate is the average of at most this time. */
-const longestMs = 10_000;
-const mostInstances = 1000;
+const maxMs = 10_000;
+const maxInstances = 1000;
 
 export class UsageMeter implements Part {
   readonly #options: UsageMeterOptions;
@@ -43,8 +43,12 @@ export class UsageMeter implements Part {
   follow({ work }: Pick<PassResult, 'work'>): void {
     const known = this.#running;
     // If the engine does not respond, its containers still run.
-    const running = work.flatMap((instance) => (instance.unit.known ? (runningOf(instance) ?? []) : (known.get(instance.name) ?? [])));
-    this.#running = new Map(running.slice(0, mostInstances).map((instance) => [`${instance.service}/${instance.instanceId}`, instance]));
+    const running = work.flatMap((instance) =>
+      instance.unit.known ? (runningOf(instance) ?? []) : (known.get(instance.name) ?? []),
+    );
+    this.#running = new Map(
+      running.slice(0, maxInstances).map((instance) => [`${instance.service}/${instance.instanceId}`, instance]),
+    );
   }
 
   async sample(): Promise<Sample> {
@@ -58,7 +62,7 @@ export class UsageMeter implements Part {
     for (;;) {
       const last = await this.sample();
       const previous = this.#previous;
-      if (previous && last.atMs - previous.atMs <= longestMs)
+      if (previous && last.atMs - previous.atMs <= maxMs)
         return nodeLoadBetween(previous, last, this.#options.resources);
       await this.#options.clock.sleep(everyMs);
     }
@@ -68,8 +72,11 @@ export class UsageMeter implements Part {
     const { clock, measure } = this.#options;
     const running = [...this.#running];
     const atMs = clock.monotonic();
-const nowMs = clock.now();
-    const [usages, machine] = await Promise.all([measure.units(running.map(([, instance]) => instance)), measure.machine()]);
+    const nowMs = clock.now();
+    const [usages, machine] = await Promise.all([
+      measure.units(running.map(([, instance]) => instance)),
+      measure.machine(),
+    ]);
     const last = this.#last;
     const instances = running.map(([name, { instanceId, resources, service, unit }], at) => {
       const reading = continueReading(last?.instances.get(name), `${unit.id} ${unit.startedAt}`, usages[at] ?? {});

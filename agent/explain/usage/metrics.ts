@@ -36,7 +36,10 @@ export function createUsageMetrics(registry: Registry, sample: () => Promise<Sam
   // Not `instance`: Prometheus sets this label to the address of the agent.
   const ofInstances = (name: string, help: string, valueOf: (instance: InstanceReading) => number | undefined) =>
     metric(sample, [`photoncloud_instance_${name}`, help], ['service', 'instance_id'], ({ instances }) =>
-      [...instances.values()].map((instance) => [{ service: instance.service, instance_id: instance.instanceId }, valueOf(instance)]),
+      [...instances.values()].map((instance) => [
+        { service: instance.service, instance_id: instance.instanceId },
+        valueOf(instance),
+      ]),
     );
   const ofDisks = (name: string, help: string, valueOf: (disk: DiskSpace) => number) =>
     metric(sample, [`photoncloud_node_disk_${name}`, help], ['path'], ({ disks }) =>

@@ -58,7 +58,7 @@ async function node() {
 test('an agent reports its own volumes and those that instances use, and no others', async () => {
   const { measured, volumes } = await node();
   volumes.follow({ work: [instance(['data', 'by-hand', '/srv/files']), instance(['/etc'], false)] });
-  assert.deepEqual(measured, [], 'nothing is measured before a person asks');
+  assert.deepEqual(measured, [], 'nothing is measured before a user asks');
   const found = (await volumes.list()).map(({ is_own, size_bytes, source }) => [source, is_own, size_bytes]);
   assert.deepEqual(found, [
     ['by-hand', false, '/volumes/by-hand'.length],

@@ -24,9 +24,9 @@ export interface NodeVolumesOptions {
   report: (report: VolumeReport) => Promise<void>;
 }
 
-/** How long a person waits for new sizes. */
+/** How long a user waits for new sizes. */
 const patienceMs = 3000;
-const mostVolumes = 10_000;
+const maxVolumes = 10_000;
 
 export class NodeVolumes implements Part {
   readonly #options: NodeVolumesOptions;
@@ -50,7 +50,7 @@ export class NodeVolumes implements Part {
    */
   follow({ work }: Pick<PassResult, 'work'>): void {
     const running = work.filter(({ unit }) => !unit.known || unit.value !== undefined);
-    this.#used = new Set(running.flatMap(({ assignment }) => shareableVolumes(assignment.run)).slice(0, mostVolumes));
+    this.#used = new Set(running.flatMap(({ assignment }) => shareableVolumes(assignment.run)).slice(0, maxVolumes));
     const expected = work.map(({ assignment }) => assignment).filter(({ desired }) => desired === 'running');
     this.#expected = new Map(
       expected.flatMap(({ instance_id: id, run, slot }) =>
@@ -68,7 +68,7 @@ export class NodeVolumes implements Part {
       .filter((source) => source.startsWith('/'))
       .map((path) => ({ name: path, isOwn: false, path }));
     const present: EngineVolume[] = [...((await named?.list(sources)) ?? []), ...directories];
-    // The mark of a missing copy holds too, until a person deletes it.
+    // The mark of a missing copy holds too, until a user deletes it.
     const missing = marked
       .filter((name) => !present.some((volume) => volume.name === name))
       .map((name) => ({ name, isOwn: true }));
@@ -77,7 +77,7 @@ export class NodeVolumes implements Part {
       isScratchName(name) && this.#orders !== undefined && isInTransit(this.#orders, name);
     const found: EngineVolume[] = [...present, ...missing]
       .filter(({ name }) => !isTemporary(name))
-      .slice(0, mostVolumes);
+      .slice(0, maxVolumes);
     const paths = found.flatMap(({ path }) => path ?? []);
     const known = await sizes.read(paths, patienceMs);
     // A size does not show this: it may be old, and a directory takes space itself.

@@ -15,13 +15,13 @@ interface Server {
   getBoundInterfaceNames(): Iterable<string>;
 }
 
-const longestLabel = 63;
+const maxLabelLength = 63;
 
 export function openCiao({ address, name, subnet }: Lan): Responder {
   const responder = getResponder({ interface: name, disableIpv6: true });
   const { server } = responder as unknown as { server: Server };
   const handle = server.handleMessage.bind(server);
-const bind = server.bindInterface.bind(server);
+  const bind = server.bindInterface.bind(server);
   const guard = packetGuard(subnet);
   server.handleMessage = (at, packet, sender, family) =>
     guard(packet, sender, () => handle(at, packet, sender, family));
@@ -37,7 +37,7 @@ const bind = server.bindInterface.bind(server);
   };
   const announce = (host: string): Announcement => {
     const service = responder.createService({
-      name: host.length > longestLabel ? sha256Hex(host).slice(0, 16) : host,
+      name: host.length > maxLabelLength ? sha256Hex(host).slice(0, 16) : host,
       hostname: host,
       type: 'http',
       port: installPorts.routes,

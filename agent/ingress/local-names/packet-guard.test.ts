@@ -16,7 +16,7 @@ test('packets of other networks, from port 0 and of a wrong size are not read, a
 
 test("a flood gets a tenth of the agent's time", () => {
   let nowMs = 0;
-let usedMs = 0;
+  let usedMs = 0;
   const guard = packetGuard('192.168.1.0/24', { monotonic: () => nowMs, used: () => usedMs });
   for (; nowMs < 100_000; nowMs += 5) guard(Buffer.alloc(40), neighbour, () => (usedMs += 5));
   assert.ok(usedMs >= 10_000 && usedMs < 10_400, `${usedMs} ms`);

@@ -18,7 +18,7 @@ const ownTimes: Times = { monotonic: () => performance.now(), used: processorMs 
 const timeShare = 0.1;
 const burstMs = 300;
 /** Of Ethernet. A larger packet may have only one record (RFC 6762, section 17). */
-const mostBytes = 1500;
+const maxBytes = 1500;
 const headerBytes = 12;
 const flagsAt = 2;
 const truncatedFlag = 2;
@@ -33,7 +33,7 @@ export function packetGuard(
     const nowMs = times.monotonic();
     if (paidAtMs - nowMs > burstMs / timeShare) return;
     // An answer to port 0 would be an unhandled rejection in ciao, which ends the agent.
-    if (port === 0 || packet.length < headerBytes || packet.length > mostBytes || !isInSubnet(address, subnet)) return;
+    if (port === 0 || packet.length < headerBytes || packet.length > maxBytes || !isInSubnet(address, subnet)) return;
     // ciao would collect truncated queries without a limit, and answer them outside of this budget.
     packet.writeUInt8(packet.readUInt8(flagsAt) & ~truncatedFlag, flagsAt);
     const usedMs = times.used();

@@ -55,7 +55,11 @@ function write(root: Peer, bridges: FirewallRules['bridges'], some: Partial<Loca
     extraPorts: [],
     localCalls,
   };
-  return root.ask({ do: 'write', rules: { ...rules, bridges: bridges.map((bridge) => ({ ...bridge, namesPort })) }, range });
+  return root.ask({
+    do: 'write',
+    rules: { ...rules, bridges: bridges.map((bridge) => ({ ...bridge, namesPort })) },
+    range,
+  });
 }
 
 /** `web` may call `db` and `far`, which has HTTP at 8080 like `db`. */
@@ -90,7 +94,7 @@ before(async () => {
   const hostOf = (machine: HostNet, name: string, last: number, at: typeof web) =>
     contain(net, machine, { name, last, ...at });
   webHost = await hostOf(near, 'web', 21, web);
-otherHost = await hostOf(near, 'other', 23, other);
+  otherHost = await hostOf(near, 'other', 23, other);
   const peerAt = ({ netns }: HostNet): Peer => new Peer(netns);
   peers = {
     near: peerAt(near),

@@ -33,7 +33,7 @@ async function cgroupAt(path: string): Promise<Cgroup> {
 }
 
 /** The cgroups of one table. */
-export class FilterCgroups {
+export class FirewallCgroups {
   readonly #prefix: string;
   readonly #hierarchy = findHierarchy();
   #isSupported = false;

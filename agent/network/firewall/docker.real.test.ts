@@ -25,7 +25,7 @@ before(async () => {
   scratch = await createScratch('filter-docker');
   net = await createNet();
   machine = await net.addHost('machine', 11);
-neighbour = await net.addHost('neighbour', 12);
+  neighbour = await net.addHost('neighbour', 12);
   engine = await startPrivateDocker({ enter: entering(machine.netns), hasFirewall: true });
   await ensureBenchImage(engine);
   await inNet(neighbour.netns, 'ip', 'route', 'add', subnet, 'via', machine.ip);

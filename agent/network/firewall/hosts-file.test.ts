@@ -3,13 +3,13 @@ import { link, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { createPacketFilter, overwrite } from './nft.ts';
+import { createFirewall, overwrite } from './nft.ts';
 
 test('the hosts file is overwritten in place, with a shorter text too, and leaves no copy', async (t) => {
   const dir = await mkdtemp(join(tmpdir(), 'hosts-'));
   t.after(() => rm(dir, { recursive: true }));
   const path = join(dir, 'hosts');
-const same = join(dir, 'same');
+  const same = join(dir, 'same');
   await writeFile(path, 'a long text\n');
   await link(path, same);
   for (const text of ['short\n', 'a much longer text\n']) {
@@ -33,8 +33,8 @@ test('the resolv.conf of containers stays the same file, which any user can read
   const dir = await mkdtemp(join(tmpdir(), 'resolv-'));
   const umask = process.umask(0o077);
   t.after(() => (process.umask(umask), rm(dir, { recursive: true })));
-  const filter = createPacketFilter('unused');
-const path = join(dir, 'resolv.conf');
+  const filter = createFirewall('unused');
+  const path = join(dir, 'resolv.conf');
   await mkdir(path);
   assert.equal(await filter.readResolvConf(path), undefined);
   const files = new Set<string>();

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { createNet, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
-import type { FilterView } from '#plan/core/node/network-view.ts';
+import type { FirewallView } from '#plan/core/node/network-view.ts';
 import { isAlive, kernelProcess } from '#platform/system/procfs.ts';
 import { contain, Peer, table } from '#agent/network/firewall/testing/hosts.ts';
 import { isCounted } from '#agent/network/firewall/testing/packets.ts';
@@ -76,7 +76,7 @@ let dbHost: HostNet;
 let peers: Record<'root' | 'web' | 'db' | 'worker' | 'stranger' | 'neighbour', Peer>;
 
 const write = (): Promise<unknown> => peers.root.ask({ do: 'write', rules: facts, range });
-const view = (): Promise<FilterView> => peers.root.ask({ do: 'view', range }) as Promise<FilterView>;
+const view = (): Promise<FirewallView> => peers.root.ask({ do: 'view', range }) as Promise<FirewallView>;
 
 /** Lets packets to 127.0.0.1 leave a host, towards `gateway`. */
 async function attackLoopback({ netns }: HostNet, gateway: string): Promise<void> {
@@ -119,7 +119,7 @@ before(async () => {
     'net.ipv4.conf.all.route_localnet=1',
   );
   webHost = await contain(net, machine, { name: 'web', last: 13, ...web });
-dbHost = await contain(net, machine, { name: 'db', last: 14, ...db });
+  dbHost = await contain(net, machine, { name: 'db', last: 14, ...db });
   // The neighbour knows the way to everything behind the machine.
   for (const subnet of ['10.210.0.0/16', range])
     await inNet(neighbour.netns, 'ip', 'route', 'add', subnet, 'via', machine.ip);
@@ -253,7 +253,7 @@ test('containers reach any port of a virtual address, and the listener sees the 
 
 test('at the fixed port of a process, no other program accepts connections, not even one of root', async () => {
   const program = new Peer(machine.netns);
-const app = new Peer(machine.netns, worker.uid);
+  const app = new Peer(machine.netns, worker.uid);
   await program.ask({ do: 'listen', host: '127.0.0.1', port: ports.fixed });
   assert.equal(await peers.root.knock('127.0.0.1', ports.fixed), 'silent');
   program.kill();
@@ -271,7 +271,7 @@ const writeWith = (change: Partial<FirewallRules>): Promise<unknown> =>
 test('an answer with a SYN cookie passes for no app and no control port, but other machines still reach a flooded app', async (t) => {
   const cookies = (mode: number) => inNet(machine.netns, 'sysctl', '-qw', `net.ipv4.tcp_syncookies=${mode}`);
   const impostor = new Peer(machine.netns, stranger);
-const app = new Peer(machine.netns, worker.uid);
+  const app = new Peer(machine.netns, worker.uid);
   t.after(async () => {
     for (const peer of [impostor, app]) peer.kill();
     await cookies(1);
@@ -398,7 +398,9 @@ test('with IPv6, a container calls hosts outside, and is isolated as with IPv4',
 
 test('containers on the second bridge of a service reach the sidecar on the first', async () => {
   assert.equal(await peers.db.knock(web.gateway, ports.control), 'silent');
-  const bridges = facts.bridges.map((bridge) => (bridge.bridge === db.bridge ? { ...bridge, sidecar: web.gateway } : bridge));
+  const bridges = facts.bridges.map((bridge) =>
+    bridge.bridge === db.bridge ? { ...bridge, sidecar: web.gateway } : bridge,
+  );
   await peers.root.ask({ do: 'write', rules: { ...facts, bridges }, range });
   assert.equal(await peers.db.dial(web.gateway, ports.control), `${web.gateway} < ${db.container}`);
   assert.equal(await peers.db.knock(web.container, 80), 'silent');
@@ -513,14 +515,14 @@ test('after a flush, the rules are back without a pass, and a connection that a 
   process.kill(agent.pid, 'SIGCONT');
 
   await waitFor('the report', async () => Number(await agent.ask({ do: 'removals' })) > 0);
-  assert.equal(((await agent.ask({ do: 'view', range })) as FilterView).table, 'current');
+  assert.equal(((await agent.ask({ do: 'view', range })) as FirewallView).table, 'current');
   const sendData = (): Promise<unknown> => peers.neighbour.ask({ do: 'say', text: 'secret', silentMs: 700 });
   assert.equal(await isCounted(dbHost, 'tcp dport 80', sendData), false);
 });
 
 test("a neighbour's packets with an address of the containers are dropped, also by IPv6", async (t) => {
   const unused = '10.210.9.9';
-const inOtherNetwork = '10.210.7.7';
+  const inOtherNetwork = '10.210.7.7';
   const routedRange = { range: '10.210.0.0/18', except: ['10.210.7.0/24'] };
   await peers.root.ask({ do: 'write', rules: { ...facts, routedRange }, range });
   t.after(write);

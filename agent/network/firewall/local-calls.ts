@@ -10,11 +10,11 @@ import {
   endsCalls,
   stillRefused,
 } from '#plan/network/firewall/local-calls.ts';
-import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import { type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
-import { dayMs, latestCalls, mostCalls, type RefusedCall } from '#plan/network/policies/seen-calls.ts';
+import { dayMs, latestCalls, maxCalls, type RefusedCall } from '#plan/network/policies/seen-calls.ts';
 import { type AddressPair, type LocalConnection, networkAt } from '#plan/network/firewall/local-connections.ts';
-import type { Clock, Log, PacketFilter } from '#platform/ports.ts';
+import type { Clock, Log, Firewall } from '#platform/ports.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 
@@ -24,15 +24,15 @@ const refusedMs = 600_000;
 export interface LocalCallsOptions {
   clock: Clock;
   log: Log;
-  packetFilter?: PacketFilter | undefined;
+  firewall?: Firewall | undefined;
 }
 
 export class LocalCalls implements Part {
   readonly #options: LocalCallsOptions;
   /** Undefined if this machine forwards no calls. */
-  #observed: PacketFilterSnapshot | undefined;
+  #observed: FirewallSnapshot | undefined;
   /** As when the table was written: a container of a call that the kernel has noted may be gone. */
-  #earlier: PacketFilterSnapshot | undefined;
+  #earlier: FirewallSnapshot | undefined;
   #refused: (AddressPair & { atMs: number })[] = [];
   #seen: CallView[] = [];
   #rules: FirewallRules | undefined;
@@ -42,7 +42,7 @@ export class LocalCalls implements Part {
   }
 
   /** Notes the state of the firewall. Call before the actions of a pass. */
-  note(observed: PacketFilterSnapshot): void {
+  note(observed: FirewallSnapshot): void {
     this.#observed = observed.view.known && observed.view.value.forwarding !== undefined ? observed : undefined;
   }
 
@@ -61,15 +61,15 @@ export class LocalCalls implements Part {
 
   /** Saves the calls that the kernel has noted: a new table has none. */
   async collect(): Promise<void> {
-    const { clock, packetFilter } = this.#options;
+    const { clock, firewall } = this.#options;
     const noted = this.#observed?.lastNetworks?.length
-      ? await packetFilter?.notedCalls().catch(() => undefined)
+      ? await firewall?.notedCalls().catch(() => undefined)
       : undefined;
     this.#remember(noted?.passed ?? []);
     const atMs = clock.monotonic();
     const all = [...this.#refused, ...(noted?.refused ?? []).map((call) => ({ ...call, atMs }))];
     const latest = new Map(all.map((call) => [`${call.caller} ${call.target}`, call]));
-    this.#refused = [...latest.values()].filter((call) => atMs - call.atMs < refusedMs).slice(-mostCalls);
+    this.#refused = [...latest.values()].filter((call) => atMs - call.atMs < refusedMs).slice(-maxCalls);
   }
 
   /**
@@ -77,7 +77,7 @@ export class LocalCalls implements Part {
    * of connections may begin none. Empty if the kernel does not list them.
    */
   async recentCalls(): Promise<AddressPair[]> {
-    const noted = await this.#options.packetFilter?.notedCalls().catch(() => undefined);
+    const noted = await this.#options.firewall?.notedCalls().catch(() => undefined);
     const connections = await this.#connections().catch(() => []);
     return [...(noted?.passed ?? []), ...connections];
   }
@@ -91,10 +91,10 @@ export class LocalCalls implements Part {
 
   follow({ work }: PassResult): void {
     const previous = this.#rules;
-const rules = writtenRulesOf({ packetFilter: this.#observed });
+    const rules = writtenRulesOf({ firewall: this.#observed });
     if (rules === undefined || rules === previous) return;
     this.#rules = rules;
-this.#earlier = this.#observed;
+    this.#earlier = this.#observed;
     if (previous && !endsCalls(previous, rules)) return;
     this.#reset(rules, work).catch((err: unknown) =>
       this.#options.log.warn({ err }, 'could not reset refused connections; the rules pass none of their data'),
@@ -106,11 +106,11 @@ this.#earlier = this.#observed;
     // Newer rules may allow a connection that has begun meanwhile.
     const facts = { networks: this.#observed?.lastNetworks ?? [], rules: this.#rules ?? rules, work };
     const refused = [...refusedConnections(facts, connections)];
-    await Promise.all(refused.map(async ([pid, peers]) => this.#options.packetFilter?.resetConnections(pid, peers)));
+    await Promise.all(refused.map(async ([pid, peers]) => this.#options.firewall?.resetConnections(pid, peers)));
   }
 
   async #connections(): Promise<LocalConnection[]> {
-    return (await this.#options.packetFilter?.localConnections()) ?? [];
+    return (await this.#options.firewall?.localConnections()) ?? [];
   }
 
   #remember(pairs: readonly AddressPair[]): void {

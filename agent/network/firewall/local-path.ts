@@ -8,14 +8,14 @@ import {
   type PathState,
   probePauseMs,
 } from '#plan/network/firewall/local-path.ts';
-import type { Clock, Log, PacketFilter, Timer } from '#platform/ports.ts';
+import type { Clock, Log, Firewall, Timer } from '#platform/ports.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
 import type { LastKnown } from './last-known.ts';
 
 export interface LocalPathOptions {
   clock: Clock;
   log: Log;
-  packetFilter?: PacketFilter | undefined;
+  firewall?: Firewall | undefined;
   /** The nodes whose path is blocked. */
   saved: LastKnown<{ node: string }>;
   /** Called if a path has changed, or if the next packet is due early: start a pass. */
@@ -76,10 +76,10 @@ export class LocalPath implements Part {
   }
 
   async #send(node: string, path: Path, probe: LocalProbe): Promise<void> {
-    const { clock, log, onChange, packetFilter } = this.#options;
+    const { clock, log, onChange, firewall } = this.#options;
     path.dueMs = Infinity;
     let err: unknown;
-    const hasPassed = await packetFilter?.probeLocalCall(probe.pid, probe.address).catch((thrown: unknown) => {
+    const hasPassed = await firewall?.probeLocalCall(probe.pid, probe.address).catch((thrown: unknown) => {
       err = thrown;
       return false;
     });

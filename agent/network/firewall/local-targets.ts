@@ -11,7 +11,7 @@ import {
   callersAfter,
   type CallRules,
 } from '#plan/network/firewall/local-targets.ts';
-import type { ByTarget, CalledService, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { ByTarget, CalledService, FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import { retryOnce } from '#platform/exceptions.ts';
 import type { NodePorts } from '#platform/ports.ts';
 import type { Change } from '#store/follow.ts';
@@ -55,8 +55,8 @@ export class LocalTargets implements Part {
 
   async observe(
     { callRules: rules, desired }: StoreReading,
-    { ranges, view }: PacketFilterSnapshot,
-  ): Promise<PacketFilterSnapshot['local']> {
+    { ranges, view }: FirewallSnapshot,
+  ): Promise<FirewallSnapshot['local']> {
     if (rules && view.known && view.value.forwarding !== undefined) {
       const here = bridgedServices([...desired.assignments, ...desired.leaving]);
       // Without WireGuard, the callers decide what to watch. With it, the instances decide who may call.
@@ -144,7 +144,7 @@ export class LocalTargets implements Part {
   #derive({ records, services }: Watch, service: string): boolean {
     const { instances, target } = records.get(service) ?? {};
     const previous = services.get(service);
-const next = calledServiceOf(this.#options.nodeId, [...(instances?.values() ?? [])], target);
+    const next = calledServiceOf(this.#options.nodeId, [...(instances?.values() ?? [])], target);
     if (next) services.set(service, next);
     else services.delete(service);
     return !sameJson(previous, next);

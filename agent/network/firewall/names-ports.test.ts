@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withBed } from '#agent/testing/testbed.ts';
-import type { PacketFilter } from '#platform/ports.ts';
+import type { Firewall } from '#platform/ports.ts';
 import { namesPortRange, NamesPorts, type SidecarState } from './names-ports.ts';
-import { createPacketFilter } from './nft.ts';
+import { createFirewall } from './nft.ts';
 
 const portOfSidecar = (args: readonly string[] = []): string | undefined => args[args.indexOf('--names-port') + 1];
 
@@ -25,7 +25,7 @@ test('the sidecar keeps its port for names, and gets another if another process 
     bed.host.listen('0.0.0.0', Number(before));
     bed.host.processes.crash('mesh-agent', 1);
     await bed.clock.until(() => ![undefined, before].includes(port()), 60_000, 'another port');
-    assert.ok([...bed.host.packetFilter.tables.values()].join().includes(`dnat to :${port()}`));
+    assert.ok([...bed.host.firewall.tables.values()].join().includes(`dnat to :${port()}`));
   }));
 
 test('a restarted agent that may not read the firewall at first keeps the sidecar with its port', () =>
@@ -36,10 +36,10 @@ test('a restarted agent that may not read the firewall at first keeps the sideca
     await bed.untilState('web-0', 'ready');
     const { pid } = bed.host.processes.running('mesh-agent') ?? {};
     first.life.end();
-    bed.host.packetFilter.refusal = 'busy';
+    bed.host.firewall.refusal = 'busy';
     bed.run();
     await bed.clock.advance(60_000);
-    bed.host.packetFilter.refusal = undefined;
+    bed.host.firewall.refusal = undefined;
     await bed.clock.advance(60_000);
     assert.equal(bed.host.processes.running('mesh-agent')?.pid, pid);
   }));
@@ -48,7 +48,7 @@ test('a restarted agent that may not read the firewall at first keeps the sideca
  * An agent with a full disk, whose search always begins at the first port. Returns its choice for a sidecar in a given
  * state.
  */
-function chooser(used: ReadonlySet<number>, lockPort: PacketFilter['lockPort']) {
+function chooser(used: ReadonlySet<number>, lockPort: Firewall['lockPort']) {
   const files = { readAs: () => Promise.resolve(undefined), write: () => Promise.reject(new Error('disk full')) };
   const ports = new NamesPorts(files, '', { next: () => 0, hex: () => '' });
   return async (state: Partial<SidecarState>): Promise<number | undefined> => {
@@ -61,11 +61,11 @@ function chooser(used: ReadonlySet<number>, lockPort: PacketFilter['lockPort']) 
 
 test('agents of one machine choose different ports before their sidecars listen', async () => {
   // Real locks, under numbers that no other process uses.
-  const lockPort = (port: number) => createPacketFilter('').lockPort(process.pid * 100_000 + port);
+  const lockPort = (port: number) => createFirewall('').lockPort(process.pid * 100_000 + port);
   const used = new Set<number>();
   const one = chooser(used, lockPort);
-const other = chooser(used, lockPort);
-const third = chooser(used, lockPort);
+  const other = chooser(used, lockPort);
+  const third = chooser(used, lockPort);
   assert.deepEqual(await Promise.all([one({}), other({})]), [15_001, 15_002]);
   assert.equal(await one({ isActive: false }), 15_001);
   used.add(15_001);

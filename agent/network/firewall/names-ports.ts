@@ -2,7 +2,7 @@
 // Guarantees: a port stays the same as long as no other process uses it, even after a restart of the agent. A full disk
 // changes nothing else. Two agents of a machine never choose the same port: their sidecars have the same user, and
 // would share it without an error.
-import type { PacketFilter, Random } from '#platform/ports.ts';
+import type { Firewall, Random } from '#platform/ports.ts';
 import { asJson, type StateFiles } from '#platform/system/state-files.ts';
 
 /**
@@ -22,7 +22,7 @@ export interface SidecarState {
   isActive: boolean;
 }
 
-type MachinePorts = Pick<PacketFilter, 'isFree' | 'lockPort'>;
+type MachinePorts = Pick<Firewall, 'isFree' | 'lockPort'>;
 
 export class NamesPorts {
   readonly #files: Pick<StateFiles, 'readAs' | 'write'>;

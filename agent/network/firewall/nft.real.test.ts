@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { createScratch } from '#e2e/harness/scratch.ts';
-import type { FilterView } from '#plan/core/node/network-view.ts';
+import type { FirewallView } from '#plan/core/node/network-view.ts';
 import { findProgram } from '#platform/system/exec.ts';
 import type { Request } from '#agent/network/firewall/testing/peer.ts';
 import type { FirewallRules, PortRule } from '#plan/core/node/firewall-rules.ts';
@@ -48,7 +48,7 @@ const rules: FirewallRules = {
 };
 
 /** Writes the rules, and returns what the agent then sees. `tools`: shell scripts that replace programs, by name. */
-async function afterWrite(t: TestContext, tools: Record<string, string> = {}): Promise<FilterView['table']> {
+async function afterWrite(t: TestContext, tools: Record<string, string> = {}): Promise<FirewallView['table']> {
   const scratch = await createScratch('nft');
   t.after(() => scratch.close());
   for (const [name, script] of Object.entries(tools))
@@ -64,7 +64,7 @@ async function afterWrite(t: TestContext, tools: Record<string, string> = {}): P
   });
   const [written, viewed = ''] = answers.split('\n');
   assert.equal(written, '{}');
-  return (JSON.parse(viewed) as { value: FilterView }).value.table;
+  return (JSON.parse(viewed) as { value: FirewallView }).value.table;
 }
 
 test('a table that no other program has changed is current', async (t) => {
@@ -92,7 +92,7 @@ for (const change of [
 }
 
 test("the kernel lists the bridges and the virtual addresses in a previous agent's table", () => {
-  const program = `const { applyRules, listTable } = await import('#platform/system/packet-filter.ts');
+  const program = `const { applyRules, listTable } = await import('#platform/system/nftables.ts');
     await applyRules(fs.readFileSync(0, 'utf8'));
     const { bridges, range } = await listTable('${table}');
     console.log(bridges.length, bridges.includes('br-1'), range);`;
@@ -107,7 +107,7 @@ test("the kernel lists the bridges and the virtual addresses in a previous agent
 });
 
 test('with Podman, a flush is noticed even if the agent writes its table before it reads it', () => {
-  const program = `const filter = (await import('#agent/network/firewall/nft.ts')).createPacketFilter('${table}', true);
+  const program = `const filter = (await import('#agent/network/firewall/nft.ts')).createFirewall('${table}', true);
     const rules = JSON.parse(fs.readFileSync(0, 'utf8'));
     for (const command of ['list', 'list', 'flush']) {
       child_process.execFileSync('nft', [command, 'ruleset']);
@@ -123,7 +123,7 @@ test('with Podman, a flush is noticed even if the agent writes its table before 
 });
 
 test("the agent's own writes are not reported as removals, but a replacement by another program is", () => {
-  const program = `const filter = (await import('#agent/network/firewall/nft.ts')).createPacketFilter('${table}');
+  const program = `const filter = (await import('#agent/network/firewall/nft.ts')).createFirewall('${table}');
     const { waitFor } = await import('#e2e/harness/scratch.ts');
     const rules = JSON.parse(fs.readFileSync(0, 'utf8'));
     const views = [];

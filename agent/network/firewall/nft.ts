@@ -8,8 +8,8 @@ import { createServer } from 'node:net';
 import { addressOfNumber } from '#model/core/address.ts';
 import { parseServiceRange } from '#model/network/service-range.ts';
 import type { Cgroup, FirewallRules } from '#plan/core/node/firewall-rules.ts';
-import type { FilterView } from '#plan/core/node/network-view.ts';
-import type { PacketFilter } from '#platform/ports.ts';
+import type { FirewallView } from '#plan/core/node/network-view.ts';
+import type { Firewall } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import {
   addLocalRange,
@@ -24,7 +24,7 @@ import {
   replaceTable,
   watchTable,
   type ListedTable,
-} from '#platform/system/packet-filter.ts';
+} from '#platform/system/nftables.ts';
 import {
   addDockerRule,
   canForward,
@@ -41,7 +41,7 @@ import { succeeds } from '#platform/promises.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { listenProblem, startListening } from '#platform/net/listen.ts';
-import { FilterCgroups } from './cgroups.ts';
+import { FirewallCgroups } from './cgroups.ts';
 import { conflictWith } from './conflict.ts';
 import { uplinkBridges } from './uplinks.ts';
 import { tableScript } from '#plan/network/nftables/table.ts';
@@ -50,17 +50,17 @@ const hostsFile = '/etc/hosts';
 /** After this time, the report of a write counts as lost. */
 const reportedWithinMs = 5000;
 
-export function createPacketFilter(table: string, isPodman = false): PacketFilter {
+export function createFirewall(table: string, isPodman = false): Firewall {
   return new NftTable(table, isPodman);
 }
 
-class NftTable implements PacketFilter {
+class NftTable implements Firewall {
   readonly #table: string;
   readonly #isPodman: boolean;
-  readonly #cgroups: FilterCgroups;
-  #written: FilterView['written'];
+  readonly #cgroups: FirewallCgroups;
+  #written: FirewallView['written'];
   /** Docker's chain for the rules of others, when it last existed. */
-  #dockerChain: FilterView['forwarding'];
+  #dockerChain: FirewallView['forwarding'];
   #isHalfRestored = false;
   /** The last write. It replaces the table, and with it what the kernel has noted. */
   #applying: Promise<unknown> | undefined;
@@ -81,21 +81,20 @@ class NftTable implements PacketFilter {
   constructor(table: string, isPodman: boolean) {
     this.#isPodman = isPodman;
     this.#table = table;
-    this.#cgroups = new FilterCgroups(table);
+    this.#cgroups = new FirewallCgroups(table);
   }
 
-  async view(range: string): Promise<FilterView> {
+  async view(range: string): Promise<FirewallView> {
     // A lost report must not hide a later removal by another program for longer.
     if (systemClock.monotonic() - this.#writtenAtMs > reportedWithinMs) this.#unreportedWrites = 0;
     const own = await this.#listing?.();
     const [listing, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
     const chain = await readDockerChain(this.#dockerChain);
     this.#dockerChain = chain ?? this.#dockerChain;
-    if (this.#isPodman && this.#hasTable && listing === undefined)
-      {
-this.#hasTable = false;
-this.#isPodmanFlushed = true;
-}
+    if (this.#isPodman && this.#hasTable && listing === undefined) {
+      this.#hasTable = false;
+      this.#isPodmanFlushed = true;
+    }
     // Without a chain for the agent's rule, only test packets decide.
     const forwarding = chain ?? (this.#isPodman || (await hasDockerRules()) ? 'open' : undefined);
     const conflict = isLocal ? undefined : await conflictWith(range);
@@ -114,7 +113,7 @@ this.#isPodmanFlushed = true;
 
   async write(rules: FirewallRules, range: string | undefined): Promise<void> {
     const previous = this.#written?.range;
-const script = tableScript(this.#table, rules);
+    const script = tableScript(this.#table, rules);
     // At the first write, the watch may not have begun.
     if (this.#written) this.#unreportedWrites++;
     this.#writtenAtMs = systemClock.monotonic();
@@ -161,7 +160,7 @@ const script = tableScript(this.#table, rules);
 
   async restoreDockerChains(): Promise<void> {
     this.#isHalfRestored = true;
-this.#isPodmanFlushed = false;
+    this.#isPodmanFlushed = false;
     if (this.#dockerChain !== undefined || !this.#isPodman) await restoreDockerChains();
     if (this.#isPodman) await restorePodmanRules();
     this.#isHalfRestored = false;
@@ -178,7 +177,7 @@ this.#isPodmanFlushed = false;
     return isAnswered || (applying === this.#applying ? false : undefined);
   }
 
-  notedCalls(): ReturnType<PacketFilter['notedCalls']> {
+  notedCalls(): ReturnType<Firewall['notedCalls']> {
     return listNotedCalls(this.#table);
   }
 

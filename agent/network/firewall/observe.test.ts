@@ -14,21 +14,21 @@ test('a firewall that answers slowly delays no start, and lost rules are still r
     await bed.assign('web-1');
     await bed.untilState('web-1', 'ready');
     assert.ok(bed.clock.monotonic() - since < 5_000, `${bed.clock.monotonic() - since} ms`);
-    const rules = [...bed.host.packetFilter.tables];
-    bed.host.packetFilter.flush();
+    const rules = [...bed.host.firewall.tables];
+    bed.host.firewall.flush();
     await bed.clock.advance(60_000);
-    assert.deepEqual([...bed.host.packetFilter.tables], rules);
+    assert.deepEqual([...bed.host.firewall.tables], rules);
   }));
 
 test('if the agent writes its rules during a look, it neither repeats the look nor takes the previous rules from it', () =>
   withBed(async (bed) => {
     await bed.cluster('node-1');
-    const { packetFilter } = bed.host;
-    const port = packetFilter.port.bind(packetFilter);
+    const { firewall } = bed.host;
+    const port = firewall.port.bind(firewall);
     const calls: string[] = [];
     const answer = Promise.withResolvers<void>();
     let isSlow = false;
-    packetFilter.port = (life, table) => {
+    firewall.port = (life, table) => {
       const filter = port(life, table);
       return {
         ...filter,

@@ -5,10 +5,10 @@ import { calledName } from '#model/core/address.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { fixedAddressesIn } from '#plan/network/firewall/fixed-addresses.ts';
 import { withoutDockerChains } from '#plan/network/firewall/local-path.ts';
-import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { FirewallView, FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import type { ServiceAddress } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import type { PacketFilter, UnitNetwork } from '#platform/ports.ts';
+import type { Firewall, UnitNetwork } from '#platform/ports.ts';
 import type { AgentConfig, AgentPaths } from '#agent/config/config.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import { resolveUser } from '#agent/processes/users.ts';
@@ -23,7 +23,7 @@ import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
  */
 const freshMs = 20_000;
 
-export interface FilterQuestion {
+export interface FirewallQuestion {
   /** Users of processes, as in `run.user`. */
   users: readonly string[];
   /** Names of the cgroups of services on the host network. */
@@ -38,11 +38,8 @@ export interface FilterQuestion {
   addresses: readonly ServiceAddress[] | undefined;
 }
 
-export interface FilterObserverOptions {
-  interfaces: Pick<
-    AgentInterfaces,
-    'clock' | 'files' | 'findCaddyUid' | 'packetFilter' | 'random' | 'sidecarUser' | 'uid'
-  >;
+export interface FirewallObserverOptions {
+  interfaces: Pick<AgentInterfaces, 'clock' | 'files' | 'findCaddyUid' | 'firewall' | 'random' | 'sidecarUser' | 'uid'>;
   config: AgentConfig;
   paths: AgentPaths;
   /** Called if a program has removed rules. */
@@ -50,8 +47,8 @@ export interface FilterObserverOptions {
 }
 
 /** Does nothing if the agent must leave the firewall alone. */
-export class FilterObserver implements Part {
-  readonly #interfaces: FilterObserverOptions['interfaces'];
+export class FirewallObserver implements Part {
+  readonly #interfaces: FirewallObserverOptions['interfaces'];
   readonly #config: AgentConfig;
   readonly #resolvConf: string;
   readonly #ports: NamesPorts;
@@ -61,14 +58,14 @@ export class FilterObserver implements Part {
   /** Counts changes with an unknown result, so that a look from before one does not count as fresh. */
   #changes = 0;
   /** What the agent has changed since the last look began. */
-  #ownChanges: Partial<FilterView> = {};
+  #ownChanges: Partial<FirewallView> = {};
   #wasEngineSilent = false;
   #subscription: { cancel(): void } | undefined;
-  #view: PacketFilterSnapshot['view'] = { known: false, reason: '' };
+  #view: FirewallSnapshot['view'] = { known: false, reason: '' };
   #seen: { atMs: number; range: string; changes: number } | undefined;
   #open: Promise<void> | undefined;
 
-  constructor({ config, interfaces, onChange, paths }: FilterObserverOptions) {
+  constructor({ config, interfaces, onChange, paths }: FirewallObserverOptions) {
     this.#interfaces = interfaces;
     this.#onChange = onChange;
     this.#config = config;
@@ -79,9 +76,9 @@ export class FilterObserver implements Part {
   }
 
   start(): void {
-    const { packetFilter } = this.#interfaces;
-    if (!packetFilter) return;
-    this.#subscription = packetFilter.subscribe(() => {
+    const { firewall } = this.#interfaces;
+    if (!firewall) return;
+    this.#subscription = firewall.subscribe(() => {
       this.#changes++;
       this.#onChange();
     });
@@ -92,14 +89,14 @@ export class FilterObserver implements Part {
   }
 
   /** Returns the snapshot of the firewall; undefined if the agent must leave it alone. */
-  async observe(question: FilterQuestion): Promise<PacketFilterSnapshot | undefined> {
+  async observe(question: FirewallQuestion): Promise<FirewallSnapshot | undefined> {
     const { cgroups, hasNftablesBackend, isNodeDeleted, networks, range, sidecars, users } = question;
-    const { packetFilter, sidecarUser, uid } = this.#interfaces;
-    if (!packetFilter) return undefined;
+    const { firewall, sidecarUser, uid } = this.#interfaces;
+    if (!firewall) return undefined;
     // Docker writes its rules again when it starts.
     if (networks && this.#wasEngineSilent) this.#changes++;
     this.#wasEngineSilent = !networks;
-    await this.#look(packetFilter, range);
+    await this.#look(firewall, range);
     const { admin, mode } = this.#config.caddy;
     const caddyUid = await this.#interfaces.findCaddyUid?.();
     // A table that this agent creates while the engine does not respond has no bridges.
@@ -120,17 +117,17 @@ export class FilterObserver implements Part {
       caddy: { ...(caddyUid !== undefined && { uid: caddyUid }), ...(mode === 'external' && { admin }) },
       ...(lastNetworks && { lastNetworks }),
       users: await uidsOf(users),
-      ...(this.#view.known && { cgroups: await cgroupsOf(packetFilter, cgroups) }),
+      ...(this.#view.known && { cgroups: await cgroupsOf(firewall, cgroups) }),
       addresses: addressesByName(addresses),
       fixedAddresses: fixedAddressesIn(addresses),
       exactAddresses: addresses.flatMap(({ address, every_port: isExact }) => (isExact ? [address] : [])),
-      namesPorts: this.#view.known ? await this.#ports.choose(sidecars, packetFilter) : new Map(),
+      namesPorts: this.#view.known ? await this.#ports.choose(sidecars, firewall) : new Map(),
       isNodeDeleted,
-      hosts: { text: await packetFilter.readHosts(), hasNames: this.#config.mesh.hosts_file },
+      hosts: { text: await firewall.readHosts(), hasNames: this.#config.mesh.hosts_file },
       resolvConf: {
         path: this.#resolvConf,
-        text: await packetFilter.readResolvConf(this.#resolvConf),
-        machine: await packetFilter.readResolvConf('/etc/resolv.conf'),
+        text: await firewall.readResolvConf(this.#resolvConf),
+        machine: await firewall.readResolvConf('/etc/resolv.conf'),
       },
     };
   }
@@ -153,7 +150,7 @@ export class FilterObserver implements Part {
    * Looks again afterwards: a restart of nftables.service flushes twice, and the second flush may come during this
    * change.
    */
-  async #changeDocker(change: (filter: PacketFilter) => Promise<void>, after: Partial<FilterView>): Promise<void> {
+  async #changeDocker(change: (filter: Firewall) => Promise<void>, after: Partial<FirewallView>): Promise<void> {
     await this.#change(change, after);
     this.#changes++;
   }
@@ -163,7 +160,7 @@ export class FilterObserver implements Part {
   }
 
   /** Changes the firewall. `after`: what is known after the change, without another look. */
-  async #change(change: (filter: PacketFilter) => Promise<void>, after: Partial<FilterView>): Promise<void> {
+  async #change(change: (filter: Firewall) => Promise<void>, after: Partial<FirewallView>): Promise<void> {
     try {
       await change(this.#filter());
     } catch (thrown) {
@@ -182,7 +179,7 @@ export class FilterObserver implements Part {
     return this.#filter().writeResolvConf(this.#resolvConf, text);
   }
 
-  async #look(packetFilter: PacketFilter, range: string): Promise<void> {
+  async #look(firewall: Firewall, range: string): Promise<void> {
     const { atMs = 0, changes, range: previous } = this.#seen ?? {};
     const isFresh = this.#interfaces.clock.monotonic() - atMs < freshMs;
     if (previous === range && changes === this.#changes && isFresh) return;
@@ -190,31 +187,31 @@ export class FilterObserver implements Part {
     const isFirst = !this.#view.known || previous !== range;
     // A look that has begun may be for the previous range.
     if (isFirst) await this.#open;
-    this.#open ??= this.#ask(packetFilter, range).finally(() => (this.#open = undefined));
+    this.#open ??= this.#ask(firewall, range).finally(() => (this.#open = undefined));
     if (isFirst) await this.#open;
   }
 
-  async #ask(packetFilter: PacketFilter, range: string): Promise<void> {
+  async #ask(firewall: Firewall, range: string): Promise<void> {
     const seen = { atMs: this.#interfaces.clock.monotonic(), range, changes: this.#changes };
     const before = this.#view;
     this.#ownChanges = {};
     // After a change, the answer may be older than the change.
     const isCurrent = (): boolean => seen.changes === this.#changes;
     try {
-      const value = { ...(await packetFilter.view(range)), ...this.#ownChanges };
+      const value = { ...(await firewall.view(range)), ...this.#ownChanges };
       if (isCurrent()) {
-this.#view = { known: true, value };
-this.#seen = seen;
-}
+        this.#view = { known: true, value };
+        this.#seen = seen;
+      }
     } catch (thrown) {
       if (!this.#view.known) this.#view = { known: false, reason: asPhotonError(thrown).describe() };
     }
     if (!isCurrent() || (before.known && !sameJson(before, this.#view))) this.#onChange();
   }
 
-  #filter(): PacketFilter {
-    const { packetFilter } = this.#interfaces;
-    if (packetFilter) return packetFilter;
+  #filter(): Firewall {
+    const { firewall } = this.#interfaces;
+    if (firewall) return firewall;
     throw new PhotonError('filter_failed', 'mesh.packet_filter is false on this node');
   }
 }
@@ -234,9 +231,9 @@ function addressesByName(records: readonly ServiceAddress[]): ReadonlyMap<string
 }
 
 async function cgroupsOf(
-  filter: PacketFilter,
+  filter: Firewall,
   names: readonly string[],
-): Promise<NonNullable<PacketFilterSnapshot['cgroups']>> {
+): Promise<NonNullable<FirewallSnapshot['cgroups']>> {
   try {
     return { known: true, value: await filter.ensureCgroups(names) };
   } catch (thrown) {

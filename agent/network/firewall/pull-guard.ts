@@ -10,7 +10,7 @@ import { hostNameOf, isLocalAddress, type LocalPort, localPortsOf } from '#plan/
 import { mayStillPull, pullRules, pullTableOf } from '#plan/network/nftables/pulls.ts';
 import type { Clock, Log, Timer } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
-import { applyRules, listTable, removeTable, watchTable } from '#platform/system/packet-filter.ts';
+import { applyRules, listTable, removeTable, watchTable } from '#platform/system/nftables.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { cgroupPathOf } from './cgroups.ts';
 import PQueue from 'p-queue';

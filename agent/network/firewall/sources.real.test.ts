@@ -84,7 +84,7 @@ async function leaveResetConnection(peer: Peer, to: Omit<Dial, 'silentMs'>): Pro
 before(async () => {
   net = await createNet();
   const machine = await net.addHost('machine', 11);
-const neighbour = await net.addHost('neighbour', 12);
+  const neighbour = await net.addHost('neighbour', 12);
   hosts = {
     machine,
     neighbour,

@@ -54,7 +54,7 @@ export class Ufw implements Part {
   follow({ reading, snapshot }: PassResult): void {
     const { docker, node } = this.#options.config;
     this.#isTrusted = reading.trustLevel === 'trusted';
-    const view = snapshot.packetFilter?.view;
+    const view = snapshot.firewall?.view;
     this.#uplinkBridges = view?.known ? view.value.uplinkBridges : undefined;
     const before = [this.#range, this.#vrrpPeers];
     this.#vrrpPeers = reading.desired.table?.floating?.peers;
@@ -94,7 +94,7 @@ export class Ufw implements Part {
       !existsSync('/usr/sbin/ufw')
     ) {
       this.#last = undefined;
-this.#problem = undefined;
+      this.#problem = undefined;
       return;
     }
     const facts = this.#readFacts();
@@ -105,7 +105,7 @@ this.#problem = undefined;
     this.#last = { input, retryAtMs: clock.monotonic() + retryMs };
     await this.#apply(planUfw(facts, await runUfw(['show', 'added'])));
     this.#last.retryAtMs = Number.POSITIVE_INFINITY;
-this.#problem = undefined;
+    this.#problem = undefined;
   }
 
   /**
@@ -147,7 +147,9 @@ this.#problem = undefined;
       meta: meta.entry.record,
       // The other fields change with each heartbeat.
       node: range ? { port_range: range } : {},
-      controllers: controllers.flatMap((controller) => (controller?.ok && controller.kind === 'controller' ? [controller.entry.record] : [])),
+      controllers: controllers.flatMap((controller) =>
+        controller?.ok && controller.kind === 'controller' ? [controller.entry.record] : [],
+      ),
       apiPort,
       hasStore: (['photoncloud-chainfire', 'photoncloud-etcd'] as const).some((program) =>
         existsSync(unitPrograms[program].settings),

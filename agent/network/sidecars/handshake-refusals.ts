@@ -8,9 +8,9 @@ import { type Refusal, Refusals } from '#plan/network/policies/refusal-counts.ts
 import type { Part } from '#agent/core/part.ts';
 
 const everyMs = 180_000;
-const longestMs = 86_400_000;
+const maxMs = 86_400_000;
 /** Maximum number of refusals that a controller accepts per request. */
-const mostAtOnce = 40;
+const maxAtOnce = 40;
 
 export interface RefusalReportsOptions extends BasePorts {
   signer: Signer;
@@ -50,7 +50,7 @@ export class RefusalReports implements Part {
     for (const sidecar of await sidecars()) this.#note(await sidecar.takeRefusals());
     const now = clock.monotonic();
     // After this long without one, a refusal counts as new.
-    for (const [key, { atMs }] of this.#reported) if (now - atMs > 2 * longestMs) this.#reported.delete(key);
+    for (const [key, { atMs }] of this.#reported) if (now - atMs > 2 * maxMs) this.#reported.delete(key);
     const isDue = (row: Refusal): boolean => {
       const last = this.#reported.get(keyOf(row));
       return !last || now - last.atMs >= last.pauseMs;
@@ -59,10 +59,10 @@ export class RefusalReports implements Part {
     this.#note(early);
     try {
       while (due.length > 0) {
-        const rows = due.slice(0, mostAtOnce);
+        const rows = due.slice(0, maxAtOnce);
         await signer.reportRefusals(rows);
         for (const row of rows) this.#reported.set(keyOf(row), { atMs: now, pauseMs: this.#pauseAfter(row) });
-        due.splice(0, mostAtOnce);
+        due.splice(0, maxAtOnce);
       }
     } finally {
       this.#note(due);
@@ -71,7 +71,7 @@ export class RefusalReports implements Part {
 
   #pauseAfter(row: Refusal): number {
     const last = this.#reported.get(keyOf(row));
-    return last ? Math.min(longestMs, Math.max(everyMs, 2 * last.pauseMs)) : 0;
+    return last ? Math.min(maxMs, Math.max(everyMs, 2 * last.pauseMs)) : 0;
   }
 
   #note(rows: readonly Refusal[]): void {

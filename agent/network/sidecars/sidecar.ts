@@ -66,7 +66,7 @@ export class MeshStore {
     };
     for (const [service, certificates] of this.#certificates) {
       const current = certificates.current();
-const previous = certificates.previous();
+      const previous = certificates.previous();
       if (current) view.certificates.set(service, current);
       if (previous.length > 0) view.previous.set(service, previous);
     }
@@ -156,7 +156,7 @@ const previous = certificates.previous();
     for (const name of await files.list(paths.meshConfig)) {
       if (!name.endsWith(suffix)) continue;
       const service = name.slice(0, -suffix.length);
-const text = await files.read(`${paths.meshConfig}/${name}`);
+      const text = await files.read(`${paths.meshConfig}/${name}`);
       if (text !== undefined) configs.set(service, await this.#fileWith(service, sha256Hex(text)));
     }
     // A service whose first certificate is being requested has no directory yet.
@@ -166,7 +166,7 @@ const text = await files.read(`${paths.meshConfig}/${name}`);
       if ((await files.list(this.#directory(service))).includes(keptMark)) this.#kept.add(service);
     }
     this.#configs = configs;
-this.#isScanned = true;
+    this.#isScanned = true;
   }
 
   /** Returns what the agent knows of a file with this digest. */
@@ -255,7 +255,7 @@ export function sidecarProcess(
 const timeoutMs = 3000;
 /** The sidecar answers after the new configuration has taken effect. */
 const reloadTimeoutMs = 15_000;
-const largestAnswer = 16 * 1024 * 1024;
+const maxAnswerBytes = 16 * 1024 * 1024;
 
 /** The sidecar answers when its replacement serves, or has failed. */
 const handOverTimeoutMs = 90_000;
@@ -269,7 +269,7 @@ async function ask(
 ): Promise<unknown> {
   const { status, text } = await exchange(
     { socketPath, method, path, headers: { host: 'sidecar' } },
-    { timeoutMs: deadlineMs, largestAnswer },
+    { timeoutMs: deadlineMs, maxAnswerBytes },
     body,
   );
   if (status !== 200 && status !== 204) throw new Error(`it answered ${status}: ${text.slice(0, 200)}`);

@@ -14,7 +14,7 @@ test('the sidecar runs as the agent if its user can not run the program or read 
   const directory = await ownDirectory('run', 'sidecar');
   t.after(() => rmSync(directory, { recursive: true }));
   const closed = join(directory, 'closed');
-const dataDir = join(directory, 'closed/data');
+  const dataDir = join(directory, 'closed/data');
   mkdirSync(dataDir, { recursive: true });
   chmodSync(closed, 0o700);
   const key = join(directory, 'key');

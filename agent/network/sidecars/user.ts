@@ -8,7 +8,7 @@ import { tableOf } from '#plan/network/firewall/table-names.ts';
 import type { Files, Log, ObservedProcess } from '#platform/ports.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { makeDirectory } from '#platform/system/files.ts';
-import { trustUser } from '#platform/system/packet-filter.ts';
+import { trustUser } from '#platform/system/nftables.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#agent/processes/users.ts';
 import type { SidecarUser } from '#agent/core/interfaces.ts';

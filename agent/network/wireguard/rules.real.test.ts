@@ -90,8 +90,8 @@ async function contain(node: HostNet, app: HostNet, { container, gateway }: type
 before(async () => {
   net = await createNet();
   const node = await net.addHost('node', 11);
-const app = await net.addHost('app', 12);
-const far = await net.addHost('far', 13);
+  const app = await net.addHost('app', 12);
+  const far = await net.addHost('far', 13);
   hosts = { node, app, far, farApp: await net.addHost('far-app', 14), neighbour: await net.addHost('neighbour', 15) };
   await contain(node, app, own);
   await contain(far, hosts.farApp, other);

@@ -31,7 +31,7 @@ import {
 import { openPorts } from '#plan/network/wireguard/device-ports.ts';
 import { wireguardTable } from '#plan/network/nftables/wireguard.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { watchTable } from '#platform/system/packet-filter.ts';
+import { watchTable } from '#platform/system/nftables.ts';
 import {
   createWireguardKey,
   findCutOff,
@@ -52,7 +52,7 @@ import { type Mirror, openMirror } from '#store/mirror.ts';
 const everyMs = 2000;
 const fullEveryMs = 30_000;
 /** The limit of the schema. */
-const mostConnected = 256;
+const maxConnected = 256;
 
 interface Saved {
   state: WireguardState;
@@ -149,7 +149,7 @@ export class Wireguard implements WireguardPart {
 
   report(): NodeReport['wireguard'] {
     const key = this.#offered ?? this.#saved?.publicKey;
-    return key === undefined ? undefined : { public_key: key, connected: this.#connected.slice(0, mostConnected) };
+    return key === undefined ? undefined : { public_key: key, connected: this.#connected.slice(0, maxConnected) };
   }
 
   onChange(listener: () => void): void {
@@ -222,7 +222,7 @@ export class Wireguard implements WireguardPart {
    */
   async #followContainerMesh(): Promise<void> {
     const meta = this.#pass?.reading.meta?.record;
-const peers = this.#trustedPeers();
+    const peers = this.#trustedPeers();
     if (!meta || !peers) return;
     const range = containerMeshOf(meta);
     if (range === undefined) return this.#leaveContainerMesh();
@@ -247,7 +247,7 @@ const peers = this.#trustedPeers();
     await removeWireguard();
     await diskFiles.remove(this.#paths.wireguard);
     this.#saved = undefined;
-this.#connected = [];
+    this.#connected = [];
   }
 
   /** Throws `unsupported` if this machine can't be part of the mesh. */
@@ -280,7 +280,7 @@ this.#connected = [];
     if (!known || !this.#pass) return saved;
     const { snapshot } = this.#pass;
     const peers = known.valid.map(({ record }) => record);
-    const state = withRanges(saved, snapshot.packetFilter?.ranges);
+    const state = withRanges(saved, snapshot.firewall?.ranges);
     if (state.isForContainers) return withPeers(state, peers, known.unreadable, publicKey);
     const { mode, listen, table } = snapshot.caddy;
     const served = {

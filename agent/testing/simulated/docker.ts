@@ -174,7 +174,8 @@ export class SimulatedDocker {
       if (unit.state !== 'running') continue;
       const listens = spec.env['PORT'] === String(port) || spec.exposed?.includes(port);
       if (unit.address === addr && listens) return unit.labels.instance;
-      if (publishedBy(spec).some((published) => published.addr === addr && published.port === port)) return unit.labels.instance;
+      if (publishedBy(spec).some((published) => published.addr === addr && published.port === port))
+        return unit.labels.instance;
     }
     return undefined;
   }
@@ -387,8 +388,14 @@ export class SimulatedDocker {
   /** Gives the container its address on the bridge. */
   #connect({ unit, spec, network }: Container): void {
     if (!network) return;
-    const others = [...this.#containers.values()].filter((container) => container.unit !== unit && container.unit.state === 'running');
-    const taken = new Set([network.gateway, ...this.foreignAddresses, ...others.map((container) => container.unit.address)]);
+    const others = [...this.#containers.values()].filter(
+      (container) => container.unit !== unit && container.unit.state === 'running',
+    );
+    const taken = new Set([
+      network.gateway,
+      ...this.foreignAddresses,
+      ...others.map((container) => container.unit.address),
+    ]);
     if (spec.address !== undefined && taken.has(spec.address)) {
       const facts = { address: spec.address };
       throw new PhotonError(

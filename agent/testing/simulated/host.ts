@@ -10,7 +10,7 @@ import type {
   ContainerEngine,
   Engine,
   MemoryFiles,
-  PacketFilter,
+  Firewall,
   Prober,
   ProcessStarter,
   Random,
@@ -22,7 +22,7 @@ import type { MachineAddresses } from '#agent/core/interfaces.ts';
 import { ProcessEngine } from '#agent/drivers/process/engine.ts';
 import { ExistingUnits } from '#agent/drivers/process/existing-units.ts';
 import { tableOf } from '#plan/network/firewall/table-names.ts';
-import { SimulatedPacketFilter } from './packet-filter.ts';
+import { SimulatedFirewall } from './firewall.ts';
 import { SimulatedCaddy } from './caddy.ts';
 import { SimulatedDocker } from './docker.ts';
 import { memoryDirectory, SimulatedFiles, simulatedMemory } from './files.ts';
@@ -49,7 +49,7 @@ export interface SimulatedPorts {
   files: StateFiles;
   memory: MemoryFiles;
   caddy: CaddyAdmin;
-  packetFilter: PacketFilter;
+  firewall: Firewall;
   sidecar: (socketPath: string) => SidecarAdmin;
   addresses: MachineAddresses;
 }
@@ -65,7 +65,7 @@ export class SimulatedHost implements SimulatedMachine {
   readonly systemd = new SimulatedSystemd(this);
   readonly files = new SimulatedFiles();
   readonly caddy: SimulatedCaddy;
-  readonly packetFilter: SimulatedPacketFilter;
+  readonly firewall: SimulatedFirewall;
   /** Open inbound connections by `service/instance`. */
   readonly connections = new Map<string, number>();
   /** Handshakes that the sidecar has refused and the agent has not read yet. */
@@ -107,7 +107,7 @@ export class SimulatedHost implements SimulatedMachine {
     this.docker = new SimulatedDocker(this, options.networkPool ?? '10.210.0.0/16', options.networkPrefix ?? 26);
     this.processes = new SimulatedProcesses(this);
     this.caddy = new SimulatedCaddy(this);
-    this.packetFilter = new SimulatedPacketFilter(this);
+    this.firewall = new SimulatedFirewall(this);
   }
 
   ports(identity: { clusterId: string; nodeId: string; dataDir: string }): SimulatedPorts {
@@ -142,7 +142,7 @@ export class SimulatedHost implements SimulatedMachine {
       files,
       memory: simulatedMemory(files, `${memoryDirectory}/${identity.nodeId}`),
       caddy: this.caddy.port(life),
-      packetFilter: this.packetFilter.port(life, tableOf(identity.clusterId, identity.nodeId)),
+      firewall: this.firewall.port(life, tableOf(identity.clusterId, identity.nodeId)),
       sidecar: (socketPath) => createSimulatedSidecarAdmin(this, life, socketPath),
       addresses: {
         has: (address) => Promise.resolve(this.address === undefined || this.address === address),

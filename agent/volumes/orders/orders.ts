@@ -43,7 +43,7 @@ interface Work {
 
 const reportEveryMs = 2000;
 const retryMs = { first: 500, most: 5000 };
-const longestProblem = 1000;
+const maxProblemLength = 1000;
 const passing: ReadonlySet<ErrorCode> = new Set([
   'api_unreachable',
   'engine_unreachable',
@@ -235,7 +235,7 @@ export class Orders implements Part {
       set({
         state,
         ...next,
-        ...(next.problem !== undefined && { problem: next.problem.slice(0, longestProblem).toWellFormed() }),
+        ...(next.problem !== undefined && { problem: next.problem.slice(0, maxProblemLength).toWellFormed() }),
       });
     };
     let attemptsWithoutFiles = 0;

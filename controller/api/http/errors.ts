@@ -2,7 +2,7 @@
 // Guarantees: the text of an unexpected exception appears only in the log.
 import { STATUS_CODES } from 'node:http';
 import type { FastifyRequest } from 'fastify';
-import type { ApiError } from '#api/people-protocol.ts';
+import type { ApiError } from '#api/user-protocol.ts';
 import { asPhotonError, type ErrorClass, type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import type { Log } from '#platform/ports.ts';

@@ -9,12 +9,12 @@ import {
   type CertificateRequest,
   type DebugReport,
   type DigestsRequest,
-  mostTags,
+  maxTags,
   type ImageSourcesRequest,
   type InstanceSecretsRequest,
   type JoinRequest,
   type LoginRequest,
-  mostImages,
+  maxImages,
   type PublicKeyRequest,
   type PushReport,
   type RefusalsReport,
@@ -24,14 +24,14 @@ import {
 } from '#api/protocol.ts';
 import { arePeers } from '#api/agent-protocol.ts';
 import { isObject } from '#model/core/json.ts';
-import { largestSecretBytes } from '#model/secrets/secrets.ts';
+import { maxSecretBytes } from '#model/secrets/secrets.ts';
 import type { LogStream } from '#plan/logs/forwarding.ts';
 import type { KeyRequest } from '#plan/secrets/master-keys.ts';
 import { isWireguardKey } from '#model/network/wireguard.ts';
 
-const longestImage = 512;
+const maxImageLength = 512;
 /** For names of images. */
-export const imagesBytes = 2 * mostImages * longestImage;
+export const imagesBytes = 2 * maxImages * maxImageLength;
 
 type Fields = Record<string, unknown>;
 type Check = (value: unknown) => boolean;
@@ -82,8 +82,8 @@ export function readDebugReport(body: unknown): DebugReport {
 }
 
 export function readImages(body: unknown): string[] {
-  const isImage = text(longestImage);
-  const isGood: Check = (value) => Array.isArray(value) && value.length <= mostImages && value.every(isImage);
+  const isImage = text(maxImageLength);
+  const isGood: Check = (value) => Array.isArray(value) && value.length <= maxImages && value.every(isImage);
   return check(body, { images: isGood })['images'] as string[];
 }
 
@@ -118,7 +118,9 @@ const streamFields: Record<keyof LogStream, Check> = {
 };
 
 export function readLogBatch(body: unknown): LogStream[] {
-  return check<{ streams: unknown[] }>(body, { streams: Array.isArray }).streams.map((stream) => check(stream, streamFields));
+  return check<{ streams: unknown[] }>(body, { streams: Array.isArray }).streams.map((stream) =>
+    check(stream, streamFields),
+  );
 }
 
 export function readImageSourcesRequest(body: unknown): ImageSourcesRequest {
@@ -136,7 +138,7 @@ export function readInstanceSecretsRequest(body: unknown): InstanceSecretsReques
 export function readLoginRequest(body: unknown): LoginRequest {
   const user = Object.hasOwn(Object(body), 'order_id') ? 'order_id' : 'instance_id';
   const fields = Object.hasOwn(Object(body), 'stack') ? { stack: name } : { service: name, [user]: name };
-  return check(body, { ...fields, registry: text(longestImage) });
+  return check(body, { ...fields, registry: text(maxImageLength) });
 }
 
 export function readBackupKeysRequest(body: unknown): BackupKeysRequest {
@@ -147,18 +149,18 @@ const secretFields: Record<keyof SecretsRequest, Check> = {
   action: text(16, /^(version|fingerprints|create|set|stage|read|delete|root|test)$/),
   scope: text(63, /^(_|_cluster|[a-z0-9]([a-z0-9-]*[a-z0-9])?)$/),
   name: text(300, /^\w[\w.:-]*$/),
-  value: text(4 * Math.ceil(largestSecretBytes / 3), /^[A-Za-z0-9+/]*={0,2}$/),
+  value: text(4 * Math.ceil(maxSecretBytes / 3), /^[A-Za-z0-9+/]*={0,2}$/),
   is_encrypted: isBoolean,
   by_deployer: isBoolean,
   version: text(16, /^[0-9a-f]{16}$/),
 };
 
-const isTag: Check = (value) => isObject(value) && name(value['service']) && text(longestImage)(value['image']);
+const isTag: Check = (value) => isObject(value) && name(value['service']) && text(maxImageLength)(value['image']);
 
 const digestsFields: Record<keyof DigestsRequest, Check> = {
   action: text(16),
   stack: name,
-  tags: (value) => Array.isArray(value) && value.length <= mostTags && value.every(isTag),
+  tags: (value) => Array.isArray(value) && value.length <= maxTags && value.every(isTag),
 };
 
 export function readSecretsRequest(body: unknown): SecretsRequest | PublicKeyRequest | DigestsRequest {

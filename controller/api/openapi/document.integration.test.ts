@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { build } from 'esbuild';
 import { generate } from 'openapi-typescript-codegen';
-import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
+import { startTestApi, type TestApi } from '#controller/api/users/testing/api.ts';
 import { ownDirectory } from '#e2e/harness/owned.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { OpenApi } from './document.ts';
@@ -26,7 +26,7 @@ test('a foreign validator accepts the document, and resolves its references', as
   validator.resolveRefs();
 });
 
-test('the document has exactly the routes for people, each with an id of its own', () => {
+test('the document has exactly the routes for users, each with an id of its own', () => {
   const routes = Object.entries(document.paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, { operationId }]) => ({
       operationId,

@@ -1,6 +1,6 @@
-// The OpenAPI document of the API for people, from schemas/.
+// The OpenAPI document of the API for users, from schemas/.
 // Guarantees: it refers to no other file, and holds nothing of the cluster.
-import { mediaTypes, nextCursorHeader, operationPath, sessionKeyHeader } from '#api/people-protocol.ts';
+import { mediaTypes, nextCursorHeader, operationPath, sessionKeyHeader } from '#api/user-protocol.ts';
 import { kinds } from '#model/core/kinds.ts';
 import { operationSchemas } from '#model/validation/operation-schemas.ts';
 import { openSchemas } from '#model/validation/schema.ts';

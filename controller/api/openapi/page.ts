@@ -67,7 +67,12 @@ function routeOf(line: string, route: Route, resolve: (schema: ApiSchema) => Api
   const content = (types: Record<string, { schema: ApiSchema }> = {}): string =>
     list(Object.entries(types), ([type, { schema }]) => `<code>${type}</code>: ${typeOf(resolve(schema))}`);
   const given = list(parameters, (parameter) =>
-    fieldOf(parameter.name, parameter.schema, parameter.required === true, `In the ${parameter.in}. ${parameter.description}`),
+    fieldOf(
+      parameter.name,
+      parameter.schema,
+      parameter.required === true,
+      `In the ${parameter.in}. ${parameter.description}`,
+    ),
   );
   const answers = each(
     Object.entries(responses),

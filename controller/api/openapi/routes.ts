@@ -1,5 +1,5 @@
 // The routes that are not operations, as OpenAPI describes them.
-import { answerPath, changesPath, controllersPath, mediaTypes, portsHeader } from '#api/people-protocol.ts';
+import { answerPath, changesPath, controllersPath, mediaTypes, portsHeader } from '#api/user-protocol.ts';
 import { webhookPath } from '#model/stacks/git.ts';
 import type { Schema } from '#model/validation/schema.ts';
 

@@ -1,7 +1,7 @@
 // A node with an order for a new repository, which it reaches through the APIs of test controllers.
 import assert from 'node:assert/strict';
 import { reachRepository } from '#api/repository-client.ts';
-import type { TestApi } from '#controller/api/people/testing/api.ts';
+import type { TestApi } from '#controller/api/users/testing/api.ts';
 import { type TargetKeys, targetSecret } from '#model/backups/backups.ts';
 import type { BackupStorage, VolumeOrder } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mock } from 'node:test';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { ClusterAgents } from '#api/cluster-agents.ts';
-import type { TestApi } from '#controller/api/people/testing/api.ts';
+import type { TestApi } from '#controller/api/users/testing/api.ts';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf, leaderKey } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -206,7 +206,10 @@ async function recordPast(api: TestApi, instances: readonly ServiceInstance[]): 
           mark: 'crash',
           ...about(instance),
         } as const;
-        return { key: `${instance.instance_id} ${hours}`, event: { ...event, count: 3, first_at: then, last_at: then } };
+        return {
+          key: `${instance.instance_id} ${hours}`,
+          event: { ...event, count: 3, first_at: then, last_at: then },
+        };
       }),
     ),
   );

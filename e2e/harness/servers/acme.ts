@@ -31,9 +31,9 @@ export async function startAcme(
   scratch.onClose(() => openssl.close());
   const own = openssl.certificate(undefined, { extensions: [`subjectAltName = IP:${listen}`] });
   const api = await freePort();
-const management = await freePort();
-const dns = await freePort();
-const dnsManagement = await freePort();
+  const management = await freePort();
+  const dns = await freePort();
+  const dnsManagement = await freePort();
   const config = join(scratch.dir, 'pebble.json');
   const pebble = {
     listenAddress: `${listen}:${api}`,

@@ -1,10 +1,10 @@
-// The package oidc-provider with one client, `cluster`, and a person that fills in its forms.
+// The package oidc-provider with one client, `cluster`, and a user that fills in its forms.
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Provider } from 'oidc-provider';
 
-/** The claims of a person. */
+/** The claims of a user. */
 export type Account = Record<string, unknown>;
 export type OidcProvider = Awaited<ReturnType<typeof startOidcProvider>>;
 
@@ -47,7 +47,7 @@ export async function startOidcProvider(accounts: Record<string, Account>, callb
 async function fillForms(first: string, issuer: string, account: string): Promise<string> {
   const cookies = new Map<string, string>();
   let url: string = first;
-let body: URLSearchParams | null = null;
+  let body: URLSearchParams | null = null;
   for (let step = 0; step < 20; step++) {
     if (!url.startsWith(`${issuer}/`)) return url;
     const headers = { cookie: [...cookies.values()].join('; '), connection: 'close' };
@@ -55,7 +55,7 @@ let body: URLSearchParams | null = null;
     for (const [pair = ''] of response.headers.getSetCookie().map((cookie) => cookie.split(';')))
       cookies.set(pair.split('=')[0] ?? '', pair);
     const page = await response.text();
-const location = response.headers.get('location');
+    const location = response.headers.get('location');
     if (response.status >= 400) throw new Error(page);
     const next = location ?? /<form[^>]* action="([^"]+)"/.exec(page)?.[1];
     if (next === undefined) return url;

@@ -5,11 +5,11 @@ import { checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { call, failures, probing, readyInstances, steadyCalls } from '#e2e/scenarios/support.ts';
 import type { CanaryCalls } from '#ops/explain/canary.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 
 const service = 'shop-web';
 const host = 'web.example';
@@ -60,7 +60,7 @@ const instanceIds = async (count: number): Promise<string[]> =>
 
 before(async () => {
   cluster = await installCluster({ name: 'canary', machines: [{ roles: 'ingress' }, {}] });
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
   assert.match(await deploy('v1'), /2\/2 ready, 2 updated/);
   assert.equal((await call(ingress(), host, path)).body, 'v1');
 });

@@ -83,7 +83,7 @@ export function fragmentFrames(first: Link, last: Link, opening: Opening, source
 /** Frames that tell `target` that the sender has the address `source`: by ARP, or by a neighbour advertisement. */
 export function claimFrames(link: Link, ends: Addresses): string[] {
   const source = addressOf(ends.source);
-const target = addressOf(ends.target);
+  const target = addressOf(ends.target);
   if (source.length === 4)
     return [1, 2].map((operation) =>
       frame(link, 0x0806, words(1, 0x0800, 0x0604, operation), mac(link.from), source, mac(link.to), target),

@@ -143,7 +143,7 @@ test('if one database does not load, verify fails, and a restore gives back the 
 
 test('an import into PostgreSQL changes nothing if it fails, and replaces tables with --clean, as the guide says', async () => {
   const exec = 'photoncloud-ctl exec -T gis';
-const to = '-U postgres -d good';
+  const to = '-U postgres -d good';
   const load = {
     plain: `${exec} psql ${to} -v ON_ERROR_STOP=1 --single-transaction`,
     custom: `${exec} pg_restore ${to} --no-owner --single-transaction`,

@@ -59,8 +59,8 @@ before(async () => {
     machines: [{ roles: 'ingress' }, {}, { name: 'spare', joins: false }],
   });
   first = cluster.machine(1);
-second = cluster.machine(2);
-spare = cluster.machine(3);
+  second = cluster.machine(2);
+  spare = cluster.machine(3);
   await addDatabaseImages(cluster.machines, ['postgres']);
   s3 = await startS3(cluster.net.gateway);
   recoveryKey = /AGE-SECRET-KEY-1\w+/.exec(await ctl('cluster recovery-key'))?.[0] ?? assert.fail('no key was printed');

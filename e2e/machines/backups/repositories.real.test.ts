@@ -26,8 +26,8 @@ const listed = (machine: Machine, pattern: RegExp): Promise<boolean> =>
 before(async () => {
   cluster = await installCluster({ name: 'repositories', machines: [{}, { name: 'spare', joins: false }] });
   on = backupCommands(cluster);
-first = cluster.machine(1);
-spare = cluster.machine(2);
+  first = cluster.machine(1);
+  spare = cluster.machine(2);
   await first.must(`useradd --create-home --password '*' far; ssh-keygen -q -t ed25519 -N '' -f /root/far
     install -D -o far /root/far.pub /home/far/.ssh/authorized_keys`);
   const hostKey = (await first.read('/etc/ssh/ssh_host_ed25519_key.pub')).split(' ', 2).join(' ');

@@ -62,7 +62,7 @@ before(async () => {
     machines: [{ roles: 'ingress' }, { name: 'spare', joins: false }],
   });
   first = cluster.machine(1);
-spare = cluster.machine(2);
+  spare = cluster.machine(2);
   await addDatabaseImages(cluster.machines, ['postgres']);
   s3 = await startS3(cluster.net.gateway);
   git = await startGitServer(cluster.net.gateway);

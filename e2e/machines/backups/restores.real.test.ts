@@ -63,8 +63,8 @@ const whyMatches = (service: string, pattern: RegExp, on = first): Promise<strin
 before(async () => {
   cluster = await installCluster({ name: 'restores', machines: [{}, {}, { name: 'nas', joins: false }] });
   first = cluster.machine(1);
-second = cluster.machine(2);
-nas = cluster.machine(3);
+  second = cluster.machine(2);
+  nas = cluster.machine(3);
   const key = await nas.must(`mkdir -p /srv/backups ~/.ssh; ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519
     cp ~/.ssh/id_ed25519.pub ~/.ssh/authorized_keys; ssh-keyscan ${nas.ip} >~/.ssh/known_hosts; cat ~/.ssh/id_ed25519`);
   const hostKey = (await nas.read('/etc/ssh/ssh_host_ed25519_key.pub')).split(' ').slice(0, 2).join(' ');

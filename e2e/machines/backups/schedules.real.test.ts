@@ -7,15 +7,15 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { readyInstances } from '#e2e/scenarios/support.ts';
 import type { Backup } from '#model/core/generated.ts';
 import { alertsOn, receiveAlerts } from '#e2e/machines/backups.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 
 before(async () => {
   cluster = await installCluster({ name: 'backup-schedules' });
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());

@@ -11,7 +11,7 @@ import { ownDirectory } from '#e2e/harness/owned.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { keptLogs, patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { type Link, type Opening, openingFrame } from '#e2e/machines/attacks/frames.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { compile } from '#e2e/machines/images.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import { mustCtl } from '#e2e/machines/moving.ts';
@@ -59,7 +59,7 @@ const refused = /^(Connection refused|Connection reset by peer|Host is unreachab
 let cluster: InstalledCluster;
 /** Each removes a project of the current test. */
 const stops: (() => Promise<unknown>)[] = [];
-let deployer: Person;
+let deployer: ApiUser;
 let near: Machine;
 let far: Machine;
 let shop: Record<'client' | 'friend' | 'server' | 'vault', Container>;
@@ -67,12 +67,12 @@ let shop: Record<'client' | 'friend' | 'server' | 'vault', Container>;
 before(async () => {
   cluster = await installCluster({ name: 'addresses', machines: [{}, {}] });
   near = cluster.first;
-far = cluster.machine(2);
+  far = cluster.machine(2);
   for (const name of ['blog', 'nginx', 'sentinel', 'shop', 'thief', 'traefik'])
     await near.write(`/srv/${name}/compose.yaml`, readFileSync(here('addresses', `${name}.yaml`)));
   await near.write('/srv/nginx/nginx.conf', readFileSync(here('addresses/nginx.conf')));
   await near.write('/usr/local/bin/docker-compose', readFileSync(condaProgram('docker-compose')), 0o755);
-  [deployer] = await Promise.all([cluster.addPerson('deployer'), addImage().then(addTraefikImage)]);
+  [deployer] = await Promise.all([cluster.addUser('deployer'), addImage().then(addTraefikImage)]);
   await inProject('shop', stack.up('shop'));
   const find = (service: string): Promise<Container> => containerOf(stack, 'shop', service);
   shop = {
@@ -181,7 +181,7 @@ async function becomes(what: string, look: () => Promise<string>, expected: RegE
  */
 async function failOver(runner: Runner, project: string): Promise<void> {
   const primary = await containerOf(runner, project, 'primary');
-const replica = await containerOf(runner, project, 'replica');
+  const replica = await containerOf(runner, project, 'replica');
   const sentinels = await containersOf(runner, project, 'sentinel');
   assert.equal(sentinels.length, 3);
   const ask = (sentinel: Container, question: string) => () =>
@@ -194,7 +194,9 @@ const replica = await containerOf(runner, project, 'replica');
     'OK\n1',
   );
   await onAll(sentinels, async (sentinel) => {
-    const others = sentinels.filter((candidate) => candidate !== sentinel).map((sentinel) => isUp(sentinel, 'sentinel'));
+    const others = sentinels
+      .filter((candidate) => candidate !== sentinel)
+      .map((sentinel) => isUp(sentinel, 'sentinel'));
     await becomes('a sentinel to reach the replica', ask(sentinel, 'replicas'), new RegExp(isUp(replica, 'slave')));
     await becomes('a sentinel to reach the others', ask(sentinel, 'sentinels'), new RegExp(others.join('')));
   });
@@ -320,8 +322,8 @@ describe('with WireGuard', () => {
     await failOver(stack, 'spread');
     const find = (service: string): Promise<Container> => containerOf(stack, 'spread', service);
     const primary = await find('primary');
-const replica = await find('replica');
-const [sentinel] = await containersOf(stack, 'spread', 'sentinel');
+    const replica = await find('replica');
+    const [sentinel] = await containersOf(stack, 'spread', 'sentinel');
     const ask = (line: string) => (): Promise<string> =>
       inside(sentinel ?? assert.fail(), `redis-cli -p 26379 sentinel ${line} cache | xargs`);
     await becomes('the failover back', ask('failover'), 'OK');
@@ -372,7 +374,7 @@ const [sentinel] = await containersOf(stack, 'spread', 'sentinel');
     honest: Opening,
   ) {
     const names = Object.keys(attacks);
-const first = (firstPort += 100);
+    const first = (firstPort += 100);
     const note = `meta l4proto { tcp, udp } th sport ${first}-${first + names.length} add @ports { th sport }`;
     const chains = ['input', 'postrouting'].map(
       (hook) => `chain ${hook} { type filter hook ${hook} priority 400; ${note}; };`,
@@ -398,7 +400,7 @@ const first = (firstPort += 100);
     const { client, friend, server, vault } = shop;
     await deployAsDeployer('thief');
     const one = await containerOf(stack, 'thief', 'near');
-const other = await containerOf(stack, 'thief', 'far');
+    const other = await containerOf(stack, 'thief', 'far');
     for (const [thief, partner] of [
       [one, other],
       [other, one],

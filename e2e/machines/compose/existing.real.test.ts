@@ -5,7 +5,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { databaseImages } from '#e2e/harness/database-images.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { containerOf, databaseCommands, wait } from '#e2e/machines/databases.ts';
 import { addDatabaseImages, busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
@@ -67,9 +67,9 @@ async function deploy(
   stack: string,
   directory: string,
   flags: string[] = [],
-  person: Person = cluster.admin,
+  user: ApiUser = cluster.admin,
 ) {
-  const { code, stderr, stdout } = await person.ctl([
+  const { code, stderr, stdout } = await user.ctl([
     'stack',
     'deploy',
     stack,
@@ -85,15 +85,14 @@ async function deploy(
 test('from another machine, each kind of data is found, and used once its node is confirmed and its writers are stopped', async () => {
   const { admin, first } = cluster;
   const second = cluster.machine(2);
-const names = Object.keys(databases);
+  const names = Object.keys(databases);
   const file = fileOf({ ...databases, player: app('/srv/media:/media:ro') });
   await second.write('/srv/media/film', 'film\n');
   await composeUp(second, 'shop', file, names);
   await first.write('/opt/checkout/compose.yaml', file);
-  const shop = (code: number, flags?: string[], person?: Person) =>
-    deploy(code, 'shop', '/opt/checkout', flags, person);
+  const shop = (code: number, flags?: string[], user?: ApiUser) => deploy(code, 'shop', '/opt/checkout', flags, user);
 
-  const refused = await shop(2, ['--data-on=node-2'], await cluster.addPerson('deployer'));
+  const refused = await shop(2, ['--data-on=node-2'], await cluster.addUser('deployer'));
   assert.match(refused, /project shop on node-2, which only an operator can grant/);
   assert.doesNotMatch(refused, /\/srv\/shop/);
   assert.match(await shop(2), /\/srv\/shop\/pgdata on node-2.*--data-on node-2/s);
@@ -232,8 +231,8 @@ test('a stack and a project of Docker Compose reach each other on an external ne
 
 test('if a node does not respond, or two have the volume of a removed project, the operator chooses', async () => {
   const first = cluster.first;
-const second = cluster.machine(2);
-const file = fileOf({ named: databases.named });
+  const second = cluster.machine(2);
+  const file = fileOf({ named: databases.named });
   await composeUp(first, 'my_wiki', file, ['named']);
   await sql(first, 'my_wiki-named-1', 'DELETE FROM rows');
   await composeUp(second, 'my_wiki', file, ['named']);

@@ -92,7 +92,7 @@ test('without the option, in a preview, and for a deployer, the containers are l
     /3 containers of the project my_shop on node-1.*db: running.*my_shop_files at \/named.*add --take-over/s,
   );
   assert.match(await exits(0, `${deploy} --take-over --dry-run`), /\+ db\n/);
-  const { code, stderr } = await (await cluster.addPerson('deployer')).ctl([
+  const { code, stderr } = await (await cluster.addUser('deployer')).ctl([
     'stack',
     'deploy',
     'shop',

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Page, Response } from 'playwright-core';
-import { mediaTypes, operationPath, sessionKeyHeader } from '#api/people-protocol.ts';
+import { mediaTypes, operationPath, sessionKeyHeader } from '#api/user-protocol.ts';
 import { type Browser, checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
 import { act, fillIn } from '#e2e/harness/forms.ts';
 import { type GitServer, startGitServer } from '#e2e/harness/git-server.ts';
@@ -156,7 +156,9 @@ async function readsCrash(page: Page): Promise<boolean[]> {
 /** Waits for the response to the page's next call of an operation whose input has this key or value. */
 function responseOf(page: Page, operation: string, word: string): Promise<Response> {
   return page.waitForResponse(
-    (response) => response.url().endsWith(operationPath(operation)) && response.request().postData()?.includes(`"${word}"`) === true,
+    (response) =>
+      response.url().endsWith(operationPath(operation)) &&
+      response.request().postData()?.includes(`"${word}"`) === true,
   );
 }
 
@@ -313,7 +315,7 @@ test('after a reboot, the admin finds when and why the app crashed, its last out
   await openTab('Usage');
   // A node records a minute when it is over.
   const memory = chart(/^Memory\. Peak [1-9]/);
-const restarts = chart(/^Restarts\. Total [1-9]/);
+  const restarts = chart(/^Restarts\. Total [1-9]/);
   await memory.waitFor();
   await restarts.waitFor();
   const rebootMs = Date.now();

@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import { after, afterEach, before, test, type TestContext } from 'node:test';
 import type { Disk } from '#e2e/harness/disk.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { longestGapS, openShop, operatorOn, type Shop } from '#e2e/machines/availability.ts';
+import { maxGapS, openShop, operatorOn, type Shop } from '#e2e/machines/availability.ts';
 import { containerOf } from '#e2e/machines/databases.ts';
 import { machinesWith } from '#e2e/machines/floating-address.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
@@ -90,14 +90,14 @@ async function failedOverFrom(primary: Machine): Promise<void> {
 async function survive(t: TestContext, hang: (primary: Machine) => Promise<unknown>): Promise<void> {
   const { cluster, writer } = shop;
   const primary = await primaryMachine();
-const from = writer.acknowledged.length - 1;
+  const from = writer.acknowledged.length - 1;
   alerts.length = 0;
 
   await hang(primary);
   await writer.writesAgain();
   await shop.healed();
 
-  const gapS = longestGapS(writer.acknowledged.slice(from).map(({ atMs }) => atMs));
+  const gapS = maxGapS(writer.acknowledged.slice(from).map(({ atMs }) => atMs));
   process.stderr.write(`${t.name}: the longest gap for writes was ${gapS.toFixed(1)} s\n`);
   await operatorOn(cluster.first).assertNoWriteIsLost(writer);
 }

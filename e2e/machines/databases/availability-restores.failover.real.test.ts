@@ -68,8 +68,8 @@ before(async () => {
   });
   const { admin, first, machines, net } = cluster;
   on = operatorOn(first);
-apt = await serveApt(net.gateway);
-s3 = await startS3(net.gateway);
+  apt = await serveApt(net.gateway);
+  s3 = await startS3(net.gateway);
   await addAptPostgres(machines, apt);
   recoveryKey =
     /AGE-SECRET-KEY-1\w+/.exec(await first.must('photoncloud-ctl cluster recovery-key 2>&1'))?.[0] ?? assert.fail();

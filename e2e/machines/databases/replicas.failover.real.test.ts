@@ -53,7 +53,7 @@ async function inDashboard(path: string, use: (page: Page) => Promise<unknown>):
 before(async () => {
   cluster = await installCluster({ name: 'replicas', machines: [{ roles: 'ingress' }, {}, {}, {}] });
   on = operatorOn(cluster.first);
-apt = await serveApt(cluster.net.gateway);
+  apt = await serveApt(cluster.net.gateway);
   await addAptPostgres(cluster.machines, apt);
   await on.ctl('db', 'create', aptPostgresImage, 'main', ...smallServer, wait);
   await cluster.admin.apply([{ ...shopApp, replicas: 1, placement: { constraints: ['node.id==node-1'] } }], wait);

@@ -10,7 +10,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { call, instances, type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Finding } from '#plan/core/finding.ts';
 import { serveMetadata } from '#e2e/machines/cloud.ts';
-import { addPerson, configureAgent, type Operator, personOf } from '#e2e/machines/cluster.ts';
+import { addUser, configureAgent, type Operator, userAt } from '#e2e/machines/cluster.ts';
 import { busyboxImage, importBusybox } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine, onAll, type Site } from '#e2e/machines/machine.ts';
 import { copyTo, installPackage, trustSsh } from '#e2e/machines/packages.ts';
@@ -104,13 +104,13 @@ async function checkIsolation(): Promise<void> {
 
 test('install chooses Podman, and a record and a compose file run on it', async () => {
   assert.match(await one.must('photoncloud-ctl install --cluster prod'), /enable podman\.socket/);
-  admin = await personOf(one, 'root', '/etc/photoncloud/config.toml');
+  admin = await userAt(one, 'root', '/etc/photoncloud/config.toml');
   await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
   await configureAgent(one, { policy: { deployers: ['shop'] } });
   await waitFor('the policy', async () => (await ctl('get', 'node', 'one', '-o', 'json')).includes('"shop"'));
   await one.write('/home/shop/compose.yaml', compose);
   await one.write('/home/shop/pages/index.html', 'sent\n');
-  const deployed = await (await addPerson(one, 'deployer')).ctl([
+  const deployed = await (await addUser(one, 'deployer')).ctl([
     'stack',
     'deploy',
     'shop',

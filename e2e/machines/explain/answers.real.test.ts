@@ -74,7 +74,7 @@ test('logs -f --tail 0 prints only new lines, even after null bytes in the file'
 
 test('a registry without TLS is asked only if Docker calls it insecure', async () => {
   const registry = `${cluster.first.ip}:5000`;
-const digest = `sha256:${'1'.repeat(64)}`;
+  const digest = `sha256:${'1'.repeat(64)}`;
   const server = `require("http").createServer((_, r) => r.writeHead(200, { "docker-content-digest": "${digest}" }).end()).listen(5000)`;
   await cluster.first.must(
     `systemd-run node -e '${server}'; until busybox nc ${cluster.first.ip} 5000 </dev/null; do sleep 0.1; done`,

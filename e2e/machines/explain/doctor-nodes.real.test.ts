@@ -35,8 +35,8 @@ const connects = 'PASS connections 6 of 6 paths between nodes accept connections
 before(async () => {
   cluster = await installCluster({ name: 'doctor-nodes', machines: [{}, {}, { labels: 'app=web' }] });
   one = cluster.machine(1);
-two = cluster.machine(2);
-three = cluster.machine(3);
+  two = cluster.machine(2);
+  three = cluster.machine(3);
   await cluster.admin.apply(
     [serviceOf('web', { placement: { constraints: ['app==web'] } }, { image: busyboxImage })],
     '--wait',

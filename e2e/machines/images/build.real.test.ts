@@ -4,11 +4,11 @@ import { after, afterEach, before, test } from 'node:test';
 import { readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 
 const compose = `
 services:
@@ -31,7 +31,7 @@ RUN false
 
 before(async () => {
   cluster = await installCluster({ name: 'build', machines: [{}, { labels: 'zone=far' }] });
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
   await cluster.first.must('mkdir -p /srv/shop/web; echo one >/srv/shop/web/page; chmod 666 /run/docker.sock');
   await cluster.first.write('/srv/shop/compose.yaml', compose);
   await cluster.first.write('/srv/shop/web/Containerfile', containerfile);
@@ -39,14 +39,14 @@ before(async () => {
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
-async function must(person: Person, ...args: string[]): Promise<string> {
-  const { code, stderr, stdout } = await person.ctl(args);
+async function must(user: ApiUser, ...args: string[]): Promise<string> {
+  const { code, stderr, stdout } = await user.ctl(args);
   assert.equal(code, 0, stdout + stderr);
   return stdout;
 }
 
-const deploy = (person: Person, ...flags: string[]): Promise<string> =>
-  must(person, 'stack', 'deploy', 'shop', '-f', '/srv/shop/compose.yaml', '--wait=300s', ...flags);
+const deploy = (user: ApiUser, ...flags: string[]): Promise<string> =>
+  must(user, 'stack', 'deploy', 'shop', '-f', '/srv/shop/compose.yaml', '--wait=300s', ...flags);
 const containers = (): Promise<string> =>
   cluster.machine(2).must('docker ps --quiet --filter label=photoncloud.service=shop-web');
 const page = async (): Promise<string> =>
@@ -96,7 +96,7 @@ test('a changed source updates the service, also for a deployer, which connects 
 
 test('an instance waits for its image, why names the command that sends it, and the push replaces no image of the node', async () => {
   const id = await idOn(1, busyboxImage);
-const ofNode = await idOn(2, busyboxImage);
+  const ofNode = await idOn(2, busyboxImage);
   assert.notEqual(id, ofNode);
   await deployer.apply([serviceOf('plain', { placement: { constraints: ['zone==far'] } }, { image: id })]);
   const command = await waitFor(
@@ -140,7 +140,7 @@ test('the agent removes a pushed image that nothing needs, and keeps those of se
 test('a viewer pushes nothing, and a node with policy.registries takes no image', async () => {
   await cluster.first.must('docker build -t other -', { input: `FROM ${busyboxImage}\nENV OTHER=1\n` });
   const push = ['image', 'push', 'other', '--node', 'node-2'];
-  assert.match((await (await cluster.addPerson('viewer')).ctl(push)).stderr, /this needs the role deployer/);
+  assert.match((await (await cluster.addUser('viewer')).ctl(push)).stderr, /this needs the role deployer/);
   await cluster.configureAgent(cluster.machine(2), { policy: { registries: ['docker.io'] } });
   await waitFor('the refusal', async () => /policy\.registries/.test((await cluster.admin.ctl(push)).stderr));
   assert.notEqual((await cluster.machine(2).run(`docker image inspect ${asPushed(await idOn(1, 'other'))}`)).code, 0);

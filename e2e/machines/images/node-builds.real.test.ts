@@ -8,7 +8,7 @@ import { instances, type Manifest, readyInstances, serviceOf } from '#e2e/scenar
 import { replyTo, startResolver } from '#mesh-agent/names/testing/dns.ts';
 import { addAptPostgres, type AptRepository, aptPostgresImage, serveApt } from '#e2e/machines/apt.ts';
 import { serveMetadata } from '#e2e/machines/cloud.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { wait } from '#e2e/machines/databases.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
@@ -16,14 +16,14 @@ import { hasControllers } from '#e2e/machines/systems.ts';
 
 let cluster: InstalledCluster;
 let [one, two] = [] as unknown as [Machine, Machine];
-let deployer: Person;
+let deployer: ApiUser;
 let apt: AptRepository;
 
 before(async () => {
   cluster = await installCluster({ name: 'node-builds', machines: [{}, {}] });
   one = cluster.first;
-two = cluster.machine(2);
-  deployer = await cluster.addPerson('deployer');
+  two = cluster.machine(2);
+  deployer = await cluster.addUser('deployer');
   apt = await serveApt(cluster.net.gateway);
 });
 afterEach((t) => cluster?.explainFailure(t));

@@ -85,10 +85,10 @@ before(async () => {
     machines: [{ roles: 'ingress' }, { roles: 'ingress' }, { roles: 'ingress' }],
   });
   one = cluster.machine(1);
-two = cluster.machine(2);
-three = cluster.machine(3);
+  two = cluster.machine(2);
+  three = cluster.machine(3);
   client = await cluster.net.addHost('client', 50);
-address = cluster.net.address(100);
+  address = cluster.net.address(100);
   writeFileSync(caFile(), await one.must('photoncloud-ctl cert root'));
   await onAll(cluster.machines, (machine) =>
     machine.must('ufw allow 22,80,443,8443/tcp; ufw allow from 10.208.0.0/12; ufw --force enable'),

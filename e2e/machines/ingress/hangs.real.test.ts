@@ -62,9 +62,9 @@ const containerStarts = (): Promise<string[]> =>
 before(async () => {
   cluster = await installCluster({ name: 'hangs', machines: [{ roles: 'ingress' }, { roles: 'ingress' }] });
   one = cluster.machine(1);
-two = cluster.machine(2);
+  two = cluster.machine(2);
   client = await cluster.net.addHost('client', 50);
-address = cluster.net.address(100);
+  address = cluster.net.address(100);
   disk = await bootFromOwnDisk(one);
   await waitFor('the controller', () => one.must('curl -fsS 127.0.0.1:8442/readyz'));
   const web = { replicas: 2, placement: { max_per_node: 1 }, routes: [{ host: 'web.example' }] };

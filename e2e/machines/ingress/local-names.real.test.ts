@@ -91,7 +91,7 @@ for (const [number, responder] of [
 ] as const) {
   test(`if the other node is drained, a node ${responder} announces the names on its network only, and withdraws them`, async () => {
     const machine = cluster.machine(number);
-const other = cluster.machine(3 - number);
+    const other = cluster.machine(3 - number);
     await cluster.first.must(`photoncloud-ctl node uncordon ${machine.name}; photoncloud-ctl node drain ${other.name}`);
     await route('shop.local', 'brief.local', `${'a'.repeat(64)}.local`);
     for (const host of ['shop.local', 'brief.local']) await resolves(host, machine.ip);

@@ -6,13 +6,13 @@ import { readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { instances, serviceOf } from '#e2e/scenarios/support.ts';
 import { openingFrame } from '#e2e/machines/attacks/frames.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { quote } from '#install/ssh/shell.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 let outside: Machine;
 const image = 'localhost/mirror:1';
 
@@ -42,7 +42,7 @@ const answers = (machine: Machine, place: string, expected: string): Promise<unk
 before(async () => {
   cluster = await installCluster({ name: 'publish', machines: [{ roles: 'ingress' }, { joins: false }] });
   outside = cluster.machine(2);
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
   await cluster.first.write('/mirror.pl', mirror);
   await cluster.first.must(`tar -ch /mirror.pl /bin/busybox /usr/bin/perl $(ldd /usr/bin/perl | grep -o '/[^ ]*') |
     docker import --change 'ENTRYPOINT ["/usr/bin/perl", "/mirror.pl"]' --change 'ENV PORT=3000' - ${image}`);
@@ -51,14 +51,14 @@ afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
 async function deploy(
-  person: Person,
+  user: ApiUser,
   stack: string,
   services: Record<string, object>,
   ...flags: string[]
 ): Promise<Output> {
   const all = Object.entries(services).map(([name, keys]) => [name, { image, ...keys }] as const);
   await cluster.first.write(`/srv/${stack}.yaml`, JSON.stringify({ services: Object.fromEntries(all) }), 0o644);
-  return person.ctl(['stack', 'deploy', stack, '-f', `/srv/${stack}.yaml`, ...flags]);
+  return user.ctl(['stack', 'deploy', stack, '-f', `/srv/${stack}.yaml`, ...flags]);
 }
 
 async function deployed(...args: Parameters<typeof deploy>): Promise<string> {

@@ -7,10 +7,10 @@ import { after, afterEach, before, test } from 'node:test';
 import { promisify } from 'node:util';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { type Manifest, probing } from '#e2e/scenarios/support.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 let ingress: string;
 const run = promisify(execFile);
 const wait = `--wait=${patienceMs / 1000}s`;
@@ -44,7 +44,7 @@ const dns = (listen: number): Manifest => ({
 
 before(async () => {
   cluster = await installCluster({ name: 'streams', machines: [{ roles: 'ingress' }, { labels: 'zone=b' }] });
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
   ingress = cluster.first.ip;
   const programs = '/usr/bin/redis-server /usr/bin/perl';
   const files = spawn('sh', [

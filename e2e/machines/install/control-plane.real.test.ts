@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { loginPaths, operationPath, sessionKeyHeader } from '#api/people-protocol.ts';
+import { loginPaths, operationPath, sessionKeyHeader } from '#api/user-protocol.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { call, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
-import { type InstalledCluster, installCluster, joinCommand, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, joinCommand, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import { trustSsh } from '#e2e/machines/packages.ts';
@@ -18,7 +18,7 @@ let two: Machine;
 let three: Machine;
 let four: Machine;
 /** Has a configuration that names only the first machine, on the third. */
-let anna: Person['user'];
+let anna: ApiUser['user'];
 
 const etcd = `--etcd ${etcdProgram}`;
 const ctl = (machine: Machine, line: string) => machine.run(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl ${line}`);
@@ -73,9 +73,9 @@ before(async () => {
   const machines = [{}, { labels: 'app=web' }, { labels: 'app=web', roles: 'ingress' }, { joins: false }] as const;
   cluster = await installCluster({ name: 'control-plane', machines });
   one = cluster.machine(1);
-two = cluster.machine(2);
-three = cluster.machine(3);
-four = cluster.machine(4);
+  two = cluster.machine(2);
+  three = cluster.machine(3);
+  four = cluster.machine(4);
   await four.must(
     `systemctl unmask caddy; dpkg --purge caddy; ${await joinCommand(cluster.admin, '--labels=app=other')}`,
   );
@@ -86,7 +86,7 @@ four = cluster.machine(4);
   await onAll(cluster.machines, (machine) => machine.must('ufw --force enable'));
   await trustSsh(one, [two, three, four]);
   await trustSsh(two, [one, three, four]);
-  anna = (await cluster.addPerson('operator')).user;
+  anna = (await cluster.addUser('operator')).user;
   await three.must(`useradd --create-home --no-user-group ${anna}`);
   const input = await one.must(`tar -c -C /home/${anna}/access . | base64`);
   await three.must('mkdir -p ~/.config/photoncloud; base64 -d | tar -x -C ~/.config/photoncloud', {
@@ -192,7 +192,7 @@ test('the port between members accepts only members, and the store keeps its per
   await assert.rejects(asAnna('store export /tmp/all'), /denied permission/);
 });
 
-test('after a power cut of the first machine and a reboot of another, a person with the old configuration deploys', async () => {
+test('after a power cut of the first machine and a reboot of another, a user with the old configuration deploys', async () => {
   const token = (await one.must('photoncloud-ctl token create --role deployer')).trim();
   const link = (await one.must('photoncloud-ctl dashboard')).trim().split('#')[1];
   const urls = [one, two, three].map(({ ip }) => `https://${ip}:8443`);

@@ -5,7 +5,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import type { Node } from '#model/core/generated.ts';
-import { joinCommand, personOf } from '#e2e/machines/cluster.ts';
+import { joinCommand, userAt } from '#e2e/machines/cluster.ts';
 import { busyboxImage, importBusybox } from '#e2e/machines/images.ts';
 import { LxcContainer, lxcSettings } from '#e2e/machines/lxc.ts';
 import { bootMachines, type Machine, type Site } from '#e2e/machines/machine.ts';
@@ -131,7 +131,7 @@ for (const [kind, settings] of Object.entries({
 
 test('an unprivileged container joins over WireGuard, and node reboot restarts only that container', async () => {
   await host.must(`${ctl} install --cluster prod --network wireguard --no-ingress`);
-  const admin = await personOf(host, 'root', '/etc/photoncloud/config.toml');
+  const admin = await userAt(host, 'root', '/etc/photoncloud/config.toml');
   await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
   await guest.boot([...unprivileged(80_000), tun]);
   await importBusybox(guest, 'docker');

@@ -74,7 +74,7 @@ before(async () => {
     ],
   });
   one = cluster.machine(1);
-two = cluster.machine(2);
+  two = cluster.machine(2);
   await trustSsh(one, [two]);
   await onAll([one, two], async (machine) => {
     await unpackBase(machine);

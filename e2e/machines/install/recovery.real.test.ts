@@ -63,8 +63,8 @@ before(async () => {
     ],
   });
   worker = cluster.machine(2);
-spare = cluster.machine(3);
-late = cluster.machine(4);
+  spare = cluster.machine(3);
+  late = cluster.machine(4);
   await cluster.admin.apply([serviceOn('a', 'web')], '--wait');
   await addUser(spare);
   await trustSsh(spare, [worker, late], { user });
@@ -79,7 +79,7 @@ after(async () => {
 
 test('a new recovery key is printed and not stored, and age decrypts a backup with it', async () => {
   const { first } = cluster;
-  const { ctl: asOperator, user: operator } = await cluster.addPerson('operator');
+  const { ctl: asOperator, user: operator } = await cluster.addUser('operator');
   await first.write('/etc/sudoers.d/operator', `${operator} ALL=(ALL) NOPASSWD: ALL\n`, 0o440);
   const { stdout, stderr } = await asOperator(['cluster', 'recovery-key']);
   recoveryKey = /AGE-SECRET-KEY-1\w+/.exec(stdout)?.[0] ?? assert.fail(stderr);

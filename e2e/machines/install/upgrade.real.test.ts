@@ -8,7 +8,7 @@ import { waitFor } from '#e2e/harness/scratch.ts';
 import { call, failures, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
 import { formatVersion as format } from '#model/store/format.ts';
 import { version as base } from '#platform/version.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import { buildVariant, trustSsh, unpackBase } from '#e2e/machines/packages.ts';
@@ -16,7 +16,7 @@ import { buildVariant, trustSsh, unpackBase } from '#e2e/machines/packages.ts';
 let cluster: InstalledCluster;
 let one: Machine;
 let two: Machine;
-let operator: Person;
+let operator: ApiUser;
 let load: ReturnType<typeof steadyCalls>[] = [];
 let containers: string[];
 
@@ -83,8 +83,8 @@ async function returnsTo(machine: Machine, version: string): Promise<void> {
 before(async () => {
   cluster = await installCluster({ name: 'upgrade', machines: [{ roles: 'ingress' }, { roles: 'ingress' }] });
   one = cluster.machine(1);
-two = cluster.machine(2);
-  operator = await cluster.addPerson('operator');
+  two = cluster.machine(2);
+  operator = await cluster.addUser('operator');
   await one.write('/etc/sudoers.d/operator', `${operator.user} ALL=(ALL) NOPASSWD: ALL\n`, 0o440);
   await trustSsh(one, [two], { user: operator.user });
   await onAll([one, two], async (machine) => {

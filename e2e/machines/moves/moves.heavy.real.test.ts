@@ -26,7 +26,7 @@ let second: Machine;
 before(async () => {
   cluster = await installCluster({ name: 'moves', machines: [{}, {}] });
   first = cluster.first;
-second = cluster.machine(2);
+  second = cluster.machine(2);
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
@@ -101,7 +101,7 @@ test('a move keeps SQLite in WAL mode, a mapped file, hard links, holes, attribu
   );
 });
 
-test('a person deletes the outdated copy, and only that one', async () => {
+test('a user deletes the outdated copy, and only that one', async () => {
   assert.match(await ctl('volume', 'list'), /\nfiles +node-1 .* files +yes\nfiles +node-2 .* - +outdated\n/);
   assert.match(await ctl('volume', 'show', 'files'), /State: +outdated/);
   assert.match(
@@ -115,7 +115,7 @@ test('a person deletes the outdated copy, and only that one', async () => {
 
 test('the old node starts no app on its copy after a boot without the store, and a move back keeps that copy', async () => {
   const directory = directoryOf('notes');
-const desired = '/var/lib/photoncloud/state/desired.json';
+  const desired = '/var/lib/photoncloud/state/desired.json';
   await startOn(cluster, second, holderOf('notes'));
   await cluster.admin.apply(
     [{ ...holderOf('witness'), placement: { constraints: [`node.id==${second.name}`] } }],
@@ -182,7 +182,7 @@ test('a drain moves PostgreSQL with 1 GB under load, with every acknowledged tra
   const load = await moving.loadPostgres(second, source);
   await ctl('node', 'drain', second.name, '--wait');
   const acknowledged = await load.acknowledged;
-const target = await waitFor('the database', () => containerOf(first, 'db'));
+  const target = await waitFor('the database', () => containerOf(first, 'db'));
   const query = `SELECT count(*), sum(delta) = (SELECT sum(abalance) FROM pgbench_accounts), (SELECT count(*) FROM pgbench_accounts)
     FROM pgbench_history`;
   const [found, isBalanced, accounts] = (await waitFor('its answer', () => sql(first, target, query))).split('|');

@@ -56,7 +56,7 @@ before(async () => {
     machines: [{ roles: 'ingress', labels: 'zone=a' }, { labels: 'zone=b' }, { labels: 'zone=c' }],
   });
   second = cluster.machine(2);
-third = cluster.machine(3);
+  third = cluster.machine(3);
   await rollOut(
     {
       kind: 'MTLSPolicy',
@@ -146,7 +146,7 @@ test('a slow and lossy network moves and restarts no app, and a rolling update f
       .map(({ instance_id, node_id, state, restarts }) => `${instance_id} on ${node_id} ${state} ${restarts ?? 0}`)
       .sort();
   const lives = await livesOn(...cluster.machines);
-const places = await placed();
+  const places = await placed();
   const { rows } = await underLoad(t, async (load) => {
     const repairs = await Promise.all(
       cluster.machines.map((machine) => machine.degradeCable({ delayMs: 60, jitterMs: 60, lossPercent: 1 })),
@@ -175,9 +175,9 @@ const places = await placed();
 
 test('machines cut off from the store keep their apps; replacements start only where constraints allow', async () => {
   const lives = await livesOn(second, third);
-const livesOnThird = await livesOn(third);
+  const livesOnThird = await livesOn(third);
   const tied = await containersOf('tied', second, third);
-const tiedOnThird = await containersOf('tied', third);
+  const tiedOnThird = await containersOf('tied', third);
   assert.deepEqual(
     [lives.length, tied.length, tiedOnThird.length],
     [4, 2, 1],

@@ -8,7 +8,7 @@ import { inNet } from '#e2e/harness/net.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { readRecord, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { serveMetadata } from '#e2e/machines/cloud.ts';
-import { joinCommand, type Operator, personOf } from '#e2e/machines/cluster.ts';
+import { joinCommand, type Operator, userAt } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine, onAll, type Site } from '#e2e/machines/machine.ts';
 import { installPrograms, trustSsh } from '#e2e/machines/packages.ts';
@@ -31,7 +31,7 @@ before(async () => {
     await machine.must('ufw allow ssh; ufw --force enable; systemd-run busybox httpd -f -p 29999');
   });
   await Promise.all([one.must(install), trustSsh(one, [two])]);
-  admin = await personOf(one, 'root', '/etc/photoncloud/config.toml');
+  admin = await userAt(one, 'root', '/etc/photoncloud/config.toml');
   await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
 });
 afterEach(async (t) => {
@@ -163,7 +163,7 @@ test("only a container with a grant reaches a cloud's metadata, and every contai
 
 test('a neighbour behind an uplink named like a bridge of Docker reaches no closed port, and containers still call by name', async () => {
   const machine = '192.0.2.65';
-const forged = '10.210.200.10';
+  const forged = '10.210.200.10';
   await one.must(`set -e; ip netns add lan; ip link add br-lan up type bridge
     ip link add to-lan master br-lan up type veth peer name eth0 netns lan
     ip address add ${machine}/30 dev br-lan; ip -n lan address add 192.0.2.66/30 dev eth0; ip -n lan link set eth0 up

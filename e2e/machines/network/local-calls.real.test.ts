@@ -80,7 +80,7 @@ const ctl = async (...args: string[]): Promise<string> => (await cluster.admin.c
 function forwarded(service: string, count: number): Promise<boolean> {
   return waitFor(`rules for ${count} containers of ${service}`, async () => {
     const rules = await machine.must('nft list ruleset inet');
-const addresses = await addressesOf(service);
+    const addresses = await addressesOf(service);
     return addresses.filter((address) => new RegExp(`dnat ip to ${address}\\b`).test(rules)).length === count;
   });
 }
@@ -147,8 +147,8 @@ test('HTTP passes the sidecars; a caller without a policy reaches neither a name
 
 test("an allowed caller reaches a container's address at every port but those for HTTP, and is seen with its own address", async () => {
   const front = await addressOf('front');
-const db = await addressOf('db');
-const mq = await addressOf('shop-mq');
+  const db = await addressOf('db');
+  const mq = await addressOf('shop-mq');
   await withoutSidecar(async () => {
     for (const host of [db, mq]) {
       assert.match(await greeting('front', host, 5002), /^5002 /);
@@ -183,7 +183,7 @@ test('mesh connections and policy explain show a local call, and it survives new
 
 test('without a controller, a policy that denies ends an idle connection and refuses new ones, and other calls continue', async (t) => {
   const denied = await open('db', 5000);
-const other = await open('shop-mq', 5002);
+  const other = await open('shop-mq', 5002);
   await machine.must('systemctl stop photoncloud-controller');
   await cluster.admin.apply([policy('db', { access: 'deny' })]);
   const appliedAt = performance.now();

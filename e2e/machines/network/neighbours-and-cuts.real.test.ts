@@ -71,8 +71,8 @@ before(async () => {
   const machines = [{}, { joins: false }, { joins: false }] as const;
   cluster = await installCluster({ name: 'neighbours-and-cuts', flags: '--network wireguard', machines });
   first = cluster.first;
-near = cluster.machine(2);
-far = cluster.machine(3);
+  near = cluster.machine(2);
+  far = cluster.machine(3);
   for (const machine of [near, far]) await machine.must(await joinCommand(cluster.admin));
   const run = { image: busyboxImage };
   const sink = { ...run, command: ['nc', '-ll', '-p', '8080', '-e', 'dd', 'of=/dev/null'], stop_timeout_s: 1 };
@@ -96,7 +96,7 @@ after(() => cluster?.stop());
 
 test("a neighbour that uses a node as its router arrives neither as that node's container, nor as the node", async () => {
   const caller = await addressOf(near, 'shop-app');
-const target = await addressOf(far, 'shop-db');
+  const target = await addressOf(far, 'shop-db');
   const mesh = (await far.must('ip -o -4 address show photoncloud0')).match(/inet ([\d.]+)/)?.[1] ?? '';
   const ofDocker = '172.17.0.9';
   // The lengths of the datagrams tell the senders apart.
@@ -149,7 +149,7 @@ test('peer delete names a node whose agent is stopped, and otherwise ends only a
 
 test('a policy that denies calls is in effect when apply ends, and a hung sidecar is named', async () => {
   const database = await addressOf(far, 'shop-db');
-  const deployer = await cluster.addPerson('deployer');
+  const deployer = await cluster.addUser('deployer');
   await deployer.apply([policyOf('web', 'api', 'deny'), policyOf('shop-app', 'shop-db', 'deny')]);
   assert.deepEqual(await Promise.all([calls('web', 'api'), calls('shop-app', database)]), [false, false]);
   await cluster.admin.apply([policyOf('web', 'api', 'allow'), policyOf('shop-app', 'shop-db', 'allow')]);

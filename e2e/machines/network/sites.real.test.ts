@@ -86,7 +86,9 @@ test('if the ready instance of a site refuses calls, the other site answers them
   assert.deepEqual(new Set(await answers(cluster.first, 10)), new Set([await ownAnswer(cluster.machine(2))]));
   await inApp(cluster.first, 'httpd -p 8080 -h /tmp/w >/dev/null 2>&1');
   const own = await ownAnswer(cluster.first);
-  await waitFor('only calls at the own site', async () => (await answers(cluster.first)).every((answer) => answer === own));
+  await waitFor('only calls at the own site', async () =>
+    (await answers(cluster.first)).every((answer) => answer === own),
+  );
 });
 
 test('a canary gets calls of both sites, and the other calls stay at their site', async () => {

@@ -72,7 +72,9 @@ async function holdConnection(): Promise<() => Promise<unknown>> {
 async function untilMonitored(): Promise<void> {
   const ask = (what: string): string => `redis-cli -p 26379 sentinel ${what} cache`;
   const line = `(${ask('replicas')}; ${ask('sentinels')}) | grep -A1 -xE 'flags|master-link-status' | grep -cxE 'slave|sentinel|ok'`;
-  await onAll(await containersOf('cache-sentinel'), (container) => becomes('a Sentinel to know all others', container, line, '6'));
+  await onAll(await containersOf('cache-sentinel'), (container) =>
+    becomes('a Sentinel to know all others', container, line, '6'),
+  );
 }
 
 const get = (host: string): string => `timeout 20 wget -qO- http://${host}/slot 2>&1 || true`;
@@ -170,7 +172,7 @@ test('without the store and the agents, the name follows a failover, and connect
   await cluster.first.must('systemctl stop photoncloud-controller photoncloud-chainfire');
   await onAll(cluster.machines, (machine) => machine.must('systemctl stop photoncloud-agent'));
   const previous = members[0] ?? assert.fail();
-const ended = await holdConnection();
+  const ended = await holdConnection();
   await previous.machine.must(`kill -STOP $(docker inspect -f {{.State.Pid}} ${previous.id})`);
   await ended();
   await becomes('a write', client, `timeout 20 ${redisCli} -h redis set order 2`, 'OK');

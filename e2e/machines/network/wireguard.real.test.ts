@@ -1,5 +1,5 @@
 // docs/guides/sites.md on booted machines: node-1 and node-2 at one site, node-3 behind the NAT of another, and a
-// person's device.
+// user's device.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimings } from '#e2e/harness/cluster.ts';
@@ -8,7 +8,7 @@ import { inNet } from '#e2e/harness/net.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
 import type { ContainerRange, Node, Peer } from '#model/core/generated.ts';
 import { defaultDataDir, pathsOf } from '#model/nodes/node-files.ts';
-import { type InstalledCluster, installCluster, joinCommand, personOf } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, joinCommand, userAt } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import { containerOf, directoryOf, holderOf, mustCtl } from '#e2e/machines/moving.ts';
@@ -90,9 +90,9 @@ before(async () => {
     machines: [{ labels: 'site=a' }, { joins: false }, { joins: false }, { name: 'laptop', joins: false }],
   });
   first = cluster.first;
-near = cluster.machine(2);
-far = cluster.machine(3);
-laptop = cluster.machine(4);
+  near = cluster.machine(2);
+  far = cluster.machine(3);
+  laptop = cluster.machine(4);
   await putBehindNat(far);
   await trustSsh(first, [near]);
   await ctl('node', 'add', `root@${near.ip}`, '--labels=site=a,name=node-2');
@@ -166,7 +166,7 @@ test('a call, logs and a volume cross the sites, between two nodes that reach on
   assert.equal(await waitFor('a call', call), 'ok\n');
   assert.doesNotMatch(await allowedOn(far), /10\.212\.0\.2/);
   const key = (await near.must('wg show photoncloud0 public-key')).trim();
-const range = await rangeOf(near);
+  const range = await rangeOf(near);
   assert.ok((await allowedOn(far)).includes(`${key}\t${range}\n`), 'the relay does not get its containers');
   assert.match(await ctl('logs', 'web'), /behind NAT/);
   assert.match(await ctl('doctor', 'network'), /1380/);
@@ -352,7 +352,7 @@ test('a cluster uses an existing network by the name of its interface', async ()
   });
   assert.match(await near.must('photoncloud-ctl doctor network'), /1280/);
   await onAll([near, far], (machine) => near.must(`photoncloud-ctl node label ${machine.name} name=${machine.name}`));
-  await (await personOf(near, 'root', '/etc/photoncloud/config.toml')).apply(callers(), '--wait');
+  await (await userAt(near, 'root', '/etc/photoncloud/config.toml')).apply(callers(), '--wait');
   assert.equal(await waitFor('a call', call), 'ok\n');
   assert.match(await near.must('photoncloud-ctl logs web'), /behind NAT/);
 });

@@ -47,8 +47,8 @@ before(async () => {
     machines: [{ name: 'alpha', roles: 'ingress', labels: 'zone=a' }, setupOf('beta'), setupOf('gamma')],
   });
   alpha = cluster.machine(1);
-beta = cluster.machine(2);
-gamma = cluster.machine(3);
+  beta = cluster.machine(2);
+  gamma = cluster.machine(3);
   for (const machine of cluster.machines) await installApp(machine);
 });
 afterEach((t) => cluster?.explainFailure(t));

@@ -115,7 +115,7 @@ test('a container starts while the agent stops', async () => {
 
 test('a clean reboot fails no request, keeps the order of dependencies, moves nothing, and counts no crash', async () => {
   const previous = await ids();
-const calls = load(cluster.first);
+  const calls = load(cluster.first);
   await calls.more();
   await worker.reboot();
   await waitFor('front to start', async () => (await worker.read('/srv/notes/log')).includes('front started'));

@@ -45,7 +45,7 @@ async function ends(t: TestContext, command: Running, code: number): Promise<str
 before(async () => {
   cluster = await installCluster({ name: 'os-update', machines: [{}, { agent }] });
   one = cluster.machine(1);
-two = cluster.machine(2);
+  two = cluster.machine(2);
   await onAll([one, two], async (machine) => {
     await machine.write('/etc/apt/sources.list', sources);
     await publish(machine, 1);

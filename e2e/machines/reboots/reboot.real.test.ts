@@ -58,8 +58,8 @@ before(async () => {
     machines: [{ labels: 'app=web' }, { labels: 'app=web' }, { roles: 'ingress' }],
   });
   one = cluster.machine(1);
-two = cluster.machine(2);
-three = cluster.machine(3);
+  two = cluster.machine(2);
+  three = cluster.machine(3);
   const input = await one.must(`photoncloud-ctl store credentials --name anna --role operator --out /tmp/anna >&2
     tar -c -C /tmp/anna . | base64`);
   await three.must('mkdir -p ~/.config/photoncloud; base64 -d | tar -x -C ~/.config/photoncloud', { input });
@@ -90,7 +90,7 @@ test('two machines reboot under load, one with the store; a run stops at a machi
   const assertNoFailure = load(t);
   const both = 'node-1 node-2 --yes';
   const firstOff = one.untilOff();
-const secondOff = two.untilOff();
+  const secondOff = two.untilOff();
   const interrupted = reboot(both);
   await during(interrupted, secondOff);
   await three.must('kill -INT $(cat /tmp/pid)');
@@ -180,7 +180,7 @@ test('a run that includes the machine of the controller completes after its comm
   const assertNoFailure = load(t);
   const before = [await bootsOf(one), await bootsOf(two)];
   const firstOff = one.untilOff();
-const secondOff = two.untilOff();
+  const secondOff = two.untilOff();
   const killed = reboot('node-1 node-2 --yes');
   await during(killed, secondOff);
   await three.must('kill -KILL $(cat /tmp/pid)');

@@ -22,7 +22,7 @@ before(async () => {
     machines: [{ agent: { policy: { git: false } } }, { roles: 'builder' }],
   });
   one = cluster.first;
-builder = cluster.machine(2);
+  builder = cluster.machine(2);
   git = await startGitServer(cluster.net.gateway);
   await builder.must('mkdir -p /etc/ssl/certs; cat >>/etc/ssl/certs/ca-certificates.crt', { input: git.caPem });
 });

@@ -4,12 +4,12 @@ import { after, afterEach, before, test } from 'node:test';
 import { type GitServer, startGitServer } from '#e2e/harness/git-server.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import { catalogFiles } from '#ops/testing/templates.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage as image } from '#e2e/machines/images.ts';
 
 let cluster: InstalledCluster;
 let git: GitServer;
-let deployer: Person;
+let deployer: ApiUser;
 let password: string;
 const wait = `--wait=${patienceMs / 1000}s`;
 
@@ -18,7 +18,7 @@ before(async () => {
   git = await startGitServer(cluster.net.gateway);
   await cluster.first.must('mkdir -p /etc/ssl/certs; cat >>/etc/ssl/certs/ca-certificates.crt', { input: git.caPem });
   await git.push('public', catalogFiles({ image }));
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(async () => {
@@ -26,8 +26,8 @@ after(async () => {
   await cluster?.stop();
 });
 
-async function must(person: Person, ...args: string[]): Promise<string> {
-  const { code, stderr, stdout } = await person.ctl(args);
+async function must(user: ApiUser, ...args: string[]): Promise<string> {
+  const { code, stderr, stdout } = await user.ctl(args);
   assert.equal(code, 0, stdout + stderr);
   return stdout;
 }

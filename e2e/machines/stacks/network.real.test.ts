@@ -176,7 +176,7 @@ test('with mTLS and without a default that allows calls, the networks of the sta
 test('services whose names are too long together with that of their stack call each other, and commands find them', async () => {
   const stack = 'a-stack-with-a-name-of-40-characters-xyz';
   const near = 'a_service_with_a_long_name_near';
-const far = 'a_service_with_a_long_name_far';
+  const far = 'a_service_with_a_long_name_far';
   const services = {
     [near]: container('a', greeter(80, 'near')),
     [far]: container('b', greeter(80, 'far'), { volumes: ['/data'] }),
@@ -206,7 +206,7 @@ test('labels for Traefik lead to a route that is accepted, unless a Traefik outs
 
 test('a published port keeps its address through an update and a stop, and a drain says that it moves', async () => {
   const first = cluster.first;
-const second = cluster.machine(2);
+  const second = cluster.machine(2);
   const file = (text: string): string =>
     JSON.stringify({
       services: { web: container('', greeter(80, text), { deploy: {}, ports: ['8088:80'], stop_grace_period: '1s' }) },

@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 
 before(async () => {
   cluster = await installCluster({ name: 'stack-data' });
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
@@ -19,7 +19,7 @@ const app = { image: busyboxImage, command: ['httpd', '-f', '-p', '8080'], expos
 
 /** Deploys the service `app` from `directory`, and returns all that the command prints. */
 async function deploy(
-  person: Person,
+  principal: ApiUser,
   stack: string,
   directory: string,
   keys: object,
@@ -30,7 +30,7 @@ async function deploy(
     `${directory}/compose.yaml`,
     JSON.stringify({ services: { app: { ...app, ...keys } }, ...rest }),
   );
-  const { code, stderr, stdout } = await person.ctl([
+  const { code, stderr, stdout } = await principal.ctl([
     'stack',
     'deploy',
     stack,

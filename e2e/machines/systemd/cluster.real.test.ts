@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { hasControllers } from '#e2e/machines/systems.ts';
 import {
@@ -17,7 +17,7 @@ import {
 
 let cluster: InstalledCluster;
 let machine: Machine;
-let deployer: Person;
+let deployer: ApiUser;
 
 const server = `const { env } = process;
   const file = () => require('fs').readFileSync(env.CREDENTIALS_DIRECTORY + '/token', 'utf8');
@@ -61,7 +61,7 @@ const webUnits = 'photoncloud-app-web-*';
 before(async () => {
   cluster = await installCluster({ name: 'systemd', machines: [{ roles: 'ingress' }] });
   machine = cluster.first;
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
   assert.equal((await deployer.ctl(['secret', 'create', 'token', '--from-file', '-'], 'swordfish')).code, 0);
   await machine.write('/srv/wiki/healthz', 'wiki');
   const unit =

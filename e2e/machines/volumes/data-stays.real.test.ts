@@ -3,19 +3,19 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
 
 let cluster: InstalledCluster;
 /** Has no access to Docker, and no registry has the image. */
-let deployer: Person;
+let deployer: ApiUser;
 
 const image = 'localhost/declares:1';
 
 before(async () => {
   cluster = await installCluster({ name: 'data-stays', machines: [{}, {}] });
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
   await onAll(cluster.machines, (machine) =>
     machine.must(`docker tag "$(docker commit --change 'VOLUME /www' "$(docker create ${busyboxImage})")" ${image}`),
   );
@@ -23,7 +23,7 @@ before(async () => {
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
-async function must({ ctl }: Person, ...args: string[]): Promise<string> {
+async function must({ ctl }: ApiUser, ...args: string[]): Promise<string> {
   const { code, stderr, stdout } = await ctl(args);
   assert.equal(code, 0, stdout + stderr);
   return stdout;

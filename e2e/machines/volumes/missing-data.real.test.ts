@@ -72,7 +72,7 @@ function behindTheAgent(end: 'kill' | 'rm --force', services: string[], script: 
 before(async () => {
   cluster = await installCluster({ name: 'missing', machines: [{}, { agent: { pools: { fast: '/mnt/ssd' } } }] });
   first = cluster.machine(1);
-second = cluster.machine(2);
+  second = cluster.machine(2);
   await addDatabaseImages(cluster.machines, ['postgres']);
   const key = await first.must(`mkdir -p /srv/backups ~/.ssh; ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/backups
     cat ~/.ssh/backups.pub >>~/.ssh/authorized_keys; cat ~/.ssh/backups`);
@@ -185,7 +185,7 @@ test('a wiped machine that replaces its node starts nothing until a restore or s
   await revokeLease(cluster, `liveness/${second.name}`);
   await second.must(await joinCommand(cluster.admin, `--node=${second.name}`, '--replace'));
   const db = await critical('service/db', 'copy_missing');
-const rescued = await critical('service/rescued', 'copy_missing');
+  const rescued = await critical('service/rescued', 'copy_missing');
   assert.doesNotMatch(await second.must('docker volume ls --quiet'), /^(db|rescued)$/m);
   await assert.rejects(ctl(`volume bind db/0 ${second.name}`), /node node-2 reports no copy/);
   await rescued('volume start-empty');

@@ -27,7 +27,7 @@ before(async () => {
     machines: [{ agent: { pools } }, { agent: { pools: { ...pools, bulk: '/mnt/union' } } }],
   });
   worker = cluster.machine(2);
-  // The first machine has its disk in no table, as one that a person unlocks.
+  // The first machine has its disk in no table, as one that a user unlocks.
   await cluster.first.must('mkdir /mnt/ssd');
   await worker.must(`mkdir /mnt/{ssd,disk1,disk2,union} ${disks}/{one,two}; echo '${fast}\n${union}' >>/etc/fstab
     mount /mnt/ssd; mount /mnt/disk1; mount /mnt/disk2; ${mountUnion}`);
@@ -62,7 +62,7 @@ const serviceWith = (name: string, volume: object) => ({
 const filesIn = (pool: string, volume: string): string => `${pool}/photoncloud/prod/${volume}/_data`;
 
 test("a deployer's stack gets filled volumes in a mergerfs union, without a grant", async () => {
-  const deployer = await cluster.addPerson('deployer');
+  const deployer = await cluster.addUser('deployer');
   const sent = { type: 'bind', source: './site', target: '/site', 'x-photoncloud': { pool: 'bulk' } };
   const services = { web: { image: busyboxImage, expose: [8080], volumes: ['data:/www', sent] } };
   const volumes = { data: { 'x-photoncloud': { pool: 'bulk', size_bytes: '10m' } } };

@@ -60,8 +60,8 @@ before(async () => {
     system: 'debian-13',
   });
   one = cluster.machine(1);
-two = cluster.machine(2);
-three = cluster.machine(3);
+  two = cluster.machine(2);
+  three = cluster.machine(3);
   await onAll(cluster.machines, async (machine) => {
     if (machine === three) await addPackages(machine, ['syncthing'], 'debian-13');
     else await copyTo(machine, condaProgram('syncthing'), '/usr/bin/syncthing');
@@ -147,7 +147,7 @@ test('each machine backs up its copy without the key, and a restore on one machi
   await ctl('backup', 'target', 'add', 'local', '/srv/backups');
   t.diagnostic(await ctl('backup', 'run', 'shared-sync'));
   const backups = await ctl('backup', 'list');
-const volumes = await ctl('volume', 'list');
+  const volumes = await ctl('volume', 'list');
   t.diagnostic(backups + volumes);
   assert.deepEqual(
     backups.match(/^\S+ +node-\d(?= +[1-9])/gm)?.map((row) => row.replace(/ +/, ' ')),

@@ -92,7 +92,9 @@ async function deleted(service: string): Promise<void> {
 async function leftOn(node: string): Promise<string[]> {
   const { records } = await readStore(cluster, `assignments/${node}/`);
   const held = [...records.keys()].filter((path) => !path.includes('/ingress/'));
-  const placed = (await instances(cluster)).filter((instance) => instance.node_id === node).map((instance) => instance.instance_id);
+  const placed = (await instances(cluster))
+    .filter((instance) => instance.node_id === node)
+    .map((instance) => instance.instance_id);
   const running = (await containers(engine, cluster))
     .filter((container) => container.labels['photoncloud.node'] === node)
     .map((container) => container.name);

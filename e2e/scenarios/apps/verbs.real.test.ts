@@ -73,7 +73,8 @@ async function ctl(...args: string[]): Promise<string> {
 
 async function containerOf(service: string): Promise<string> {
   const { instance_id: id } =
-    (await instances(cluster, service)).find((instance) => instance.instance_id.startsWith(`${service}-0-`)) ?? assert.fail();
+    (await instances(cluster, service)).find((instance) => instance.instance_id.startsWith(`${service}-0-`)) ??
+    assert.fail();
   return (await docker(engine, 'ps', '-q', '--filter', `label=photoncloud.instance=${id}`)).trim();
 }
 

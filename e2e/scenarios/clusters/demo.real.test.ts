@@ -19,7 +19,8 @@ test('the demo passes all checks on three nodes with etcd, Docker and Caddy, and
   const left = leftovers().filter((leftover) => !before.includes(leftover));
   assert.deepEqual(left, [], 'no directory is left');
   // Another demo may run on this machine; its directory existed before.
-  const others = (pid: number) => before.some((leftover) => readFileSync(`/proc/${pid}/environ`, 'latin1').includes(leftover));
+  const others = (pid: number) =>
+    before.some((leftover) => readFileSync(`/proc/${pid}/environ`, 'latin1').includes(leftover));
   assert.deepEqual(
     processesNaming(mark).filter((pid) => !others(pid)),
     [],
@@ -30,7 +31,7 @@ test('the demo passes all checks on three nodes with etcd, Docker and Caddy, and
 test('photoncloud-ctl dev runs a service without root, and ends all its processes when it stops', async () => {
   const scratch = await createScratch('dev');
   const programs = join(scratch.dir, 'bin');
-const home = join(scratch.dir, 'home');
+  const home = join(scratch.dir, 'home');
   // The user may have no access to the directory of this repository.
   cpSync(join(repository, 'dist'), programs, { recursive: true });
   copyFileSync(process.execPath, join(programs, 'node'));

@@ -30,7 +30,7 @@ function assertPagesShow(output: string): void {
 test('the demo passes all checks on a machine with only Node.js, and leaves nothing behind', async () => {
   const scratch = await createScratch('bare');
   const programs = join(scratch.dir, 'bin');
-const temporary = join(scratch.dir, 'tmp');
+  const temporary = join(scratch.dir, 'tmp');
   for (const dir of [programs, temporary]) mkdirSync(dir);
   symlinkSync(process.execPath, join(programs, 'node'));
   assertPagesShow(await demoPasses('dev', { PATH: programs, TMPDIR: temporary }));

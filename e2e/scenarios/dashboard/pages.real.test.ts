@@ -1,12 +1,12 @@
 // The dashboard at its host name, through real Caddy with a certificate of pebble: its pages for deployments, nodes,
-// data and people.
+// data and users.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { createServer, request } from 'node:https';
 import { after, afterEach, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { operationPath } from '#api/people-protocol.ts';
+import { operationPath } from '#api/user-protocol.ts';
 import { type Browser, checkAccessible, checkFitsPhone, startBrowser } from '#e2e/harness/browser.ts';
 import type { Cluster } from '#e2e/harness/cluster.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';

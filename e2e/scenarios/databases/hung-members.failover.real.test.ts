@@ -111,7 +111,7 @@ test('the sender to the synchronous standby hangs: the primary restarts, with ev
 test('the synchronous standby is paused, and then its postmaster hangs: the primary continues, and the standby restarts', async (t) => {
   const primary = await primaryAmong();
   const standby = await synchronousStandbyOf(primary);
-const started = await startedAt(primary);
+  const started = await startedAt(primary);
   await writesAfter(t, () => docker(['pause', nameOf(standby)]), [primary]);
   await docker(['unpause', nameOf(standby)]);
   await inMember(standby, `kill -STOP ${postmaster}`);

@@ -48,7 +48,7 @@ async function pidsOfApp(service: string): Promise<number[]> {
 for (const [at, [damage, breaks]] of Object.entries(damages).entries()) {
   test(`if all saved files are damaged (${damage}), running apps continue and new services start`, async () => {
     const [agent] = cluster.agents;
-const [controller] = cluster.controllers;
+    const [controller] = cluster.controllers;
     assert.ok(agent && controller);
     await apply(cluster, appOf(`before-${at}`));
     await readyInstances(cluster, `before-${at}`, 1);

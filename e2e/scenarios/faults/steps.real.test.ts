@@ -133,7 +133,7 @@ async function doneOf(agent: AgentHandle, from: number, kind: NodeActionKind, ab
   const isDone = (line: string): boolean =>
     line.includes('"msg":"done"') && line.includes(`"kind":"${kind}"`) && line.includes(about);
   const watcher = watch(logFile);
-const signal = AbortSignal.timeout(patienceMs);
+  const signal = AbortSignal.timeout(patienceMs);
   try {
     while (!addedTo(logFile, from).split('\n').some(isDone)) await once(watcher, 'change', { signal });
   } catch (cause) {

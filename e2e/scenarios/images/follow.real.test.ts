@@ -73,7 +73,7 @@ const statusOf = async (name: string): Promise<ServiceStatus> =>
 /** In place of a wait for the schedule. Resolves when the check has ended, or has begun an update. */
 async function checkNow(name: string): Promise<void> {
   const status = await statusOf(name);
-const due = new Date().toISOString();
+  const due = new Date().toISOString();
   await putByHand(cluster, `status/services/${name}`, { ...status, follow: { next_check_at: due } });
   await eventually(cluster, `the check of ${name}`, async () => {
     const { follow, revision } = await statusOf(name);

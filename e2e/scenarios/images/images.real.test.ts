@@ -121,7 +121,7 @@ async function pushOnly(name: string): Promise<string> {
 
 test('agents remove an image that the cluster no longer needs, and keep an older one for a rollback', async () => {
   const kept = await pushOnly('kept');
-const gone = await pushOnly('gone');
+  const gone = await pushOnly('gone');
   const service = (name: string, of: string) => serviceOf(name, { mesh_mode: 'none' }, { image: of });
   const exists = async (of: string): Promise<boolean> =>
     (await docker(engine, 'images', '-q', of.replace(/:1$/, ''))) !== '';

@@ -39,7 +39,7 @@ before(async () => {
   await ensureBenchImage(engine);
   ({ cluster } = await startScene(engine, { name: 'logins', nodes: 1, caddy: false }));
   passwords = await startPasswordRegistry(cluster.scratch);
-tokens = await startTokenRegistry(cluster.scratch);
+  tokens = await startTokenRegistry(cluster.scratch);
 });
 
 after(async () => {

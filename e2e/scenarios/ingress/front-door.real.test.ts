@@ -149,7 +149,7 @@ test('forward_auth answers 503 until a policy lets the service call its target, 
 
 test('basic_auth follows the versions of its secret, whose hashes are in no record and no log', async () => {
   const wonderland = 'jZkTwHUiJ9XdZPwKfcfDo7dMp5DjlTu';
-const second = '0m4FNu/b0Ul0dVXpD5yXn5kdSneXCgS';
+  const second = '0m4FNu/b0Ul0dVXpD5yXn5kdSneXCgS';
   const store = async (hash: string): Promise<void> => {
     const args = ['secret', 'set', 'users', '--stack', 'wiki', '--from-file', '-'];
     const out = await cluster.ctl(args, `alice:$2b$04$abcdefghijklmnopqrstuu${hash}\n`);

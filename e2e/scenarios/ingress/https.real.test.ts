@@ -89,7 +89,8 @@ test('after a failed order a page replaces the app, and why has the reason of th
   assert.equal(status, 503);
   assert.match(body, /waiting for its HTTPS certificate/);
   const why = async (subject: string) =>
-    (await cluster.ctlJson<Explanation>(['why', 'lost'])).blocked.find((obstacle) => obstacle.subject === subject)?.message ?? '';
+    (await cluster.ctlJson<Explanation>(['why', 'lost'])).blocked.find((obstacle) => obstacle.subject === subject)
+      ?.message ?? '';
   assert.match(await why('localhost'), worded(/resolves to .*127\.0\.0\.1.*, not to an ingress node/));
   const reason = worded(/urn:ietf:params:acme:error:unauthorized.*503/);
   await eventually(cluster, "the CA's reason", async () => reason.test(await why('blocked.example on node-2')));

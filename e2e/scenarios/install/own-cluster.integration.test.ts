@@ -104,7 +104,7 @@ before(async () => {
   scratch = await createScratch('own-cluster');
   config = join(scratch.dir, 'etc/config.toml');
   const store = `${ip}:${await freePort(ip)}`;
-const api = `${ip}:${await freePort(ip)}`;
+  const api = `${ip}:${await freePort(ip)}`;
   const here = (line: string): string =>
     line
       .replaceAll('10.0.0.1:2379', store)
@@ -210,7 +210,7 @@ test('an operator reaches a service from another machine, without a policy', asy
   assert.equal(await program.stop('SIGINT'), 0, program.log());
 });
 
-test('people read logs as their role allows, until their access is revoked', async () => {
+test('users read logs as their role allows, until their access is revoked', async () => {
   assert.match(await done(['logs', 'node/node-1', '--tail', '1']), /^node-1\/agent +\| \{/m);
   const { id, token } = JSON.parse(
     await done(['token', 'create', '--role', 'viewer', '--name', 'anna', '-o', 'json']),

@@ -1,4 +1,4 @@
-// Tunnels of people to apps, directly and through a controller: the parts of photoncloud-ctl, of an agent and of a
+// Tunnels of users to apps, directly and through a controller: the parts of photoncloud-ctl, of an agent and of a
 // controller that carry them, in this process. The apps are servers that test one property of TCP each.
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
@@ -9,7 +9,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import { after, before, describe, it } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { noFunctions } from '#agent/testing/no-functions.ts';
-import { AgentRelay } from '#controller/api/people/relay.ts';
+import { AgentRelay } from '#controller/api/users/relay.ts';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
 import { Forwarder } from '#cli/network/port-forward/forwarder.ts';
 import { silentLog } from '#platform/silent-log.ts';
@@ -23,7 +23,7 @@ import { timestamp } from '#model/core/time.ts';
 import { type AgentRequest, type AgentServer, openChannel, readItems, requestUpgrade } from '#api/agent-client.ts';
 import { ClientGate } from '#api/clients/gate.ts';
 import { relayPath, usagePath } from '#api/agent-protocol.ts';
-import { sessionKeyProtocol } from '#api/people-protocol.ts';
+import { sessionKeyProtocol } from '#api/user-protocol.ts';
 import { tunnelPath } from '#api/tunnel-protocol.ts';
 import { Tunnels } from '#ops/network/tunnels.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
@@ -89,7 +89,7 @@ async function put(kind: Parameters<typeof keyOf>[1], ids: string[], record: obj
   );
 }
 
-async function person(role = 'operator'): Promise<ReturnType<typeof identity>> {
+async function principal(role = 'operator'): Promise<ReturnType<typeof identity>> {
   const client = identity();
   await put('client-certificate', [client.fingerprint], {
     fingerprint_sha256: client.fingerprint,
@@ -196,7 +196,7 @@ interface Tunnel {
 
 /** What photoncloud-ctl port-forward does. */
 async function forward(way: Way, service: string, who?: Pick<AgentRequest, 'own'>['own']): Promise<Tunnel> {
-  const own = who ?? (await person());
+  const own = who ?? (await principal());
   const isDirect = way === 'the agent';
   const server: AgentServer = {
     name: way,
@@ -319,14 +319,14 @@ for (const way of ['the agent', 'a controller'] as const)
     it('needs a known certificate, the role operator, and a node whose policy allows it', async () => {
       await assert.rejects(forward(way, 'greeter', identity()), { code: 'api_denied' });
       for (const role of ['viewer', 'deployer'] as const)
-        await assert.rejects(forward(way, 'greeter', await person(role)), { code: 'api_denied' });
+        await assert.rejects(forward(way, 'greeter', await principal(role)), { code: 'api_denied' });
       policy.tunnel = false;
       await assert.rejects(forward(way, 'greeter'), { code: 'policy_refused', message: /policy\.tunnel/ });
       delete policy.tunnel;
     });
 
     it('leads to no other port of the machine, and to no other instance', async () => {
-      const own = await person();
+      const own = await principal();
       const server = { name: 'the agent', host: '127.0.0.1', port: api.port, certificates: [nodeKey] };
       const ask = (path: string) => readItems({ server, own, path, signal: new AbortController().signal }).next();
       await assert.rejects(ask('/v1/tunnel/greeter/greeter-0?port=1'), {
@@ -360,7 +360,7 @@ it('a hostile node can not make a controller send a web page or headers of its c
   const server = { name: 'a controller', host: '127.0.0.1', port: controller.address.port, certificates: [nodeKey] };
   const asked = {
     server,
-    own: await person(),
+    own: await principal(),
     path: relayPath('evil', usagePath),
     signal: new AbortController().signal,
   };
@@ -386,11 +386,11 @@ it('a hostile node can not make a controller send a web page or headers of its c
   evil.close();
 });
 
-it('open tunnels end when their person loses the access', async () => {
+it('open tunnels end when their user loses the access', async () => {
   const ways = ['the agent', 'a controller'] as const;
   await Promise.all(
     ways.map(async (way) => {
-      const who = await person();
+      const who = await principal();
       const tunnel = await forward(way, 'greeter', who);
       const socket = dial(tunnel);
       await once(socket, 'data');

@@ -63,7 +63,7 @@ test('an agent with a copied data directory exits and names both agents; the run
   const agent = first(cluster.agents);
   const instance = first(await readyInstances(cluster, 'late', 1));
   const dataDir = join(cluster.dir, 'copy');
-const config = join(cluster.dir, 'copy.toml');
+  const config = join(cluster.dir, 'copy.toml');
   copyWhileInUse(agent.dataDir, dataDir);
   const text = readFileSync(join(cluster.dir, `${agent.nodeId}.toml`), 'utf8').replaceAll(agent.dataDir, dataDir);
   writeFileSync(config, text.replace(new URL(agent.healthUrl).host, `127.0.0.1:${await freePort()}`));

@@ -356,7 +356,7 @@ test('agents on a shared Docker engine touch only the containers of their own no
     const lifeOfForeign = () =>
       docker(engine, 'inspect', '--format', '{{.State.StartedAt}} {{.State.Running}}', foreign.getId());
     const theirs = await lifeOf(engine, neighbour);
-const alone = await lifeOfForeign();
+    const alone = await lifeOfForeign();
 
     await apply(cluster, serviceOf('twin', { replicas: 3, placement: { max_per_node: 1 } }));
     await readyInstances(cluster, 'twin', 3);

@@ -95,7 +95,7 @@ test('under load, two replicas get a new token by a rollout, and no request fail
 
 async function setCertificate(name: string): Promise<void> {
   const key = join(cluster.dir, 'key.pem');
-const cert = join(cluster.dir, 'cert.pem');
+  const cert = join(cluster.dir, 'cert.pem');
   const algorithm = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256'];
   await run('openssl', ['req', '-x509', ...algorithm, '-nodes', '-subj', `/CN=${name}`, '-keyout', key, '-out', cert]);
   await set('key', readFileSync(key, 'utf8'));
@@ -138,7 +138,7 @@ test('under load, nginx gets a new certificate by a signal, also from the next a
   };
   await rollOut(cluster, serviceOf('nginx', {}, nginx));
   const life = await lifeOf(engine, cluster);
-const names = [] as string[];
+  const names = [] as string[];
   const end = new AbortController();
   const load = (async () => {
     while (!end.signal.aborted) {

@@ -144,7 +144,7 @@ services:
 
 test('a deployer of a stack who lacks its files sets a variable, edits, rolls back and exports it through the API', async (t) => {
   const from = join(cluster.scratch.dir, 'notes');
-const out = join(cluster.scratch.dir, 'exported');
+  const out = join(cluster.scratch.dir, 'exported');
   mkdirSync(join(from, 'site'), { recursive: true });
   for (const [name, text] of Object.entries({
     'compose.yaml': notesFile,

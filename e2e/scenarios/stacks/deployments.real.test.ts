@@ -62,8 +62,8 @@ after(async () => {
 async function publish(registry: string, version: string): Promise<void> {
   const { cluster, engine } = scene;
   const image = `${registry}/app:${version}`;
-const script = join(cluster.dir, 'app');
-const padding = join(cluster.dir, 'padding');
+  const script = join(cluster.dir, 'app');
+  const padding = join(cluster.dir, 'padding');
   await writeFile(script, app, { mode: 0o755 });
   await writeFile(padding, randomBytes(8 * mebibyte));
   const container = (await docker(engine, 'create', benchImage)).trim();
@@ -115,7 +115,8 @@ test('a first deployment names its services, shows the bytes of its pull, and en
   const download = gate.pause(4 * mebibyte);
   t.after(download.resume);
   const deploying = deploy(0, 'shop', '1');
-  const isPulling = async () => (await instances(scene.cluster)).some((instance) => instance.reason_code === 'image_downloading');
+  const isPulling = async () =>
+    (await instances(scene.cluster)).some((instance) => instance.reason_code === 'image_downloading');
   await eventually(scene.cluster, 'the bytes of the pull', isPulling);
   download.resume();
 

@@ -181,7 +181,7 @@ export class JobLaws {
     for (const node of this.#scene.world.nodes) {
       for (const instance of this.#running(node)) {
         const draw = this.#random.next();
-const code = this.#random.next();
+        const code = this.#random.next();
         if (this.calm || draw < 0.25) node.host.crashUnit(instance, this.calm || code < 0.7 ? 0 : 1);
       }
     }

@@ -45,7 +45,7 @@ export const lifecycleOperations: readonly Operation[] = [
     run: ({ world }, draw) => {
       const { id, host } = draw.of(world.nodes) as SimulatedNode;
       const status = draw.chance(0.3) ? 500 : 200;
-const afterMs = draw.between(0, 9000);
+      const afterMs = draw.between(0, 9000);
       host.hook = () => ({ status, afterMs });
       return `${id}: apps answer ${status} after ${Math.round(afterMs)} ms`;
     },

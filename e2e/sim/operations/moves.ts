@@ -61,8 +61,8 @@ export function disturb(scene: Scene, move: Move, draw: Draw, phases: readonly M
   const key = keyOf(clusterId, 'move', move.service, move.move_id);
   const phase = draw.of(phases);
   const name = draw.of([...Object.keys(faults), '']) ?? '';
-const node = draw.of([move.from, move.to]) ?? '';
-const forS = draw.whole(3, 120);
+  const node = draw.of([move.from, move.to]) ?? '';
+  const forS = draw.whole(3, 120);
   const follow = (left: number): void => {
     if (world.isCalm || left === 0) return;
     if (history.record('move', key)?.phase !== phase) world.clock.after(100, () => follow(left - 1));

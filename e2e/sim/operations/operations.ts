@@ -279,7 +279,8 @@ const faults: readonly Operation[] = [
       const skewS = draw.of([-3600, -90, -10, 10, 90, 3600]) ?? 0;
       const all = [...world.controllers, ...world.nodes];
       const program = draw.of(all) as (typeof all)[number];
-      const sharing = 'machine' in program ? world.nodes.filter(({ machine }) => machine === program.machine) : [program];
+      const sharing =
+        'machine' in program ? world.nodes.filter(({ machine }) => machine === program.machine) : [program];
       const forS = draw.between(10, 200);
       setClocks(world, sharing, skewS * 1000);
       world.clock.after(forS * 1000, () => setClocks(world, sharing, 0));

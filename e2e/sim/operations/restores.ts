@@ -62,7 +62,7 @@ export function pruneVolumes({ world }: Scene, node: SimulatedNode): void {
 async function startWithoutData({ history, operator }: Scene): Promise<void> {
   for (const { record } of history.records('backup')) {
     const stopped = operator.services.get(record.service);
-const slot = Number(record.slot);
+    const slot = Number(record.slot);
     if (stopped && (stopped.replicas ?? 1) <= slot && record.backup?.problem?.includes('is missing on node'))
       await operator.put({ ...stopped, replicas: slot + 1 });
   }
@@ -79,7 +79,10 @@ export async function answerMissing(scene: Scene): Promise<string | undefined> {
   // A move between other nodes may itself wait for this instance.
   const waiting = [...history.records('instance')]
     .map(({ record }) => record)
-    .filter((instance) => missingCopies(instance).length > 0 && !moves.some(({ from, to }) => [from, to].includes(instance.node_id)));
+    .filter(
+      (instance) =>
+        missingCopies(instance).length > 0 && !moves.some(({ from, to }) => [from, to].includes(instance.node_id)),
+    );
   for (const instance of waiting) {
     const isSaved =
       instance.service === service &&
@@ -116,8 +119,8 @@ export const restoreOperations: readonly Operation[] = [
     run: (scene, draw) => {
       const { machines, world } = scene;
       const home = homeOfNotes(scene);
-const forS = draw.whole(60, 300);
-const isOff = draw.chance(0.5);
+      const forS = draw.whole(60, 300);
+      const isOff = draw.chance(0.5);
       if (!home || world.nodes.some((node) => node.machine === home.machine && (node.off || machines.isCut(node))))
         return undefined;
       if (isOff) {

@@ -11,7 +11,9 @@ const isPaused = ({ update }: Service): boolean => update?.paused ?? false;
 
 const rolling = ({ operator }: Scene, draw: Draw, paused?: boolean): Service | undefined =>
   draw.of(
-    [...operator.services.values()].filter((service) => service.run && (paused === undefined || isPaused(service) === paused)),
+    [...operator.services.values()].filter(
+      (service) => service.run && (paused === undefined || isPaused(service) === paused),
+    ),
   );
 
 export const rolloutOperations: readonly Operation[] = [

@@ -7,7 +7,7 @@ import type { StackContext } from '#ops/stacks/directories.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import { memorySecrets, vaultOf } from '#ops/testing/secrets.ts';
-import type { Person } from '#plan/access/person.ts';
+import type { Principal } from '#plan/access/principal.ts';
 import type { ClusterPorts, Store } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { commitOne } from '#store/commit.ts';
@@ -24,13 +24,13 @@ interface Surroundings {
 export function contextsOf(
   world: Surroundings,
   ports: ClusterPorts,
-): (person: Person, signal: AbortSignal) => StackContext {
+): (principal: Principal, signal: AbortSignal) => StackContext {
   const audit = withoutLog(ports.store);
   const { contextOf } = keylessContexts({ ...ports, audit });
   const agents = new MemoryAgents(Object.fromEntries(world.nodes.map(({ id }) => [id, {}])));
 
-  return (person, signal) => {
-    const openVault = memorySecrets({ ...ports, audit, signal, operator: person.name }, (tag) =>
+  return (principal, signal) => {
+    const openVault = memorySecrets({ ...ports, audit, signal, operator: principal.name }, (tag) =>
       world.images.resolve(tag),
     );
     const openSecrets: StackContext['openSecrets'] = async () => {
@@ -45,7 +45,7 @@ export function contextsOf(
         },
       };
     };
-    return { ...contextOf(person, signal), openSecrets, openAgents: agents.openAgents, directories: noDirectories };
+    return { ...contextOf(principal, signal), openSecrets, openAgents: agents.openAgents, directories: noDirectories };
   };
 }
 

@@ -221,7 +221,7 @@ export class SimulatedData {
     const restore = async ({ order, signal }: OrderRun) => {
       const { app, order_id: id, snapshot, step, volumes } = order;
       const { source } = volumes[0] ?? { source: '' };
-const read = this.#restored.get(id);
+      const read = this.#restored.get(id);
       if (step === 'prepare') {
         await clock.sleep(passMs, signal);
         const saved = savedFor(order).find((saved) => saved.id === (snapshot ?? saved.id));

@@ -7,7 +7,7 @@ import { deleteStack } from '#ops/stacks/delete.ts';
 import { deployStack } from '#ops/stacks/deploy.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
 import { rollbackStack, setStackVariables } from '#ops/stacks/redeploy.ts';
-import type { Person } from '#plan/access/person.ts';
+import type { Principal } from '#plan/access/principal.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { contextsOf } from './contexts.ts';
 import { migrateCommand } from './images.ts';
@@ -79,8 +79,8 @@ export function runCommand(world: World, command: Command, role: 'deployer' | 'o
     log: silentLog,
     clusterId,
   };
-  const person: Person = { name: userName, roles: [role === 'deployer' ? { role, stack } : { role }] };
-  const context = contextsOf(world, ports)(person, new AbortController().signal);
+  const principal: Principal = { name: userName, roles: [role === 'deployer' ? { role, stack } : { role }] };
+  const context = contextsOf(world, ports)(principal, new AbortController().signal);
 
   const killed = new Promise<string>((resolve) => life.onEnd(() => resolve('killed')));
   const ended = follow(command(context), () => undefined).then(

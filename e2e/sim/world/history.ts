@@ -192,7 +192,7 @@ export class History {
 
   #index(kind: Kind, key: string): void {
     const records = this.#valid.get(kind) ?? new Map<string, AnyRecord>();
-const record = this.record(kind, key);
+    const record = this.record(kind, key);
     if (record) records.set(key, record);
     else records.delete(key);
     this.#valid.set(kind, records);

@@ -117,7 +117,7 @@ function registriesOf(clock: Clock, random: Random): Registries {
   return {
     digestOf: async (image) => {
       const answerMs = 3000 * random.next();
-const isSilent = image.startsWith('example/missing') || random.next() < 0.1;
+      const isSilent = image.startsWith('example/missing') || random.next() < 0.1;
       await clock.sleep(isSilent ? 5000 : answerMs);
       if (isSilent) throw new PhotonError('timeout', 'the registry did not respond within 5 s');
       const digest = sha256Hex(`${image} ${Math.floor(clock.monotonic() / tagMovesMs)}`);

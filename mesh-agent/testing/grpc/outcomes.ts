@@ -6,7 +6,7 @@ import { payload, summary } from './messages.ts';
 
 const shownLength = 150;
 /** Per call, as a broken route causes many differences. */
-const mostShown = 4;
+const maxShown = 4;
 
 /** The outcomes of one client with one server. */
 export interface Seen {
@@ -111,11 +111,11 @@ function differences(name: string, expected: Partial<Outcome>, seen: readonly Pa
     );
     return keys.map((key) => {
       const is = outcome[key];
-const desired = expected[key];
+      const desired = expected[key];
       return `${name}: ${key} is ${shown(besides(is, desired))}, not ${shown(besides(desired, is))}`;
     });
   });
-  return found.slice(0, mostShown);
+  return found.slice(0, maxShown);
 }
 
 /** Of lists, only the elements that the other lacks. */

@@ -75,7 +75,7 @@ export class Peers {
     const client = spawn(command, [...args, 'call'], { env, timeout, killSignal: 'SIGKILL' });
     client.stdin.on('error', () => undefined).end(JSON.stringify(whole));
     const said = text(client.stderr);
-const ended = once(client, 'close');
+    const ended = once(client, 'close');
     const outcomes = new Map<string, Outcome[]>();
     let count = 0;
     for await (const line of createInterface({ input: client.stdout })) {

@@ -1,6 +1,6 @@
 // The limits of the input of operations, which their TypeScript types can't express.
 // Guarantees: each string, number, list and map has a limit, also those of a new operation.
-import { longestDurationMs } from '#model/core/duration.ts';
+import { maxDurationMs } from '#model/core/duration.ts';
 
 type Bounds = Readonly<Record<string, unknown>>;
 
@@ -10,7 +10,7 @@ const text = { maxLength: 64 * 1024 * 1024 };
 /** One part of a key in the store. */
 const id = { minLength: 1, maxLength: 253, pattern: '^[!-.0-~]*$' };
 const count = { type: 'integer', minimum: 0, maximum: Number.MAX_SAFE_INTEGER };
-const duration = { minimum: 0, maximum: longestDurationMs };
+const duration = { minimum: 0, maximum: maxDurationMs };
 const port = { ...count, maximum: 65_535 };
 
 /**

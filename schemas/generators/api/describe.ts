@@ -20,7 +20,7 @@ const root = join(import.meta.dirname, '../../..');
 const index = 'src/ops/index.ts';
 /** Types of the protocol that no operation names. */
 const protocol = {
-  'src/api/people-protocol.ts': ['Account', 'ApiError', 'ChangeNotice', 'DeviceLogin', 'DeviceSession', 'LoginMethods'],
+  'src/api/user-protocol.ts': ['Account', 'ApiError', 'ChangeNotice', 'DeviceLogin', 'DeviceSession', 'LoginMethods'],
   'src/plan/grants/request.ts': ['AccessRequest'],
 };
 
@@ -157,7 +157,9 @@ class Describer {
       const parts = whole.isUnionType() ? whole.getTypes() : [whole];
       const defined = parts.filter((part) => !(part.flags & TypeFlags.Undefined));
       // Only a caller in the same process can pass a function.
-      if (defined.every((type) => type.isObjectType() && checker.getSignaturesOfType(type, SignatureKind.Call).length > 0))
+      if (
+        defined.every((type) => type.isObjectType() && checker.getSignaturesOfType(type, SignatureKind.Call).length > 0)
+      )
         continue;
       const name = isInput ? property.name : undefined;
       const isWhole = defined.length === parts.length;

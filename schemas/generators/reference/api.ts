@@ -1,6 +1,6 @@
 // The reference of the API, from its OpenAPI document: a page for each group of operations, and one with the types that
 // they share.
-import { operationPath } from '#api/people-protocol.ts';
+import { operationPath } from '#api/user-protocol.ts';
 import { openApi } from '#controller/api/openapi/document.ts';
 import { type ApiSchema, json, type Route } from '#controller/api/openapi/routes.ts';
 import { kinds } from '#model/core/kinds.ts';
@@ -73,7 +73,9 @@ function flatFields(schema: ApiSchema, prefix = ''): Field[] {
   if (typeof schema.additionalProperties === 'object' && !schema.properties)
     return flatFields(schema.additionalProperties, `${prefix}*.`);
   if (schema.anyOf)
-    return schema.anyOf.flatMap((schema) => flatFields(schema, prefix).map((field) => ({ ...field, isRequired: false })));
+    return schema.anyOf.flatMap((schema) =>
+      flatFields(schema, prefix).map((field) => ({ ...field, isRequired: false })),
+    );
   return fieldsOf(schema).flatMap(({ name, schema: own, isRequired }) => {
     const target = schemas[nameIn(own)];
     const { enum: choices, ...rest } = target && !hasFields(target) ? { ...target, ...own } : own;

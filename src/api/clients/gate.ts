@@ -17,7 +17,7 @@ import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { type ClientsOptions, ListedClients } from './listed.ts';
 
 /** Open requests of one client. */
-const mostOpen = 128;
+const maxOpen = 128;
 const checkEveryMs = 2000;
 const statuses: Partial<Record<ErrorCode, number>> = {
   invalid_argument: 400,
@@ -65,7 +65,7 @@ export class ClientGate {
     // A client that disconnects early is no error of ours, but without a listener it would be an uncaught exception.
     request.on('error', () => undefined);
     response.on('error', () => undefined);
-    // A browser adds the person's certificate also to requests of foreign pages.
+    // A browser adds the user's certificate also to requests of foreign pages.
     if (request.headers.origin !== undefined)
       return refuse(response, 403, 'policy_refused', 'web pages may not use this API');
     try {
@@ -109,7 +109,7 @@ export class ClientGate {
     work: () => Promise<void>,
   ): Promise<void> {
     const open = this.#open.get(name) ?? new Set();
-    if (open.size >= mostOpen) return refuse(response, 429, 'api_denied', `you have ${mostOpen} open requests already`);
+    if (open.size >= maxOpen) return refuse(response, 429, 'api_denied', `you have ${maxOpen} open requests already`);
     this.#open.set(name, open.add(response));
     try {
       await work();

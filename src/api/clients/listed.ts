@@ -20,7 +20,7 @@ interface Known {
 }
 
 const freshMs = 3000;
-const mostKnown = 1024;
+const maxKnown = 1024;
 
 /** A short-lived cache of the accepted client certificates, by fingerprint. */
 export class ListedClients {
@@ -58,7 +58,7 @@ export class ListedClients {
     if (!client?.ok || client.kind !== 'client-certificate' || revoked?.ok === false) return undefined;
     const revocation = revoked?.kind === 'revoked-certificate' ? revoked.entry.record : undefined;
     const known = { client: client.entry.record, revocation, readMs: clock.monotonic() };
-    if (this.#known.size >= mostKnown) this.#known.clear();
+    if (this.#known.size >= maxKnown) this.#known.clear();
     this.#known.set(fingerprint, known);
     return known;
   }

@@ -83,10 +83,10 @@ after(async () => {
 test('a revoked certificate is refused, and its open watches end; only records of its own cluster count, and only with permissions', async () => {
   const node = { kind: 'node', name: 'a' } as const;
   const stolen = clientOf(node);
-const other = clientOf(node);
-const witness = clientOf(node);
+  const other = clientOf(node);
+  const witness = clientOf(node);
   const watch = await watchOf(stolen.connect());
-const witnessWatch = await watchOf(witness.connect());
+  const witnessWatch = await watchOf(witness.connect());
 
   // Without permissions, a node could write this record.
   await revoke(stolen.fingerprint);

@@ -113,7 +113,11 @@ export class Users {
     const granted = roles.flatMap((role) => this.permissionsOf(role));
     const ranges = (access: Access): KeyRange[] => {
       const other = access === 'read' ? permissionTypes.write : permissionTypes.read;
-      return joined(granted.flatMap((permission) => (permission.permType === other ? [] : (keyRange(permission.key, permission.range_end) ?? []))));
+      return joined(
+        granted.flatMap((permission) =>
+          permission.permType === other ? [] : (keyRange(permission.key, permission.range_end) ?? []),
+        ),
+      );
     };
     const allowed = { read: ranges('read'), write: ranges('write') };
     const isManager = isRoot || allowed.write.some(hasCluster);
@@ -278,7 +282,9 @@ export class Users {
     const sorted = [...permissions].sort(
       (left, right) => left.key.compare(right.key) || left.range_end.compare(right.range_end),
     );
-    this.#write(roleKey(role), { permissions: sorted.map((permission) => encoded(Permission, permission).toString('base64')) });
+    this.#write(roleKey(role), {
+      permissions: sorted.map((permission) => encoded(Permission, permission).toString('base64')),
+    });
   }
 
   #changed(key: Buffer, value: Buffer | undefined): void {

@@ -79,7 +79,7 @@ function checkOnce(ops: readonly RequestOp[]): Touched {
   for (const { request_txn: inner } of ops) {
     if (!inner) continue;
     const success = checkOnce(inner.success);
-const failure = checkOnce(inner.failure);
+    const failure = checkOnce(inner.failure);
     for (const key of success.puts) add(key);
     // Only one of the two branches runs.
     for (const key of failure.puts) add(key, success.puts);

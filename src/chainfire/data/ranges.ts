@@ -152,7 +152,7 @@ function* sorted<T>(items: T[], compare: (left: T, right: T) => number): Steps<T
   const right = yield* sorted(items.slice(middle), compare);
   const all: T[] = [];
   let fromLeft = 0;
-let fromRight = 0;
+  let fromRight = 0;
   while (fromLeft < left.length && fromRight < right.length) {
     const isRight = compare(right[fromRight] as T, left[fromLeft] as T) < 0;
     all.push((isRight ? right[fromRight++] : left[fromLeft++]) as T);

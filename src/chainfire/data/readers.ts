@@ -1,7 +1,7 @@
 // Reads that take many turns of the event loop: compaction waits for them.
 // Guarantees: a client that reads its response slowly delays compaction by a minute at most; then its response fails.
 
-const longestMs = 60_000;
+const maxMs = 60_000;
 const lookMs = 100;
 
 export class Readers {
@@ -16,7 +16,7 @@ export class Readers {
 
   /** Resolves when no read of an older revision is open. */
   async finished(revision: number): Promise<void> {
-    const until = performance.now() + longestMs;
+    const until = performance.now() + maxMs;
     while (performance.now() < until && [...this.#open].some((reader) => reader.revision < revision)) {
       await new Promise((resolve) => setTimeout(resolve, lookMs));
     }

@@ -74,7 +74,7 @@ test('however many writes a client sends, those of another client take turns wit
     await scratch.close();
   });
   const many = {};
-const few = {};
+  const few = {};
   const order: object[] = [];
   const write = (client: object): Promise<number> => store.writes.run(() => order.push(client), client);
   const all = Array.from({ length: 3000 }, () => write(many));

@@ -93,7 +93,9 @@ test('verify reports intact chains, or each faulty record with exit code 1', asy
   assert.equal(await ctl(context, 'audit', 'verify', '-o', 'json'), 1);
   const { findings } = JSON.parse(printed.out) as { findings: Record<string, unknown>[] };
   assert.deepEqual(
-    findings.filter((finding) => finding['writer'] === own.writer).map(({ fault, first, last }) => [fault, first, last]),
+    findings
+      .filter((finding) => finding['writer'] === own.writer)
+      .map(({ fault, first, last }) => [fault, first, last]),
     [
       ['head_missing', undefined, undefined],
       ['cut_off', 1, 2],

@@ -9,7 +9,7 @@ import { startChainfire } from '#chainfire/testing/subjects.ts';
 import { runHere } from '#cli/testing/run.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 
-test('each change of a record has an audit record with the changed fields and the person from the certificate', async () => {
+test('each change of a record has an audit record with the changed fields and the user from the certificate', async () => {
   const certificates = new StoreCertificates('demo');
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-audit-'));
   const { certFile: cert, keyFile: key, caFile: clientCa } = certificates.tls();

@@ -1,5 +1,5 @@
 import { test } from 'node:test';
-import { cluster, deployerOf, expect, run } from '#cli/testing/people.ts';
+import { cluster, deployerOf, expect, run } from '#cli/testing/users.ts';
 
 test('auth shows the role of a user, and what it allows', async () => {
   await expect(run(await cluster(), ['auth', 'whoami']), 0, / admin +\(all\)/);

@@ -1,7 +1,7 @@
 // auth whoami|can-i: shows the caller's name and roles, and whether they allow an operation.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
-import { roleIn } from '#plan/access/person.ts';
+import { roleIn } from '#plan/access/principal.ts';
 import { printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
@@ -9,12 +9,12 @@ import { visible } from '#platform/terminal.ts';
 export function addAuthCommands(program: Command): void {
   const group = program.command('auth');
   group.command('whoami').run(async (context) => {
-    const person = await context.ops.whoAmI();
-    printText(context, person, ({ name, roles }) => {
+    const principal = await context.ops.whoAmI();
+    printText(context, principal, ({ name, roles }) => {
       const rows = roles.map(({ role, stack = '(all)' }) => [name, role, stack]);
       return renderTable(['NAME', 'ROLE', 'STACK'], rows, context.terminal.colour);
     });
-    if (roleIn(person) === 'operator' && (await context.ops.canI({ operation: 'inviteUser' })).allowed)
+    if (roleIn(principal) === 'operator' && (await context.ops.canI({ operation: 'inviteUser' })).allowed)
       context.terminal.err(
         "As root on a controller's machine, you are admin for user, token, session, passkey and dashboard\n",
       );

@@ -1,11 +1,11 @@
-// dashboard, token …, session …, passkey …: the commands that let people and pipelines log in to the API.
+// dashboard, token …, session …, passkey …: the commands that let users and pipelines log in to the API.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
 import type { NewPipelineToken } from '#ops/access/credentials.ts';
 import type { CredentialSummary, RemainingAccess } from '#ops/access/logins.ts';
-import { personRoles } from '#plan/access/person.ts';
+import { userRoles } from '#plan/access/principal.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { collect, durationFlag } from '#cli/core/command.ts';
@@ -47,7 +47,7 @@ export function addCredentialCommands(program: Command, env: Environment): void 
 function addCreateCommand(group: Command): void {
   group
     .command('create')
-    .addOption(new Option('--role <role>', 'its role (default with --personal: your roles)').choices(personRoles))
+    .addOption(new Option('--role <role>', 'its role (default with --personal: your roles)').choices(userRoles))
     .option('--stack <stack>', 'only for this stack; may be repeated (default: the whole cluster)', collect)
     .addOption(durationFlag('--ttl <duration>', 'how long the token is valid', '90d'))
     .option('--name <name>', 'its name in the audit log and in the list (default: made from its role)')
@@ -63,7 +63,7 @@ function addCreateCommand(group: Command): void {
         : role && (await ops.createApiToken({ name, role, stacks, ttlMs }));
       if (!created)
         throw new PhotonError('invalid_argument', 'a token for a pipeline needs --role', {
-          expected: personRoles.join(', '),
+          expected: userRoles.join(', '),
         });
       printResult(
         context,

@@ -2,10 +2,10 @@
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
 import { printResult, printTable, printText } from '#cli/output/result.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
-import { personRoles, type RoleBinding } from '#plan/access/person.ts';
+import { userRoles, type RoleBinding } from '#plan/access/principal.ts';
 import { printAuditHint, printLink, printLoginCommand, printRemaining } from './credentials.ts';
 
-const roleHelp = `${personRoles.join(', ')}; for one stack: deployer:STACK`;
+const roleHelp = `${userRoles.join(', ')}; for one stack: deployer:STACK`;
 
 export function addUserCommands(program: Command): void {
   const group = program.command('user');
@@ -64,7 +64,7 @@ export function addUserCommands(program: Command): void {
 
 function addRole(text: string, before: RoleBinding[] = []): RoleBinding[] {
   const [, name, stack] = /^([^:]*)(?::(.*))?$/s.exec(text) ?? [];
-  const role = personRoles.find((role) => role === name);
+  const role = userRoles.find((role) => role === name);
   if (!role) throw new InvalidArgumentError(`Expected ${roleHelp}.`);
   return [...before, { role, ...(stack !== undefined && { stack }) }];
 }

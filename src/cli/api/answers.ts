@@ -2,7 +2,7 @@
 // Guarantees: sends only the relative mounts and the images that the input of the operation names, and no directory in
 // a dry run. Only `doctor ingress` sends a request to an address of the controller's choice.
 import type { WebSocket } from 'ws';
-import { type Answer, largestChunk, type Question } from '#api/people-protocol.ts';
+import { type Answer, maxChunkBytes, type Question } from '#api/user-protocol.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Channels } from '#ops/core/agents.ts';
@@ -126,8 +126,8 @@ async function relativeMounts({ bundle, stack }: Asked['input']): Promise<string
 async function* inChunks(read: () => Promise<AsyncIterable<Uint8Array> | undefined>): AsyncGenerator<Buffer> {
   let rest = Buffer.alloc(0);
   for await (const bytes of (await read()) ?? []) {
-    for (rest = Buffer.concat([rest, bytes]); rest.length >= largestChunk; rest = rest.subarray(largestChunk))
-      yield rest.subarray(0, largestChunk);
+    for (rest = Buffer.concat([rest, bytes]); rest.length >= maxChunkBytes; rest = rest.subarray(maxChunkBytes))
+      yield rest.subarray(0, maxChunkBytes);
   }
   if (rest.length > 0) yield rest;
 }

@@ -5,7 +5,7 @@ import type { WebSocket } from 'ws';
 import { type AgentRequest, openChannel, readItems } from '#api/agent-client.ts';
 import { relayPath } from '#api/agent-protocol.ts';
 import { debugPath } from '#api/debug-protocol.ts';
-import { answerPath, type OperationLine, operationPath, portsHeader, type Question } from '#api/people-protocol.ts';
+import { answerPath, type OperationLine, operationPath, portsHeader, type Question } from '#api/user-protocol.ts';
 import { tunnelPath } from '#api/tunnel-protocol.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { Channels } from '#ops/core/agents.ts';

@@ -5,7 +5,7 @@ import type { ServerResponse } from 'node:http';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import { loginPaths, mediaTypes, operationPath } from '#api/people-protocol.ts';
+import { loginPaths, mediaTypes, operationPath } from '#api/user-protocol.ts';
 import { testContext } from '#cli/testing/context.ts';
 import { patienceMs } from '#e2e/harness/scratch.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
@@ -22,8 +22,8 @@ async function connect(
   resets: string[] = [],
 ): Promise<Connection> {
   const now = Date.now();
-const key = generateKey();
-const used = new WeakSet<object>();
+  const key = generateKey();
+  const used = new WeakSet<object>();
   const { issuing, root } = createAuthorities({ clusterId: 'demo', now });
   const { certPem } = issueServerCertificate(issuing, { dns: [], ips: ['127.0.0.1'], publicKey: key.privateKey, now });
   const server = createServer(
@@ -51,7 +51,7 @@ const used = new WeakSet<object>();
 test('the answer to a question is sent again after a reset, and its operation continues', async (t) => {
   const resets: string[] = [];
   let operation = undefined as ServerResponse | undefined;
-let questions = 0;
+  let questions = 0;
   const respond = (path: string, response: ServerResponse): void => {
     if (path === operationPath('listDatabases')) operation = response;
     else response.writeHead(204).end();

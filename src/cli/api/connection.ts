@@ -1,4 +1,4 @@
-// Requests of one person to the controllers' API.
+// Requests of one user to the controllers' API.
 // Guarantees: sends the credential only to a server with a trusted certificate. A controller that falls silent counts
 // as unreachable.
 // The caller must: call `close`.
@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import { Agent } from 'node:https';
 import { urlToHttpOptions } from 'node:url';
 import { isUntrusted, unreachable } from '#api/client.ts';
-import { type ApiError, mediaTypes } from '#api/people-protocol.ts';
+import { type ApiError, mediaTypes } from '#api/user-protocol.ts';
 import { errorCodes, PhotonError } from '#model/core/errors.ts';
 import { installPorts } from '#model/install/installation.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
@@ -56,7 +56,7 @@ export function isUnanswered(thrown: unknown): thrown is PhotonError {
 
 /** A controller sends an empty line every 15 s. */
 const silenceMs = 45_000;
-const largestAnswer = 1_000_000;
+const maxAnswerBytes = 1_000_000;
 
 export class Connection {
   readonly own: { certPem: string; keyPem: string } | undefined;
@@ -122,7 +122,7 @@ export class Connection {
   async json<T>(server: Server, request: ApiRequest): Promise<T> {
     const response = await this.#open(server, request);
     try {
-      const text = await readBody(response, { timeoutMs: this.#silenceMs, largestAnswer });
+      const text = await readBody(response, { timeoutMs: this.#silenceMs, maxAnswerBytes });
       return (text === '' ? undefined : JSON.parse(text)) as T;
     } catch (thrown) {
       throw new NoAnswer(server.url, thrown);
@@ -137,7 +137,7 @@ export class Connection {
     });
     const watch = () => systemClock.deadline(this.#silenceMs, () => response.destroy(timeoutError(this.#silenceMs)));
     let rest = '';
-let inTime = watch();
+    let inTime = watch();
     try {
       for await (const text of response.setEncoding('utf8') as AsyncIterable<string>) {
         inTime();
@@ -176,7 +176,7 @@ let inTime = watch();
         this.#servers = [server, ...this.#servers.filter(({ url }) => url !== server.url)];
         return response;
       }
-      const text = await readBody(response, { timeoutMs: this.#silenceMs, largestAnswer: 16 * largestAnswer });
+      const text = await readBody(response, { timeoutMs: this.#silenceMs, maxAnswerBytes: 16 * maxAnswerBytes });
       // Such as a proxy whose controller has stopped.
       if (!response.headers['content-type']?.startsWith(mediaTypes.error))
         throw new Error(`a server answered ${response.statusCode}`);

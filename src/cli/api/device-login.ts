@@ -1,5 +1,5 @@
 // Logs in at the cluster's OIDC provider, with a browser on any machine. Only the controller talks to the provider.
-import { type DeviceLogin, type DeviceSession, type LoginMethods, loginPaths } from '#api/people-protocol.ts';
+import { type DeviceLogin, type DeviceSession, type LoginMethods, loginPaths } from '#api/user-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { LoginHost } from './logins.ts';
@@ -29,7 +29,7 @@ export async function logInByDevice(
   for (let waitS = Math.max(1, interval_s); systemClock.monotonic() < untilMs; ) {
     await systemClock.sleep(waitS * 1000, signal);
     const answer = await ask<DeviceSession>(loginPaths.deviceSession, { device_code }).catch((thrown: unknown) => {
-      // The controller or the provider may return while the person is still typing.
+      // The controller or the provider may return while the user is still typing.
       if (thrown instanceof PhotonError && thrown.class === 'retryable') return { waiting: 'authorization_pending' };
       throw thrown;
     });

@@ -1,6 +1,6 @@
 // Users, tokens, sessions and passkeys for an operator that is connected to the store itself, and writes their records
 // there.
-import { controllerApis, listedCertificate, type PersonOptions } from '#api/person.ts';
+import { controllerApis, listedCertificate, type UserIdentityOptions } from '#api/user-identity.ts';
 import { timestamp } from '#model/core/time.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { canI, type CanIInput, operationName } from '#ops/access/auth.ts';
@@ -22,11 +22,11 @@ type Operation = (context: CredentialsContext, input: never) => Promise<unknown>
  */
 export function credentialOperations(
   context: OpContext,
-  personOf: () => PersonOptions,
+  userAt: () => UserIdentityOptions,
   hasPassword: boolean,
 ): Partial<Operations> {
   const run = (operation: Operation) => async (input: unknown) => {
-    const holder = await holderOf(personOf(), hasPassword);
+    const holder = await holderOf(userAt(), hasPassword);
     const logins = { credentials: new Credentials(context), holder, urls: () => controllerApis(context) };
     return operation({ ...context, logins }, input as never);
   };
@@ -37,23 +37,23 @@ export function credentialOperations(
     ...own,
     canI: async (input: CanIInput) => {
       if (!Object.hasOwn(own, operationName(input.operation))) return canI(context, input);
-      const { roles, user } = await holderOf(personOf(), hasPassword);
-      return canI({ ...context, person: { name: user, roles } }, input);
+      const { roles, user } = await holderOf(userAt(), hasPassword);
+      return canI({ ...context, principal: { name: user, roles } }, input);
     },
   };
 }
 
-async function holderOf(person: PersonOptions, hasPassword: boolean): Promise<Holder> {
-  const [der] = person.certificate ? readCertificates(person.certificate.certPem) : [];
+async function holderOf(principal: UserIdentityOptions, hasPassword: boolean): Promise<Holder> {
+  const [der] = principal.certificate ? readCertificates(principal.certificate.certPem) : [];
   const certificate = der && {
     fingerprint_sha256: fingerprintSha256(der),
     expires_at: timestamp(readCertificate(der).notAfter),
   };
-  const hasCaKeys = process.getuid?.() === 0 && (await hasGenerationOf(installPaths.ca, person.clusterId));
+  const hasCaKeys = process.getuid?.() === 0 && (await hasGenerationOf(installPaths.ca, principal.clusterId));
   return holderOfDirectAccess({
-    user: person.user,
+    user: principal.user,
     certificate,
-    listed: der && (await listedCertificate(person)),
+    listed: der && (await listedCertificate(principal)),
     hasPassword,
     hasCaKeys,
   });

@@ -1,5 +1,5 @@
 // Past events and problems for an operator that is connected to the store itself: only the controllers have them.
-import { openIdentity, type PersonOptions, withController } from '#api/person.ts';
+import { openIdentity, type UserIdentityOptions, withController } from '#api/user-identity.ts';
 import { type EventSelection, listEvents, needsController } from '#ops/explain/events.ts';
 import type { DirectContext } from '#cli/core/context.ts';
 import type { Operations } from '#cli/core/operations.ts';
@@ -9,11 +9,11 @@ import { Connection } from './connection.ts';
 /** Returns the operations that ask a controller, with the operator's certificate. */
 export function pastOperations(
   context: Omit<DirectContext, 'ops'>,
-  personOf: () => PersonOptions,
+  userAt: () => UserIdentityOptions,
   timeoutMs: number,
 ): Partial<Operations> {
   const ask = async <R>(call: (ops: Operations) => Promise<R>): Promise<R> => {
-    const own = await openIdentity(personOf());
+    const own = await openIdentity(userAt());
     try {
       return await withController(context, (url, root) => {
         const connection = new Connection({ urls: [url], ca_pem: root }, timeoutMs, own);

@@ -10,7 +10,7 @@ import {
   type NewPassword,
   passwordLength,
   type PasswordLogin,
-} from '#api/people-protocol.ts';
+} from '#api/user-protocol.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { parseSecret } from '#plan/access/credentials.ts';
 import { confirm } from '#cli/output/host-access.ts';

@@ -7,7 +7,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type Environment, type GlobalFlags, ownConfigFile, resolveSettings } from '#cli/core/options.ts';
-import type { ClusterAccess } from '#api/people-protocol.ts';
+import type { ClusterAccess } from '#api/user-protocol.ts';
 
 export type Credential = { token: string } | { cert_file: string; key_file: string };
 
@@ -119,7 +119,7 @@ const overSsh: Readonly<Record<string, string>> = {
 };
 
 /**
- * Throws `invalid_argument` if the person has chosen an API, and has no direct access to the same cluster. `command`:
+ * Throws `invalid_argument` if the user has chosen an API, and has no direct access to the same cluster. `command`:
  * its words.
  */
 export async function refuseOtherCluster(command: string, flags: GlobalFlags, env: Environment): Promise<void> {

@@ -1,7 +1,7 @@
 // Opens the context of a command that works through the API.
 import { isUntrusted } from '#api/client.ts';
 import { findRoot } from '#api/find-root.ts';
-import { type ClusterAccess, controllersPath } from '#api/people-protocol.ts';
+import { type ClusterAccess, controllersPath } from '#api/user-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { sameJson } from '#model/core/json.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
@@ -53,7 +53,7 @@ export async function askForCa(
 }
 
 /**
- * Returns the addresses with the CA of a file or of a fingerprint; undefined if the person has named none. Throws as
+ * Returns the addresses with the CA of a file or of a fingerprint; undefined if the user has named none. Throws as
  * `findRoot`.
  */
 export async function withNamedCa(
@@ -88,7 +88,8 @@ export async function completeLogin(
   const access = await connection.withServer(signal, (server) =>
     connection.json<ClusterAccess>(server, { path: controllersPath, signal }),
   );
-  const fingerprintsOf = (pem = ''): string[] => readCertificates(pem).map((certificate) => fingerprintSha256(certificate));
+  const fingerprintsOf = (pem = ''): string[] =>
+    readCertificates(pem).map((certificate) => fingerprintSha256(certificate));
   const roots = fingerprintsOf(access.roots_pem);
   // The cluster's own CA is followed through a rotation.
   const isOwn = fingerprintsOf(login.ca_pem).some((fingerprint) => roots.includes(fingerprint));

@@ -91,7 +91,7 @@ const followJobOutput: Resume<'followJobOutput'> = (input) => {
   /** By task and attempt. */
   const shown = new Map<string, string>();
   let run = undefined as string | undefined;
-let repeated = new Set<string>();
+  let repeated = new Set<string>();
   return {
     interrupted: () => undefined,
     again: () => {

@@ -11,7 +11,7 @@ import { withDebugChannel } from '#ops/apps/debug.ts';
 import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
 
-/** The program's own input and output, for a command that a person uses like a local one. */
+/** The program's own input and output, for a command that a user uses like a local one. */
 export interface Streams {
   readonly stdin: Readable & { isTTY?: boolean };
   readonly stdout: Writable & { isTTY?: boolean; columns?: number; rows?: number };
@@ -42,7 +42,7 @@ export function terminalOf(streams: Streams, env: Environment): Pick<DebugReques
     : {};
 }
 
-/** Runs a command for the person, and returns its exit code. */
+/** Runs a command for the user, and returns its exit code. */
 export async function attach(
   context: Context,
   instance: PlacedInstance,

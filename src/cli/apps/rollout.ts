@@ -149,7 +149,7 @@ async function status(context: Context, service: string, waitMs?: number): Promi
   const result = await context.ops.rolloutStatus({ service });
   if (waitMs !== undefined) {
     const code = await waitFor(context, [targetOf({ ...result, id: service })], waitMs);
-    // People have already seen the last state.
+    // Users have already seen the last state.
     if (printsData(context)) printResult(context, await context.ops.rolloutStatus({ service }), () => undefined);
     return code;
   }

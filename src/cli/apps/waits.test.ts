@@ -50,7 +50,7 @@ async function report(
   const { kv } = await context.store.get(keyOf('demo', 'service', name));
   const service = JSON.parse(kv?.value ?? '') as Service;
   const revision = revisionOf(service);
-const desired = service.stopped ? 0 : (service.replicas ?? 1);
+  const desired = service.stopped ? 0 : (service.replicas ?? 1);
   const record = {
     instance_id: `${name}-0`,
     service: name,
@@ -110,7 +110,7 @@ test('each command fails if another revision replaces its own, even if that one 
     const context = await cluster();
     const { run, ports, protocol } = serviceOf('shop-web', { run: { image: 'shop-web:0' } });
     const spec = { run, ports, protocol };
-const revision = revisionOf({ ...first, ...(run && { run }) }) ?? '';
+    const revision = revisionOf({ ...first, ...(run && { run }) }) ?? '';
     await putAs(context, keyOf('demo', 'revision', 'shop-web', revision), {
       service: 'shop-web',
       revision,
@@ -346,7 +346,8 @@ test('the wait shows the image that a dependency of a dependency cannot pull, an
   const waitsFor = (name: string) => ({
     blocked: [{ slot: 0, since, ...explain('waiting_for_dependency', { services: [name], problems: [name] }) }],
   });
-  for (const service of [serviceOf('shop-db'), serviceOf('shop-api', { after: ['shop-db'] })]) await put(context, service);
+  for (const service of [serviceOf('shop-db'), serviceOf('shop-api', { after: ['shop-db'] })])
+    await put(context, service);
   await report(context, 'shop-api', undefined, waitsFor('shop-db'));
   const waiting = await apply(context, serviceOf('shop-web', { after: ['shop-api'] }));
   await report(context, 'shop-web', undefined, waitsFor('shop-api'));

@@ -89,8 +89,11 @@ async function list(context: Context, slots: string | undefined): Promise<void> 
       err('note: inherited backups do not expire. To delete them: photoncloud-ctl backup delete --inherited\n');
     for (const [why, some] of Map.groupBy(found, (backups) => backups.incomplete))
       if (why !== undefined)
-        err(`${paint(`${some.map((backups) => `${backups.service}/${backups.slot}`).join(', ')}: ${why}`, 'warn', colour)}\n`);
-    for (const problem of found.flatMap((backups) => backups.problems)) err(`${paint(visible(problem), 'warn', colour)}\n`);
+        err(
+          `${paint(`${some.map((backups) => `${backups.service}/${backups.slot}`).join(', ')}: ${why}`, 'warn', colour)}\n`,
+        );
+    for (const problem of found.flatMap((backups) => backups.problems))
+      err(`${paint(visible(problem), 'warn', colour)}\n`);
   });
 }
 

@@ -34,7 +34,7 @@ test('a dump that lacks a database replaces data only by its ID, and the command
   const context = testContext();
   await putUpdatedService(context);
   const before = '2026-12-01T00:00:00Z';
-const after = '2026-12-02T00:00:00Z';
+  const after = '2026-12-02T00:00:00Z';
   await putAs(context, keyOf('demo', 'backup', 'notes', '0'), {
     service: 'notes',
     slot: '0',
@@ -119,7 +119,7 @@ test('after a restore of the cluster, backup list says that it may be incomplete
   const context = testContext();
   await putUpdatedService(context);
   const before = '2026-12-01T00:00:00Z';
-const after = '2026-12-03T00:00:00Z';
+  const after = '2026-12-03T00:00:00Z';
   const restore = { backup_at: before, restored_at: '2026-12-02T00:00:00Z', confirmed: true };
   await putAs(context, keyOf('demo', 'cluster'), {
     cluster_id: 'demo',

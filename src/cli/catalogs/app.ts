@@ -116,7 +116,9 @@ async function ask(
   const named = needsHost
     ? [parseHostFlag((await terminal.ask(`host name of the app (${withoutDns}): `)).trim())]
     : hosts;
-  for (const { is_required: isRequired, name } of missing.filter((variable) => !Object.hasOwn(variables, variable.name))) {
+  for (const { is_required: isRequired, name } of missing.filter(
+    (variable) => !Object.hasOwn(variables, variable.name),
+  )) {
     const value = await terminal.ask(`${name} (${isRequired ? 'required' : 'may stay empty'}): `, true);
     if (value !== '') variables[name] = value;
   }
@@ -160,7 +162,9 @@ function describe({
     'asks for': missing.map(({ is_required: isRequired, name }) => (isRequired ? `${name} (required)` : name)),
     'public passwords': fixed,
     'passwords that viewers can read': readable,
-    'host access': access.flatMap((request) => request.access.map((what) => `${request.service}: ${describeHostAccess(what)}`)),
+    'host access': access.flatMap((request) =>
+      request.access.map((what) => `${request.service}: ${describeHostAccess(what)}`),
+    ),
     refused,
   };
   const lines = Object.entries(sections).flatMap(([title, all]) =>

@@ -104,7 +104,7 @@ test('the CA of an interrupted run is reused; a CA that the store refuses is rem
   assert.equal(signingCa(await record())?.ca_id, left.issuing.caId);
   await context.clock.advance(1000);
   const one = join(dir, 'one');
-const other = join(dir, 'two');
+  const other = join(dir, 'two');
   const both = await Promise.allSettled([
     rotateCa(context, { caDir: one }),
     rotateCa(context, { caDir: other, rootOut: join(dir, 'k') }),

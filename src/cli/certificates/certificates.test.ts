@@ -110,7 +110,12 @@ test('revoke covers all valid certificates of a service, on all nodes or on one,
   const context = await cluster();
   await ctl(context, 'cert', 'revoke', 'service/web', '--node', 'n2', '--reason', 'key copied');
   assert.deepEqual(
-    (await revoked(context)).map((certificate) => [certificate.fingerprint_sha256, certificate.node_id, certificate.revoked_at, certificate.reissue]),
+    (await revoked(context)).map((certificate) => [
+      certificate.fingerprint_sha256,
+      certificate.node_id,
+      certificate.revoked_at,
+      certificate.reissue,
+    ]),
     [
       [print('previous'), 'n2', day(0), true],
       [print('web@n2'), 'n2', day(0), true],
@@ -208,7 +213,11 @@ test('renew revokes after some minutes, so that owners get replacements first, a
     ['in 10m', '0s', 'in 10m'],
   );
   assert.deepEqual(
-    (await revoked(context)).map((certificate) => [certificate.fingerprint_sha256, certificate.revoked_at, certificate.reissue]),
+    (await revoked(context)).map((certificate) => [
+      certificate.fingerprint_sha256,
+      certificate.revoked_at,
+      certificate.reissue,
+    ]),
     [
       [print('previous'), '2026-12-01T00:10:00.000Z', true],
       [print('web@n1'), day(0), true],
@@ -231,7 +240,7 @@ test('verify checks a certificate as a peer does, and shows the reason', async (
     const identity = { clusterId: 'demo', kind: 'service', name: 'web' } as const;
     const leaf = issueLeaf(authorities.issuing, { identity, publicKey: generateKey().privateKey, now: nowMs });
     const file = join(directory, 'cert.pem');
-const caFile = join(directory, 'roots.pem');
+    const caFile = join(directory, 'roots.pem');
     await writeFile(file, leaf.certPem + authorities.issuing.certPem);
     await writeFile(caFile, authorities.root.certPem);
     const verdict = async (): Promise<string> => {

@@ -41,11 +41,14 @@ export async function list(context: Context, filter: CertificateFilter): Promise
 /** Prints all details of the matching certificates. */
 export async function show(context: Context, name: string): Promise<void> {
   const found = await resultOf(context, context.ops.findCertificates({ name }));
-  printText(context, found, () => found.map((certificate) => describeCertificate(certificate, context.clock.now())).join('\n'));
+  printText(context, found, () =>
+    found.map((certificate) => describeCertificate(certificate, context.clock.now())).join('\n'),
+  );
 }
 
 function describeCertificate(certificate: InventoryEntry, nowMs: number): string {
-  const { holder, node_id, previous, fingerprint_sha256, ca_id, issued_at, expires_at, revocation, state } = certificate;
+  const { holder, node_id, previous, fingerprint_sha256, ca_id, issued_at, expires_at, revocation, state } =
+    certificate;
   const place = node_id === undefined || holder.startsWith('node/') ? '' : ` on ${node_id}`;
   const note = previous ? ', a previous one' : '';
   const lines = [

@@ -29,8 +29,8 @@ after(() => pki.close());
 async function bed(...flags: string[]) {
   const dir = mkdtempSync(join(pki.dir, 'cluster-'));
   const caDir = join(dir, 'ca');
-const csrFile = join(dir, 'ca.csr');
-const context = testContext();
+  const csrFile = join(dir, 'ca.csr');
+  const context = testContext();
   // OpenSSL verifies with the real time.
   context.clock.jumpWall(Date.now() - context.clock.now());
   await ctl(context, 'cert', 'init', '--ca-dir', caDir, ...flags);
@@ -208,7 +208,7 @@ test('doctor warns 180 days before the first certificate of the chain expires, a
   const issuer = pki.authority({ endDate: inDays(200) });
   await rotate('--signed-ca', ...pki.answer(csr, {}, issuer));
   const { issuing } = await next();
-const end = new X509Certificate(issuer.certPem).validToDate.getTime();
+  const end = new X509Certificate(issuer.certPem).validToDate.getTime();
   await finish();
   const identity = { clusterId: 'demo', kind: 'node', name: 'n1' } as const;
   assert.equal(
@@ -231,7 +231,7 @@ const end = new X509Certificate(issuer.certPem).validToDate.getTime();
 test('a prolonged certificate for the key of a CA does not count as its answer', async () => {
   const { caDir, csr, rotate } = await bed();
   const first = pki.answer(csr);
-const prolonged = pki.answer(csr, { endDate: inDays(900) });
+  const prolonged = pki.answer(csr, { endDate: inDays(900) });
   await rotate('--signed-ca', ...first);
   const has = async (files: string[]) => hasAnswer({ caDir }, await readAnswer(files));
   assert.deepEqual([await has(first), await has(prolonged)], [true, false]);

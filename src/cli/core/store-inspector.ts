@@ -17,7 +17,7 @@ export function storeInspector(clusterId: string, connection: StoreOptions): Sto
   };
   return {
     state: () => withAccess((access) => access.state()),
-    people: (user) => withAccess((access) => access.people(user)),
+    operators: (user) => withAccess((access) => access.operators(user)),
     voters: () => withAccess((access) => access.voters()),
   };
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ctl } from '#cli/testing/context.ts';
-import { cluster } from '#cli/testing/people.ts';
+import { cluster } from '#cli/testing/users.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { listDatabases } from '#ops/databases/servers.ts';
 import { putAs } from '#ops/testing/context.ts';
@@ -90,7 +90,8 @@ test('only a single PostgreSQL server is listed as able to get replicas', async 
     await putAs(context, keyOf('demo', 'node', `n${at}`), { node_id: `n${at}`, ip: `10.0.0.${at}` });
   await ctl(context, 'db', 'create', 'redis:8', 'cache');
   await ctl(context, 'db', 'create', 'postgres:17', 'main');
-  const able = async () => (await listDatabases(context)).flatMap((database) => (database.can_add_replicas ? database.server : []));
+  const able = async () =>
+    (await listDatabases(context)).flatMap((database) => (database.can_add_replicas ? database.server : []));
   assert.deepEqual(await able(), ['main']);
   await ctl(context, 'db', 'create', 'postgres:17', 'main', '--replicas', '3');
   assert.deepEqual(await able(), []);

@@ -80,7 +80,11 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
           next: `To list the servers: photoncloud-ctl db list. For a database of your own service, run its client with: photoncloud-ctl exec ${name} CLIENT`,
         });
       // A restored server has databases that no service has asked for.
-      if (database !== undefined && engine.isSingle && !server.databases.some((candidate) => candidate.database === database))
+      if (
+        database !== undefined &&
+        engine.isSingle &&
+        !server.databases.some((candidate) => candidate.database === database)
+      )
         throw new PhotonError('not_found', `${name} has no database ${database}`, {
           next: 'To list them: photoncloud-ctl db list',
         });

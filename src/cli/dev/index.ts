@@ -41,7 +41,7 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
     const { ports } = reserved;
     const store = `http://${host}:${ports.store}`;
     const config = path.join(dir, 'config.toml');
-const agentConfig = path.join(dir, 'node-agent.toml');
+    const agentConfig = path.join(dir, 'node-agent.toml');
     for (const file of [config, agentConfig]) if (existsSync(file)) await checkStore(file, store);
     const clusterId = await clusterIn(config, dir);
     await machine.start('photoncloud-chainfire', [

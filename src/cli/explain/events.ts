@@ -10,7 +10,7 @@ import { growingTable, printRecords, viewOf } from '#cli/output/view.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 
 /** The most that a controller returns. */
-export const mostListed = 5000;
+export const maxListed = 5000;
 
 /** Adds `events`. */
 export function addEventsCommand(program: Command): void {
@@ -47,13 +47,13 @@ function timedTable(
 
 /** Warns if a list lacks its older entries. */
 export function warnIfCut({ terminal }: Context, listed: readonly unknown[]): void {
-  if (listed.length === mostListed)
-    terminal.err(`these are only the newest ${mostListed}; for older ones, add --until\n`);
+  if (listed.length === maxListed)
+    terminal.err(`these are only the newest ${maxListed}; for older ones, add --until\n`);
 }
 
 async function printListed(context: Context, selection: EventSelection): Promise<void> {
   const isPast = needsController(selection);
-  const listed = await context.ops.listEvents(isPast ? { ...selection, limit: mostListed } : selection);
+  const listed = await context.ops.listEvents(isPast ? { ...selection, limit: maxListed } : selection);
   if (isPast) warnIfCut(context, listed);
   await printResult(context, listed, async (events) => {
     const of = selection.subject === undefined ? '' : ` of ${selection.subject}`;

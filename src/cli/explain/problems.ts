@@ -6,7 +6,7 @@ import type { PastFilter } from '#ops/explain/events.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
 import { paint, visible } from '#platform/terminal.ts';
-import { mostListed, warnIfCut } from './events.ts';
+import { maxListed, warnIfCut } from './events.ts';
 
 const tones = { critical: 'bad', warning: 'warn', notice: 'dim' } as const;
 
@@ -36,10 +36,11 @@ export function addProblemsCommand(program: Command): void {
 async function printPast(context: Context, range: PastFilter): Promise<number> {
   const { colour, err, out } = context.terminal;
   const [problems, events] = await Promise.all([
-    context.ops.listPastProblems({ ...range, limit: mostListed }),
+    context.ops.listPastProblems({ ...range, limit: maxListed }),
     context.ops.listEvents({ ...range, subject: 'cluster', notable: true }),
   ]);
-  for (const event of events) if (event.mark === 'gap') err(`${event.first_at} to ${event.last_at}: ${event.message}\n`);
+  for (const event of events)
+    if (event.mark === 'gap') err(`${event.first_at} to ${event.last_at}: ${event.message}\n`);
   warnIfCut(context, problems);
   printResult(context, problems, () => {
     if (problems.length === 0) out('no problems were recorded in this time\n');

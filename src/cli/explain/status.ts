@@ -33,7 +33,9 @@ async function status(context: Context): Promise<number> {
 function versionsText({ format, versions }: ClusterStatus): string {
   const names = (programs: string[]): string =>
     programs.length > 3 ? `${programs.slice(0, 2).join(', ')} and ${programs.length - 2} more` : programs.join(', ');
-  const texts = versions.map((version) => (versions.length > 1 ? `${version.version} (${names(version.programs)})` : version.version));
+  const texts = versions.map((version) =>
+    versions.length > 1 ? `${version.version} (${names(version.programs)})` : version.version,
+  );
   const isUnfinished =
     format !== null &&
     format >= oldestFormat &&

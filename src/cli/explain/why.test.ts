@@ -5,7 +5,7 @@ import type { Event } from '#model/core/generated.ts';
 import { keyOf, leaderKey } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
-import { expect, run } from '#cli/testing/people.ts';
+import { expect, run } from '#cli/testing/users.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { putWithLease } from '#store/testing/helpers.ts';
 

@@ -11,7 +11,7 @@ import type { Kind } from '#model/core/kinds.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import type { TestContext } from '#cli/testing/context.ts';
-import { answering, checked, cluster, deployerOf, expect, run } from '#cli/testing/people.ts';
+import { answering, checked, cluster, deployerOf, expect, run } from '#cli/testing/users.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-grant-'));

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { describeProgram } from '#cli/program.ts';
 import { ctl, ctlWith } from '#cli/testing/context.ts';
-import { cluster } from '#cli/testing/people.ts';
+import { cluster } from '#cli/testing/users.ts';
 import { runHere } from '#cli/testing/run.ts';
 import { version } from '#platform/version.ts';
 import { habits, translateHabits } from './habits.ts';

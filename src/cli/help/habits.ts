@@ -173,14 +173,20 @@ function habitOf(program: Command, words: readonly string[]): [length: number, H
   if (listed) return [listed.parts.length, listed.habit];
   const { command, depth } = commandOf(program, words);
   const own = words.slice(0, depth).join(' ');
-const word = words[depth] ?? '';
+  const word = words[depth] ?? '';
   if (word === 'ls' && subcommand(command, 'list')) return [depth + 1, { runs: `${own} list` }];
   const removal =
-    depth > 0 && removals.includes(word) ? command.commands.find((command) => removals.includes(command.name())) : undefined;
+    depth > 0 && removals.includes(word)
+      ? command.commands.find((command) => removals.includes(command.name()))
+      : undefined;
   return (
     removal && [
       depth + 1,
-      use([own, removal.name(), ...removal.registeredArguments.map((argument) => argument.name().toUpperCase())].join(' ')),
+      use(
+        [own, removal.name(), ...removal.registeredArguments.map((argument) => argument.name().toUpperCase())].join(
+          ' ',
+        ),
+      ),
     ]
   );
 }

@@ -50,7 +50,9 @@ test('each summary is a phrase that fits one line of 80 columns', () => {
 test('each argument and each listed option is described, and no text describes an argument that does not exist', () => {
   for (const command of commands) {
     const { options, registeredArguments: given } = command;
-    const silent = [...given, ...options.filter((option) => !option.hidden)].filter((parameter) => parameter.description === '');
+    const silent = [...given, ...options.filter((option) => !option.hidden)].filter(
+      (parameter) => parameter.description === '',
+    );
     const unknown = Object.keys(commandTexts[wordsOf(command)]?.args ?? {}).filter(
       (name) => !given.some((argument) => argument.name() === name),
     );

@@ -26,7 +26,12 @@ export function addRegistryCommands(program: Command, stdin: () => Promise<Uint8
   group.command('list').run(async (context) => {
     const logins = await context.ops.listLogins();
     const header = ['REGISTRY', 'STACK', 'UPDATED', 'BY'];
-    printTable(context, logins, header, (login) => [login.registry, login.stack ?? '(all)', login.updated_at, login.updated_by]);
+    printTable(context, logins, header, (login) => [
+      login.registry,
+      login.stack ?? '(all)',
+      login.updated_at,
+      login.updated_by,
+    ]);
   });
   group
     .command('test <host>')

@@ -91,7 +91,7 @@ async function printJobs(context: Context): Promise<void> {
     ['JOB', 'SCHEDULE', 'ACTIVE', 'LAST RUN', 'STATE', 'AGE', 'NEXT'],
     (job) => {
       const schedule = scheduleOf(job);
-const last = job.last_run;
+      const last = job.last_run;
       const when = schedule ? `${schedule.cron} ${schedule.time_zone}${schedule.paused ? ' (paused)' : ''}` : '';
       const lastRun = [
         last?.run_id ?? '',

@@ -1,6 +1,6 @@
 // logs SUBJECT… [-f]: prints the output of instances, which their agents send.
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
-import { mostTail } from '#api/agent-protocol.ts';
+import { maxTail } from '#api/agent-protocol.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { LogsInput } from '#ops/logs/read.ts';
@@ -36,8 +36,8 @@ export function logOptions<Arguments extends unknown[]>(command: Command<Argumen
 type LogFlags = Omit<LogsInput, 'subjects'> & { timestamps: boolean };
 
 function lineCount(value: string): number {
-  if (!/^[0-9]{1,6}$/.test(value) || Number(value) > mostTail)
-    throw new InvalidArgumentError(`Expected a number up to ${mostTail}.`);
+  if (!/^[0-9]{1,6}$/.test(value) || Number(value) > maxTail)
+    throw new InvalidArgumentError(`Expected a number up to ${maxTail}.`);
   return Number(value);
 }
 

@@ -8,7 +8,7 @@ import { type Terminal, visible } from '#platform/terminal.ts';
 import { followWait } from '#cli/output/wait.ts';
 import { safe } from './print.ts';
 
-const mostServices = 10;
+const maxServices = 10;
 
 /**
  * Shows a wait for services as `showWait` does. If it fails or times out, prints the last output of their failed
@@ -18,7 +18,7 @@ export async function showWaitWithOutput(context: Context, wait: Wait, timeoutMs
   const { ops, terminal } = context;
   const { cause, code, outcome, unfinished = [] } = await followWait(context, wait, timeoutMs);
   const services = outcome === 'interrupted' || cause === 'store_unreachable' ? [] : unfinished;
-  const texts = services.slice(0, mostServices).map((service) =>
+  const texts = services.slice(0, maxServices).map((service) =>
     ops.readFailedOutput({ service }).then(
       ({ outputs, unanswered }) => [
         ...unanswered.map(({ message }) => `${visible(message)}\n`),

@@ -32,7 +32,7 @@ export function deleteAfterFlag() {
     '--delete-after <time>',
     'delete the outdated copy this long after the move; by default it stays',
   ).argParser((text) => {
-    // It would mean seconds, where people mean days.
+    // It would mean seconds, where users mean days.
     if (Number(text) > 0) throw new InvalidArgumentError('Expected a time with its unit, such as 7d.');
     return parseDuration(text, '--delete-after');
   });

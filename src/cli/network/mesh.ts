@@ -117,8 +117,11 @@ async function localConnectionsOf({ terminal }: Context, dataDir: string, servic
     return withServices(networks, await listLocalConnections()).flatMap(
       ({ connection, source, target }): LocalView[] => {
         const call = { source, target, transport: `local ${connection.protocol}` };
-        if (source === service) return [{ ...call, side: 'outbound', remote: `${connection.target}:${connection.targetPort}` }];
-        return target === service ? [{ ...call, side: 'inbound', remote: `${connection.caller}:${connection.callerPort}` }] : [];
+        if (source === service)
+          return [{ ...call, side: 'outbound', remote: `${connection.target}:${connection.targetPort}` }];
+        return target === service
+          ? [{ ...call, side: 'inbound', remote: `${connection.caller}:${connection.callerPort}` }]
+          : [];
       },
     );
   } catch (thrown) {

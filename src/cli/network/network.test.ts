@@ -16,7 +16,7 @@ async function enable(policy: object): Promise<string> {
   });
   for (const [at, name] of ['a', 'b'].entries()) {
     const address = `10.212.0.${at + 1}`;
-const public_key = `${name.repeat(42)}A=`;
+    const public_key = `${name.repeat(42)}A=`;
     const wireguard = { public_key, connected: ['a', 'b'] };
     await putAs(context, keyOf('demo', 'node', name), { node_id: name, ip: `192.0.2.${at + 1}`, wireguard, policy });
     await putAs(context, keyOf('demo', 'peer', address), { address, type: 'node', name, public_key });

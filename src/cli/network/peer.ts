@@ -1,4 +1,4 @@
-// peer add|list|delete: manages people's devices in the WireGuard mesh. A device's private key is created here, and
+// peer add|list|delete: manages users' devices in the WireGuard mesh. A device's private key is created here, and
 // only printed.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';

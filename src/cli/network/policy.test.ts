@@ -137,7 +137,7 @@ describe('policy explain', () => {
     assert.deepEqual([access, rule], ['deny', 'policy no (front → back)']);
   });
 
-  it('shows for people only whether they may reach the service', async () => {
+  it('shows for users only whether they may reach the service', async () => {
     await putAs(context, keyOf('demo', 'cluster'), { ...meta, mesh_access: 'deny' });
     await ctl(context, 'policy', 'explain', 'port-forward', 'db');
     assert.equal(context.printed.out, 'port-forward → db in prod\n  access    allowed by the role operator\n');

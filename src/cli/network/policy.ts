@@ -35,7 +35,9 @@ async function explain(context: Context, source: string, target: string): Promis
   const { terminal } = context;
   const result = await context.ops.explainPolicy({ source, target });
   printResult(context, result, (explanation) =>
-    terminal.out(`${explanation.source} → ${explanation.target} in ${explanation.environment}\n  ${linesOf(explanation).join('\n  ')}\n`),
+    terminal.out(
+      `${explanation.source} → ${explanation.target} in ${explanation.environment}\n  ${linesOf(explanation).join('\n  ')}\n`,
+    ),
   );
   for (const warning of result.warnings) terminal.err(`warning: ${warning}\n`);
 }

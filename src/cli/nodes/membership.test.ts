@@ -301,7 +301,7 @@ test('deleting a node revokes the tokens and approvals for its id, but not those
   const context = await cluster();
   await hold(context, 'n', []);
   const created_at = '2026-12-01T00:00:00Z';
-const expires_at = '2026-12-01T01:00:00Z';
+  const expires_at = '2026-12-01T01:00:00Z';
   const token = { hash_sha256: 'e'.repeat(64), created_at, expires_at };
   const used = [{ node_id: 'n', machine_id: 'm0', at: since, key_sha256: 'd'.repeat(64), requests_sha256: [] }];
   for (const [id, change] of Object.entries({

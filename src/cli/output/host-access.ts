@@ -52,7 +52,9 @@ export function printRequests(
     const holds = isLater ? 'every image and command that a deployer chooses' : `${program} with these settings`;
     const lines = [
       `service/${service} asks for access to the machine:`,
-      ...access.map((access) => `  - ${describeHostAccess(access)}${granted.includes(access) ? ' (granted before)' : ''}`),
+      ...access.map(
+        (access) => `  - ${describeHostAccess(access)}${granted.includes(access) ? ' (granted before)' : ''}`,
+      ),
       ...(run ? [`  A grant would hold for ${holds}, on ${where === '' ? 'every node' : `nodes with ${where}`}.`] : []),
       ...secrets.map((secret) => `  ${describeSecret(secret)}`),
       ...(run && listsSpec(request, isStored) ? yamlLines(executes).map((line) => `    ${line}`) : []),

@@ -8,7 +8,7 @@ import { type TableRow, renderTable } from './table.ts';
 type Output = Pick<StoreContext, 'output' | 'terminal'>;
 
 /**
- * Prints a result as JSON or YAML, or calls `print` to show it to people. Await the call if `print` is asynchronous.
+ * Prints a result as JSON or YAML, or calls `print` to show it to users. Await the call if `print` is asynchronous.
  */
 export function printResult<R, P>({ output, terminal }: Output, result: R, print: (result: R) => P): P | undefined {
   if (output !== 'json' && output !== 'yaml') return print(result);
@@ -16,12 +16,12 @@ export function printResult<R, P>({ output, terminal }: Output, result: R, print
   return undefined;
 }
 
-/** Prints a result as `printResult` does; people get the text of `textOf`. */
+/** Prints a result as `printResult` does; users get the text of `textOf`. */
 export function printText<R>(context: Output, result: R, textOf: (result: R) => string): void {
   printResult(context, result, () => context.terminal.out(textOf(result)));
 }
 
-/** Prints a list as `printResult` does; people get a table with a row for each item. */
+/** Prints a list as `printResult` does; users get a table with a row for each item. */
 export function printTable<R>(
   context: Output,
   items: readonly R[],
@@ -31,7 +31,7 @@ export function printTable<R>(
   printText(context, items, () => renderTable(header, items.map(rowOf), context.terminal.colour));
 }
 
-/** Prints one event of a stream as one line of JSON or one YAML document, or calls `print` to show it to people. */
+/** Prints one event of a stream as one line of JSON or one YAML document, or calls `print` to show it to users. */
 export function printEvent<E>({ output, terminal }: Output, event: E, print: (event: E) => void): void {
   if (output === 'json') terminal.out(visibleInQuotes(`${JSON.stringify(event)}\n`));
   else if (output === 'yaml') terminal.out(`---\n${renderData(output, event)}`);

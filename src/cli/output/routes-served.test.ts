@@ -171,7 +171,7 @@ test('if the routes of a service do not fit, the wait fails', async () => {
 
 test('a route whose accounts are unusable is not done, and why names it, even if the node names another route first', async () => {
   const context = testContext();
-const options = { basic_auth: 'users' };
+  const options = { basic_auth: 'users' };
   const written = await ready(context, 'a', undefined, options);
   const report = (host: string, others: string[]) => {
     const reason = explain('accounts_unusable', {
@@ -189,7 +189,9 @@ const options = { basic_auth: 'users' };
     );
   };
   const faults = async () =>
-    (await context.ops.explainSubject({ subject: 'a' })).blocked.filter((obstacle) => obstacle.reason === 'accounts_unusable');
+    (await context.ops.explainSubject({ subject: 'a' })).blocked.filter(
+      (obstacle) => obstacle.reason === 'accounts_unusable',
+    );
   for (const [host, others] of [
     ['shop.example', []],
     ['other.example', ['r']],

@@ -5,7 +5,7 @@ import { printUrls } from './stack.ts';
 
 test('the note about HTTPS is printed only for a new URL', () => {
   const shop = 'https://shop.example.org';
-const www = 'https://www.example.org';
+  const www = 'https://www.example.org';
   const { printed, terminal } = testContext();
   printUrls(terminal, 'shop', [shop], [shop]);
   assert.deepEqual([printed.out, printed.err], [`shop is at ${shop}\n`, '']);

@@ -28,13 +28,17 @@ const awaitsDecision = (instance: RecordByKind['instance']): boolean =>
 export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): View {
   const byId = <K extends Kind>(kind: K): Map<string, RecordByKind[K]> =>
     new Map(
-      records.flatMap((record) => (record.kind === kind && record.valid ? [[record.id, recordOfDocument(kind, record.record)]] : [])),
+      records.flatMap((record) =>
+        record.kind === kind && record.valid ? [[record.id, recordOfDocument(kind, record.record)]] : [],
+      ),
     );
   return {
     nowMs,
     statuses: byId('service-status'),
     failedRuns: lastFailedRuns(byId('job-run').values()),
-    held: new Map([...byId('instance').values()].filter(awaitsDecision).map((instance) => [instance.service, instance])),
+    held: new Map(
+      [...byId('instance').values()].filter(awaitsDecision).map((instance) => [instance.service, instance]),
+    ),
     nodes: byId('node'),
     // An invalid liveness record still proves that the agent's lease is alive.
     alive: new Set(records.flatMap(({ kind, id }) => (kind === 'liveness' ? [id] : []))),
@@ -51,7 +55,9 @@ export function withStatus(view: View, { nodes, services }: ClusterStatus): View
   return {
     ...view,
     alive: new Set(nodes.flatMap(({ alive, node_id: id }) => (alive ? id : []))),
-    statuses: new Map([...view.statuses].map(([name, status]) => [name, { ...status, ready: ready.get(name) ?? status.ready }])),
+    statuses: new Map(
+      [...view.statuses].map(([name, status]) => [name, { ...status, ready: ready.get(name) ?? status.ready }]),
+    ),
   };
 }
 

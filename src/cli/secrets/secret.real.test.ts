@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
-import { cluster, expect, run } from '#cli/testing/people.ts';
+import { cluster, expect, run } from '#cli/testing/users.ts';
 
 test('age encrypts a value for a manifest', async () => {
   const context = await cluster();

@@ -11,7 +11,7 @@ import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import type { TestContext } from '#cli/testing/context.ts';
-import { answering, cluster, deployerOf, expect, run } from '#cli/testing/people.ts';
+import { answering, cluster, deployerOf, expect, run } from '#cli/testing/users.ts';
 
 const serviceOf = (name: string, use: Partial<SecretUse> = {}, more: Run = {}) => ({
   kind: 'Service',

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
 import {
-  largestSecretBytes,
+  maxSecretBytes,
   parseSecretId,
   type SecretContent,
   type SecretName,
@@ -114,7 +114,7 @@ function addValueCommands(secrets: Command, host: SecretHost): void {
   command('encrypt').run(async (context, name, source, { args }) => {
     const content = await readContent(context, host, { ...source, args, name });
     // The ciphertext has the limit of a value, and is a little longer.
-    const largest = largestSecretBytes - 1024;
+    const largest = maxSecretBytes - 1024;
     if (content.value.length > largest)
       throw new PhotonError('too_large', `the value has ${content.value.length} bytes`, {
         expected: `at most ${largest}`,

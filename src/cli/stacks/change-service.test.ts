@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { expect, run } from '#cli/testing/people.ts';
+import { expect, run } from '#cli/testing/users.ts';
 import { stackProject } from '#cli/testing/stack-project.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { convertedUid } from '#model/stacks/deployments.ts';
@@ -236,9 +236,9 @@ test('a dry run of a change, an edit, a variable or a rollback shows the change,
   await deploy(files());
   await deploy(files(2));
   const { ops } = context;
-const stack = 'shop';
-const dryRun = true;
-const before = [await record(), await service()];
+  const stack = 'shop';
+  const dryRun = true;
+  const before = [await record(), await service()];
   for (const running of [
     ops.changeService({
       service: 'shop-web',

@@ -10,7 +10,7 @@ import type { Variables } from '#compose/file/interpolate.ts';
 import type { FoundFile } from '#compose/file/load.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
-import { largestSecretBytes } from '#model/secrets/secrets.ts';
+import { maxSecretBytes } from '#model/secrets/secrets.ts';
 import { setByDeployers } from '#plan/stacks/variables.ts';
 import { visible } from '#platform/terminal.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
@@ -38,7 +38,7 @@ export function readLocal(path: string): FoundFile | undefined {
   const permissions = { mode: (mode & 0o777).toString(8).padStart(4, '0'), owner: `${uid}:${gid}` };
   const isLinked = found.nlink > 1 || realpathSync(path) !== resolve(path);
   // This user may not be allowed to read it.
-  const content = found.size <= largestSecretBytes && unlessThrown(() => contentOf(readFileSync(path)));
+  const content = found.size <= maxSecretBytes && unlessThrown(() => contentOf(readFileSync(path)));
   return { kind: 'file', ...permissions, ...(isLinked && { linked: true }), ...content };
 }
 
@@ -99,7 +99,7 @@ export async function confirmedVariables(
 ): Promise<Record<string, string>> {
   const stored = await ops.readStackVariables({ stack });
   const { values } = stored;
-const names = setByDeployers(stored);
+  const names = setByDeployers(stored);
   if (names.length === 0) return values;
   const trusted = Object.fromEntries(Object.entries(values).filter(([name]) => !names.includes(name)));
   const own = new Set(packLocal(flags, env, stack, trusted).taken);
@@ -132,7 +132,8 @@ export async function collectBundle(
 ): Promise<ComposeBundle> {
   const { builds, bundle, images } = packLocal(flags, env, stack, clusterVariables);
   // First, because the volumes of the new images count.
-  if (build) for (const imageBuild of builds) bundle.built = { ...bundle.built, [imageBuild.image]: await build(imageBuild) };
+  if (build)
+    for (const imageBuild of builds) bundle.built = { ...bundle.built, [imageBuild.image]: await build(imageBuild) };
   const registries = new RegistryClient();
   const answers = await Promise.all(
     images.map(async (image) => {

@@ -8,7 +8,7 @@ import { ensureDocker } from '#e2e/harness/dockerd.ts';
 import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { collect } from '#ops/testing/context.ts';
-import { expect } from '#cli/testing/people.ts';
+import { expect } from '#cli/testing/users.ts';
 import { stackProject } from '#cli/testing/stack-project.ts';
 
 function compose(cwd: string, args: string[], env: Record<string, string> = {}): string {
@@ -42,7 +42,7 @@ secrets: { key: { file: ./key } }`,
     key: Buffer.from([0, 255]),
   });
   const from = join(root, 'shop');
-const out = join(root, 'out');
+  const out = join(root, 'out');
   const flags = [
     '-f',
     join(from, 'app.yaml'),
@@ -54,7 +54,7 @@ const out = join(root, 'out');
     'debug',
   ];
   const ofCluster = { ...hardValues, HOST: 'cluster' };
-const ofShell = { SHELL_ONLY: 'typed' };
+  const ofShell = { SHELL_ONLY: 'typed' };
   for (const [name, input] of Object.entries(ofCluster)) await expect(stack(['set-env', name], { input }), 0);
   await expect(stack(['deploy', ...flags], { env: ofShell }), 0);
   const config = ['config', '--format', 'json'];

@@ -99,7 +99,7 @@ export async function deployFrom(
     follow(context.ops.connectStack(given), (event) => printStackEvent(terminal, event));
   const request = await connect(input).catch(async (thrown: unknown) => {
     const error = asPhotonError(thrown);
-const { scheme } = parseGitUrl(url);
+    const { scheme } = parseGitUrl(url);
     if (error.code !== 'git_denied' || !terminal.ask || token !== undefined || scheme === 'http') throw thrown;
     terminal.err(`${visible(scheme === 'ssh' ? error.explain() : error.describe())}\n`);
     if (scheme === 'https')

@@ -21,7 +21,7 @@ import { vaultOf } from '#ops/testing/secrets.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import { Owners } from '#plan/access/owners.ts';
 import type { TestContext } from '#cli/testing/context.ts';
-import { answering, deployerOf, expect, run } from '#cli/testing/people.ts';
+import { answering, deployerOf, expect, run } from '#cli/testing/users.ts';
 import { stackProject } from '#cli/testing/stack-project.ts';
 
 const web = (keys = '', tag: number | string = 1, rest = '') => ({
@@ -307,10 +307,10 @@ test('of two edits of the same deployment, the second is a conflict, and changes
   const edit = (tag: number) =>
     collect(editStack(context, { stack: 'shop', basedOn: number, file, text: text.replace(':1', `:${tag}`) }));
   const results = await Promise.allSettled([edit(2), edit(3)]);
-  assert.deepEqual(results.map((result) => (result.status === 'rejected' ? String(result.reason.code) : 'done')).sort(), [
-    'conflict',
-    'done',
-  ]);
+  assert.deepEqual(
+    results.map((result) => (result.status === 'rejected' ? String(result.reason.code) : 'done')).sort(),
+    ['conflict', 'done'],
+  );
   await assert.rejects(edit(4), /anna@ops-1 has made deployment 2 meanwhile/);
   assert.equal((await service()).run?.image, `localhost/web:${results[0]?.status === 'fulfilled' ? 2 : 3}`);
 });
@@ -453,7 +453,10 @@ test('a small directory is sent again by a rollback, and a large one keeps its v
   await expect(stack(['edit', 'small/a']), 2, /mounted directory/);
   agents.received.length = 0;
   await expect(stack(['rollback', '--to', '1']), 0, /\.\/large was too large to keep/);
-  assert.deepEqual([await volumes(), agents.received], [first, [`${first.find((line) => line.includes('small'))} on a`]]);
+  assert.deepEqual(
+    [await volumes(), agents.received],
+    [first, [`${first.find((line) => line.includes('small'))} on a`]],
+  );
   await expect(stack(['export', join(root, 'out')]), 0, /lacks \.\/large/);
   assert.equal(readFileSync(join(root, 'out/small/a'), 'utf8'), '1');
   await expect(stack(['export', join(root, 'out')]), 2, /no empty directory/);
@@ -642,11 +645,11 @@ test("a deployer's variable reaches no granted service by an operator's pipeline
   await deploy({});
   assert.equal((await service()).run?.image, 'localhost/web:2');
   const own = (await record()) ?? assert.fail();
-  const person = { name: 'eve', roles: [{ role: 'deployer', stack: 'shop' }] } as const;
-const facts = { clusterId: 'demo', owners: new Owners() };
+  const principal = { name: 'eve', roles: [{ role: 'deployer', stack: 'shop' }] } as const;
+  const facts = { clusterId: 'demo', owners: new Owners() };
   const refusal = (stackName: string, after: object) =>
     whyForbidden(
-      person,
+      principal,
       {
         type: 'write',
         key: keyOf('demo', 'stack', stackName),
@@ -756,7 +759,7 @@ test('an export writes nothing outside of its directory, no git repository and n
   const { context, deploy, root, stack } = await stackProject(t);
   await deploy({ ...web('volumes: ["./conf:/conf:ro"]'), 'conf/a': '' });
   const archive = tar.pack();
-const at = { mode: 0o755, mtime: new Date(0) };
+  const at = { mode: 0o755, mtime: new Date(0) };
   for (const name of ['data', 'data/.git']) archive.entry({ ...at, name, type: 'directory' });
   for (const name of ['data/.git/config', 'data/HEAD', 'data/a'])
     archive.entry({ ...at, name, type: 'file' }, Buffer.from('text'));

@@ -23,9 +23,11 @@ export function addStackHistory(stacks: Command, env: Environment): void {
         String(deployment.number),
         ageOf(deployment.created_at, context.clock.now()),
         deployment.created_by,
-        [deployment.state, ...(deployment.is_current ? ['current'] : []), ...(deployment.version === undefined ? ['not kept'] : [])].join(
-          ', ',
-        ),
+        [
+          deployment.state,
+          ...(deployment.is_current ? ['current'] : []),
+          ...(deployment.version === undefined ? ['not kept'] : []),
+        ].join(', '),
         deployment.duration_s === undefined ? '-' : age(1000 * deployment.duration_s),
         deployment.description,
         listed((deployment.changed ?? []).map((name) => name.replace(`${stack}-`, ''))),

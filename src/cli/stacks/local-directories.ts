@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { lstat, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { archiveRoot, largestArchive, singleFile } from '#api/agent-protocol.ts';
+import { archiveRoot, maxArchiveBytes, singleFile } from '#api/agent-protocol.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { LocalDirectories } from '#ops/stacks/directories.ts';
@@ -102,8 +102,8 @@ async function measure(path: string): ReturnType<LocalDirectories['measure']> {
   let bytes = 0;
   for await (const chunk of read(path)) {
     hash.update(chunk);
-    if ((bytes += chunk.length) > largestArchive)
-      throw unsendable(path, `it has more than ${bytesText(largestArchive)}`);
+    if ((bytes += chunk.length) > maxArchiveBytes)
+      throw unsendable(path, `it has more than ${bytesText(maxArchiveBytes)}`);
   }
   return { sha256: hash.digest('hex'), bytes };
 }
@@ -113,6 +113,8 @@ async function writersOf(path: string, env: Environment): Promise<string[]> {
   const containers = (await askLocalDocker<Container[]>('/containers/json', env)) ?? [];
   const paths = [path, await realpath(path)];
   return containers
-    .filter(({ Mounts: mounts }) => mounts?.some(({ RW, Source }) => RW && paths.some((path) => isWithin(Source, path))))
+    .filter(({ Mounts: mounts }) =>
+      mounts?.some(({ RW, Source }) => RW && paths.some((path) => isWithin(Source, path))),
+    )
     .map(({ Names: [name = ''] }) => name.replace(/^\//, ''));
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { expect } from '#cli/testing/people.ts';
+import { expect } from '#cli/testing/users.ts';
 import { stackProject } from '#cli/testing/stack-project.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -66,7 +66,7 @@ test('set-env of a build argument names the command that builds, and no edit dep
 async function following(t: TestContext) {
   const shop = await stackProject(t);
   const git = new MemoryGit();
-const url = 'https://git.example/shop.git';
+  const url = 'https://git.example/shop.git';
   shop.agents.nodes['a'] = { git };
   await putBuilder(shop.context, 'a');
   const commit = git.push(url, { 'compose.yaml': compose });

@@ -127,7 +127,7 @@ async function edit(
   editor: string,
 ): Promise<number> {
   const { prune, stack } = input;
-const { terminal } = context;
+  const { terminal } = context;
   const { file, files, number, text: before } = await context.ops.readStackFile({ stack, file: input.file });
   if (before === undefined) terminal.err(`${visible(`${file} is a new file; the stack has ${files.join(', ')}`)}\n`);
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-edit-'));

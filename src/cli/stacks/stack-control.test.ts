@@ -13,7 +13,7 @@ import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 import { lineAt, MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
-import { deployerOf } from '#cli/testing/people.ts';
+import { deployerOf } from '#cli/testing/users.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'photoncloud-verbs-'));
 after(() => rmSync(directory, { recursive: true }));

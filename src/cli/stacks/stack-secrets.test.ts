@@ -140,7 +140,7 @@ test('only a file with variables or secrets needs a controller', async () => {
   assert.match(context.printed.err, /photoncloud-ctl secret delete compose.env.shop-web --stack shop/);
 });
 
-test("a deployment's secret stays while a rollback needs it, and a person's secret also outlives the stack", async () => {
+test("a deployment's secret stays while a rollback needs it, and a user's secret also outlives the stack", async () => {
   const context = await cluster();
   await ctlWith(context, { input: 'mine' }, 'secret', 'create', 'token', '--stack', 'shop', '--from-file', '-');
   await assert.rejects(ctl(context, 'secret', 'create', 'compose.a', '--stack', 'shop', '--generate'), /stack deploy/);
@@ -168,7 +168,7 @@ test("a deployment's secret stays while a rollback needs it, and a person's secr
 test('the passwords of deleted services stay as long as their data, and a note says how to delete them', async () => {
   const context = await cluster();
   const db = 'db: { image: db, environment: { PASSWORD: a } }';
-const names = () => secretNames(context, 'shop');
+  const names = () => secretNames(context, 'shop');
   const volumeKey = keyOf('demo', 'volume', 'shop-db', '0');
   await deploy(context, `services: { web: { image: web }, ${db} }`);
   await putAs(context, volumeKey, {

@@ -1,7 +1,7 @@
 // A deployment is refused if a service could not open its data, or get its ports.
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { expect } from '#cli/testing/people.ts';
+import { expect } from '#cli/testing/users.ts';
 import { stackProject } from '#cli/testing/stack-project.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { KnownDatabase, Node } from '#model/core/generated.ts';

@@ -1,5 +1,5 @@
 // store credentials [--name NAME]: creates, renews or revokes an operator's credentials for the store, or lists the
-// people.
+// users.
 import { join, resolve } from 'node:path';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -11,7 +11,7 @@ import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { type DirectRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import { endsWithDirectAccess, isExpired } from '#plan/access/credentials.ts';
 import { isEmbedded } from '#plan/access/etcd-caveats.ts';
-import type { StorePerson } from '#plan/access/user-changes.ts';
+import type { StoreOperator } from '#plan/access/user-changes.ts';
 import { userFingerprint } from '#plan/certificates/revocation.ts';
 import { modRevisionOf } from '#plan/core/entries.ts';
 import { visible } from '#platform/terminal.ts';
@@ -57,7 +57,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
         next: 'Run photoncloud-ctl store secure first',
       });
     if (options.list) {
-      printTable(context, await access.people(user), ['USER', 'ROLE'], (user) => [user.user, user.role]);
+      printTable(context, await access.operators(user), ['USER', 'ROLE'], (user) => [user.user, user.role]);
       return exitCodes.done;
     }
     if (revoke) {
@@ -75,7 +75,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
       noteInvitations(context, ended);
       return exitCodes.done;
     }
-    const currentRole = async () => (await access.people(user)).find((candidate) => candidate.user === user)?.role;
+    const currentRole = async () => (await access.operators(user)).find((candidate) => candidate.user === user)?.role;
     // The default would also give the user's earlier certificates all rights of an operator.
     if (name !== undefined && !role && !(await currentRole()) && (await access.hasUser(user)))
       throw new PhotonError(
@@ -117,10 +117,10 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
 }
 
 /**
- * Returns the records that make agents accept the new certificate, and the person's earlier ones, with the current
+ * Returns the records that make agents accept the new certificate, and the user's earlier ones, with the current
  * role.
  */
-async function listings(context: DirectContext, { role, user }: StorePerson, issued: Issued): Promise<Write[]> {
+async function listings(context: DirectContext, { role, user }: StoreOperator, issued: Issued): Promise<Write[]> {
   const fingerprint = fingerprintSha256(issued.cert);
   const record = { fingerprint_sha256: fingerprint, user, role, expires_at: timestamp(issued.notAfter) };
   const earlier = (await certificatesOf(context, user)).filter((entry) => entry.record.role !== role);
@@ -192,7 +192,7 @@ async function certificatesOf(context: DirectContext, user: string): Promise<Ent
 async function loginsBeyond(
   context: DirectContext,
   user: string,
-  kept: StorePerson['role'] | undefined,
+  kept: StoreOperator['role'] | undefined,
 ): Promise<Entry<Credential>[]> {
   const listed = (await certificatesOf(context, user)).map(({ record }) => record);
   return (await new Credentials(context).list()).filter(({ record }) =>

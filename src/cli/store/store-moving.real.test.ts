@@ -116,9 +116,9 @@ test('a store is copied into an empty one, and into a used one only with --force
   assert.deepEqual(await inside(chainfire), expected);
 });
 
-test('an export is restored from a file, and from a directory that people can read', async () => {
+test('an export is restored from a file, and from a directory that users can read', async () => {
   const file = join(dir, 'all.jsonl');
-const directory = join(dir, 'all/');
+  const directory = join(dir, 'all/');
   assert.match(
     await done(chainfire, 'store', 'export', file),
     /^\d+ keys written to .*all\.jsonl as of revision \d+, sha256 /,

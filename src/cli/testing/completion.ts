@@ -116,8 +116,8 @@ async function typeInto(
 ): Promise<string[][]> {
   const { command, start } = shells[shell] ?? { command: [], start: String };
   const ran = join(dir, `ran-${shell}`);
-const script = join(dir, `completion.${shell}`);
-const bin = join(dir, 'bin');
+  const script = join(dir, `completion.${shell}`);
+  const bin = join(dir, 'bin');
   mkdirSync(bin, { recursive: true });
   writeFileSync(script, scripts[shell] ?? '');
   writeFileSync(ran, '');

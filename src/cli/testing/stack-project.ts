@@ -9,7 +9,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { readRecord } from '#ops/store/read.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs } from '#ops/testing/context.ts';
-import { cluster, expect, run } from './people.ts';
+import { cluster, expect, run } from './users.ts';
 
 /**
  * Returns the stack `shop`, whose files are below `shop/` in a directory that ends with the test. Its images are named

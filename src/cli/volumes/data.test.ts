@@ -57,7 +57,7 @@ test('diff shows where data remains after a scale-down or a volume change, and w
 test('diff shows that a new mount hides the data in a volume of the image', async () => {
   const context = await cluster();
   const own = { image: 'db:1', image_volumes: 'db' };
-const sources = [volumeAt('db', '/data')];
+  const sources = [volumeAt('db', '/data')];
   await putAs(context, keyOf('demo', 'service', 'db'), { ...service, run: own });
   const volume = { service: 'db', slot: '0', node_id: 'n1', sources, created_at: '2026-12-01T00:00:00Z' };
   await putAs(context, keyOf('demo', 'volume', 'db', '0'), volume);

@@ -6,7 +6,7 @@ import { MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { measured_at, putVolumes } from '#ops/testing/volumes.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
-import { expect, run } from '#cli/testing/people.ts';
+import { expect, run } from '#cli/testing/users.ts';
 
 async function cluster(): Promise<TestContext> {
   const context = testContext();

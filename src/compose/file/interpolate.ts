@@ -48,7 +48,7 @@ export interface Interpolation {
   missing: (name: string) => void;
 }
 
-const mostNested = 20;
+const maxNested = 20;
 /** Variables that contain others can grow fast. */
 const longest = 1_000_000;
 
@@ -103,7 +103,7 @@ function closingBrace(text: string, start: number): number {
 /** Expands the text between braces: `NAME`, `NAME:-default` and the like. */
 function expand(inner: string, context: Interpolation, depth: number): string {
   const [, name, operator = '', word = ''] = /^([A-Za-z_]\w*)(?:(:?[-?+])([^]*))?$/.exec(inner) ?? [];
-  if (name === undefined || depth > mostNested) {
+  if (name === undefined || depth > maxNested) {
     context.refuse(`${shorten(`\${${inner}}`)} is not a variable; write $$ for a dollar sign`);
     return '';
   }

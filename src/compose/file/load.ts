@@ -44,8 +44,8 @@ export interface Application {
 const startOf = (file: string): Pick<Part, 'source' | 'line'> => ({ source: { file, directory: '' }, line: 1 });
 
 /** Files that include others twice, or long chains, must not use up time or memory. */
-const mostIncluded = 1000;
-const longestChain = 100;
+const maxIncluded = 1000;
+const maxChainLength = 100;
 
 export class Loader {
   /** The absolute paths of the compose files that were read. */
@@ -156,7 +156,7 @@ export class Loader {
     const own = fields.get('project_directory');
     const directory = own ? this.#files.resolve(from, textOf(own)) : this.#files.resolve(first, '..');
     const isCircle = trail.includes(first);
-    if (isCircle || trail.length >= longestChain || ++this.#included > mostIncluded) {
+    if (isCircle || trail.length >= maxChainLength || ++this.#included > maxIncluded) {
       this.#report(
         'refused',
         entry,
@@ -189,7 +189,7 @@ export class Loader {
     const path = file && this.#files.resolve(directory, file);
     const step = `${path || link.source.file} ${name}`;
     const isCircle = trail.includes(step);
-    if (isCircle || trail.length >= longestChain) {
+    if (isCircle || trail.length >= maxChainLength) {
       this.#report(
         'refused',
         link,

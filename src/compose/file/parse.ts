@@ -15,10 +15,10 @@ import type { Report } from './findings.ts';
 import { variablesIn } from './interpolate.ts';
 import { type Fields, fieldsOf, isList, type Part, type Source } from './part.ts';
 
-const mostValues = 100_000;
+const maxValues = 100_000;
 /** A text counts as one more value for each so many characters. */
 const charactersPerValue = 256;
-const mostNested = 100;
+const maxNested = 100;
 /** `!!merge <<`, as yq writes it. */
 const mergeTag = 'tag:yaml.org,2002:merge';
 
@@ -66,7 +66,7 @@ class Reader {
     const before = this.#size++;
     const known = isAlias(node) ? this.#anchors.get(node.source) : undefined;
     this.#size += known?.size ?? 0;
-    if (this.#size > mostValues || depth > mostNested) throw new RangeError('too many values');
+    if (this.#size > maxValues || depth > maxNested) throw new RangeError('too many values');
     if (known) return { ...known.part, line };
     const at = { source: this.#source, line };
     const variables = isScalar(node) && typeof node.value === 'string' ? variablesIn(node.value) : [];

@@ -22,8 +22,8 @@ export function mergeFiles(versions: Record<Side | 'base', Texts>, prefer: Side 
   const conflicts: string[] = [];
   const merge = (path: string): string | undefined => {
     const base = versions.base[path];
-const own = versions.own[path];
-const template = versions.template[path];
+    const own = versions.own[path];
+    const template = versions.template[path];
     if (own === base || own === template) return template;
     if (template === base) return own;
     const name = nameOf(path);

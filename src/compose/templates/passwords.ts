@@ -13,7 +13,7 @@ const mayHavePassword = /pass|secret|pwd|(auth|token|key)\b|identified|@|[ "']-[
 const serverLine = /\b(POSTGRES|MYSQL|MARIADB)(_ROOT)?_PASSWORD["']? ?[:=]/;
 const clientLine = /:\/\/|db|database|\bpassword/i;
 /** The more clients a database has, the likelier one of them relies on a default. */
-const mostPlaces = 4;
+const maxPlaces = 4;
 
 /** Returns the passwords of the variables, `.env` and `environment`. */
 function passwordsOf({ env, variables }: Template, compose: string): (readonly [name: string, value: string])[] {
@@ -42,7 +42,7 @@ function placesOf(
   return {
     place,
     isWhole,
-    isSafe: uses.length <= mostPlaces && (hasBothEnds || (uses.length === 1 && !sharedName.test(name))),
+    isSafe: uses.length <= maxPlaces && (hasBothEnds || (uses.length === 1 && !sharedName.test(name))),
   };
 }
 

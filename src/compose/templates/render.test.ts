@@ -301,7 +301,7 @@ test('missing values, public passwords and host access are named', () => {
 
 test("an update keeps the user's lines and the generated values, and shows the template's changes without them", () => {
   const path = '/template/code/docker-compose.yml';
-const conf = '/template/files/app.conf';
+  const conf = '/template/files/app.conf';
   const toml = (level: number): string =>
     `[[config.mounts]]\nfilePath = "app.conf"\ncontent = "key=\${password}\\nlevel=${level}\\n"`;
   const { bundle, variables: known } = render(toml(1));

@@ -1,7 +1,7 @@
 // Turns a template into the bundle of an ordinary stack.
 // Guarantees: generated values are only in `variables`, and in the mounted files that use them.
 import { type AddedRoute, withRoutes } from '#compose/added-routes.ts';
-import { type ComposeBundle, composeInputOf, convertPacked, imagesOf, largestFile } from '#compose/bundle.ts';
+import { type ComposeBundle, composeInputOf, convertPacked, imagesOf, maxFileBytes } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
 import type { Finding, Report } from '#compose/file/findings.ts';
 import { interpolate } from '#compose/file/interpolate.ts';
@@ -175,7 +175,7 @@ function filled(
 function filesOf(texts: Readonly<Record<string, string>>): ComposeBundle['files'] {
   const files: ComposeBundle['files'] = {};
   for (const [path, text] of Object.entries(texts)) {
-    if (text.length > largestFile) throw invalidTemplate(`${nameOf(path)} has more than ${largestFile / 1024} KiB`);
+    if (text.length > maxFileBytes) throw invalidTemplate(`${nameOf(path)} has more than ${maxFileBytes / 1024} KiB`);
     files[path] = { kind: 'file', mode: '0644', text };
     // Not the directory of the compose files: a mount of it would get `.env`.
     for (

@@ -38,7 +38,7 @@ export const root = '/template';
 export const directory = `${root}/code`;
 export const filesDirectory = `${root}/files`;
 
-const mostEntries = { variables: 1000, 'environment variables': 1000, mounts: 1000, domains: 32 };
+const maxEntries = { variables: 1000, 'environment variables': 1000, mounts: 1000, domains: 32 };
 /** A file is in the archive of each mounted directory above it. */
 const deepestMount = 8;
 
@@ -53,8 +53,8 @@ const tableOf = (value: unknown): Record<string, unknown> => (isObject(value) ? 
 const textOf = (value: unknown): string =>
   ['string', 'number', 'boolean'].includes(typeof value) ? String(value) : '';
 
-function limited<T>(entries: T[], what: keyof typeof mostEntries): T[] {
-  if (entries.length > mostEntries[what]) throw invalidTemplate(`it has more than ${mostEntries[what]} ${what}`);
+function limited<T>(entries: T[], what: keyof typeof maxEntries): T[] {
+  if (entries.length > maxEntries[what]) throw invalidTemplate(`it has more than ${maxEntries[what]} ${what}`);
   return entries;
 }
 
@@ -82,7 +82,7 @@ export function parseTemplate(toml: string): Template {
 
 function domainOf({ host, path, port, serviceName, stripPath }: Record<string, unknown>): Domain[] {
   const service = textOf(serviceName);
-const number = Number(textOf(port));
+  const number = Number(textOf(port));
   if (service === '') return [];
   if (!Number.isInteger(number) || number < 1 || number > 65_535)
     throw invalidTemplate('a domain has no port from 1 to 65535');

@@ -21,9 +21,9 @@ export interface Sources {
 /** Marks where a host name begins, until the text around it is known. It is a character for private use. */
 const hostMark = '\uE000';
 const reference = /\$\{([^${}]{1,200})\}/g;
-const mostCharacters = 2 ** 21;
-const longestChain = 50;
-const longestValue = 1024;
+const maxCharacters = 2 ** 21;
+const maxChainLength = 50;
+const maxValueLength = 1024;
 const tokenLifetimeS = (10 * 365 * dayMs) / 1000;
 
 /** Makes a value of random bytes. */
@@ -89,7 +89,7 @@ export class Expander {
       const isOwn = this.#variables.get(name)?.includes('${') === true;
       const value =
         (isOwn ? this.#variable(name) : undefined) ?? this.#helper(name, owner) ?? this.#variable(name) ?? all;
-      if ((this.#characters += value.length) > mostCharacters)
+      if ((this.#characters += value.length) > maxCharacters)
         throw invalidTemplate('it is too large with the values of its variables');
       return value;
     });
@@ -99,7 +99,7 @@ export class Expander {
   #variable(name: string): string | undefined {
     const text = this.#variables.get(name);
     if (text === undefined || this.#open.has(name) || this.#expanded.has(name)) return this.#expanded.get(name);
-    if (this.#open.add(name).size > longestChain)
+    if (this.#open.add(name).size > maxChainLength)
       throw invalidTemplate('too many of its variables refer to each other');
     const value = text === '${domain}' ? hostMark + this.#hosts.hostOf(name) + hostMark : this.#replace(text, name);
     this.#open.delete(name);
@@ -131,8 +131,8 @@ export class Expander {
   #generator(helper: string, argument: string | undefined): Generate | undefined {
     const { nowMs } = this.#sources;
     const length = (usual: number): number => {
-      if (Number(argument) > longestValue)
-        throw invalidTemplate(`${helper}:${argument} is longer than ${longestValue}`);
+      if (Number(argument) > maxValueLength)
+        throw invalidTemplate(`${helper}:${argument} is longer than ${maxValueLength}`);
       return Number(argument) >= 1 ? Math.floor(Number(argument)) : usual;
     };
     if (helper === 'jwt' && !/^\d+$/.test(argument ?? '')) return this.#signer(argument);

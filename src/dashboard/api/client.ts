@@ -1,11 +1,5 @@
 // Calls the API of the controller that served the page. The browser adds the session's cookie, and this module its key.
-import {
-  type ApiError,
-  mediaTypes,
-  type OperationLine,
-  operationPath,
-  sessionKeyHeader,
-} from '#api/people-protocol.ts';
+import { type ApiError, mediaTypes, type OperationLine, operationPath, sessionKeyHeader } from '#api/user-protocol.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from './types.ts';
 
 /** A refusal of the API. Status 0: there was no response. */

@@ -3,7 +3,7 @@
 // are repeated.
 import type { Query } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
-import { type ChangeNotice, changesPath } from '#api/people-protocol.ts';
+import { type ChangeNotice, changesPath } from '#api/user-protocol.ts';
 import { readLines, send, statusOf } from './client.ts';
 import { queries, type Watched } from './queries.ts';
 
@@ -39,7 +39,8 @@ export function noteChanges(notices?: readonly ChangeNotice[]): void {
   const paths = notices?.map(({ id, kind }) => `${kind}/${id}/`);
   for (const query of queries.getQueryCache().getAll()) {
     const watch = query.meta?.['watch'] as readonly Watched[] | undefined;
-    if (!paths || !watch || watch.some((watched) => paths.some((path) => path.startsWith(`${watched}/`)))) outdated.add(query);
+    if (!paths || !watch || watch.some((watched) => paths.some((path) => path.startsWith(`${watched}/`))))
+      outdated.add(query);
   }
   timer ??= setTimeout(refresh, gatherMs);
 }

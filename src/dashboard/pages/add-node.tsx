@@ -1,7 +1,7 @@
 // The command that joins a machine, and the machines that ask to join without a token.
 import { useState } from 'react';
 import { Link } from 'wouter';
-import { useMay } from '#dashboard/api/person.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Problems } from '#dashboard/pages/subjects.tsx';
@@ -34,7 +34,9 @@ function useNewNode() {
           key={role}
           label={label}
           checked={roles.includes(role)}
-          onChange={(isChecked) => setRoles(isChecked ? [...roles, role] : roles.filter((candidate) => candidate !== role))}
+          onChange={(isChecked) =>
+            setRoles(isChecked ? [...roles, role] : roles.filter((candidate) => candidate !== role))
+          }
         />
       ))}
     </>
@@ -127,7 +129,7 @@ function JoinState({ id }: { id: string }) {
 /** An active node can still be unable to run apps, so its problems follow. */
 function JoinedNode({ node }: { node: string }) {
   const found = useRecords('node', node);
-const all = useOperation('listProblems', {});
+  const all = useOperation('listProblems', {});
   const error = found.error ?? all.error;
   const problems = all.data?.filter(({ subject }) => subject === `node/${node}`);
   const isActive = found.data?.[0]?.state === 'active' && problems !== undefined;

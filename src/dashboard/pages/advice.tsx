@@ -1,7 +1,7 @@
 // Does what the command in a piece of advice does, if no other page offers that.
 import { useState } from 'react';
 import { Link, Redirect, useSearchParams } from 'wouter';
-import { useMay } from '#dashboard/api/person.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';

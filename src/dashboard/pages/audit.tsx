@@ -1,7 +1,7 @@
 // The newest records of the audit log. The filter is a part of the address.
 import { useState } from 'react';
 import { useSearchParams } from 'wouter';
-import { useMay } from '#dashboard/api/person.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Differences } from '#dashboard/ui/changes.tsx';

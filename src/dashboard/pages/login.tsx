@@ -3,9 +3,9 @@
 import { startAuthentication } from '@simplewebauthn/browser';
 import { useMutation } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
-import { loginPaths, type OidcLogin } from '#api/people-protocol.ts';
+import { loginPaths, type OidcLogin } from '#api/user-protocol.ts';
 import { call, deviceSecret, post, statusOf } from '#dashboard/api/client.ts';
-import { logIn, useLoginMethods } from '#dashboard/api/person.ts';
+import { logIn, useLoginMethods } from '#dashboard/api/current-user.ts';
 import { SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure, Loading } from '#dashboard/ui/layout.tsx';
 import { Logo } from '#dashboard/ui/logo.tsx';

@@ -1,7 +1,7 @@
 // The first page: what is wrong, then what runs.
 import { useState } from 'react';
 import { Link } from 'wouter';
-import { useMay } from '#dashboard/api/person.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { Empty, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
@@ -79,7 +79,7 @@ export function Overview() {
   );
 }
 
-const mostMarks = 24;
+const maxMarks = 24;
 const firstStacks = 12;
 
 function Stacks({ services }: { services: readonly ServiceSummary[] }) {
@@ -113,7 +113,7 @@ function Stacks({ services }: { services: readonly ServiceSummary[] }) {
               {own.flatMap(({ urls = [] }) => urls).sort((a, b) => a.length - b.length)[0] ?? 'No domain'}
             </small>
             <span className="marks">
-              {own.slice(0, mostMarks).map((service) => (
+              {own.slice(0, maxMarks).map((service) => (
                 <i key={service.service} className={stateOf(service).tone} />
               ))}
             </span>

@@ -128,7 +128,9 @@ export function ServiceTable({ services, first }: { services: readonly ServiceSu
       first={first}
       rows={byUrgency(services)}
       keyOf={({ service }) => service}
-      textOf={(service) => `${service.service} ${service.image} ${stateOf(service).label} ${service.urls?.join(' ') ?? ''}`}
+      textOf={(service) =>
+        `${service.service} ${service.image} ${stateOf(service).label} ${service.urls?.join(' ') ?? ''}`
+      }
       columns={[
         { title: 'Service', cell: ({ service }) => <Link href={`/services/${service}`}>{service}</Link> },
         { title: 'State', cell: (service) => <ServiceStatus service={service} /> },
@@ -145,7 +147,8 @@ export function ServiceTable({ services, first }: { services: readonly ServiceSu
         {
           title: 'Ready',
           kind: 'number',
-          cell: (service) => (service.is_job ? <span className="muted">job</span> : `${service.ready}/${service.desired}`),
+          cell: (service) =>
+            service.is_job ? <span className="muted">job</span> : `${service.ready}/${service.desired}`,
         },
       ]}
     />

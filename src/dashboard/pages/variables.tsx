@@ -1,7 +1,7 @@
 // Shows and changes the environment variables of a stack, or of one service.
 import { useMutation } from '@tanstack/react-query';
 import { type ReactNode, useEffect, useState } from 'react';
-import { useMay } from '#dashboard/api/person.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, TextArea, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Failure, Section } from '#dashboard/ui/layout.tsx';
@@ -75,7 +75,9 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
             kind: 'actions',
             cell: (variable) => (
               <>
-                {variable.allows && <Change owner={owner} label="Change" name={variable.name} value={valueOf(variable)} />}
+                {variable.allows && (
+                  <Change owner={owner} label="Change" name={variable.name} value={valueOf(variable)} />
+                )}
                 {variable.allows === 'removal' && (
                   <Action
                     label="Remove"

@@ -1,11 +1,11 @@
 // The one way in which the dashboard changes something.
-// Guarantees: nothing is written before the person has seen the difference and confirmed it. Host access is granted
-// only for the requests that were shown. An action that the person's roles do not allow is not offered.
+// Guarantees: nothing is written before the user has seen the difference and confirmed it. Host access is granted
+// only for the requests that were shown. An action that the user's roles do not allow is not offered.
 import { useMutation, useQuery } from '@tanstack/react-query';
 import { type ReactNode, useEffect, useId, useRef, useState } from 'react';
 import { call, RequestError } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
-import { useMay } from '#dashboard/api/person.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from '#dashboard/api/types.ts';
 import { scopeOfError } from './advice.ts';
 import { type AccessRequest, type Change, Changes, HostAccess, Planned } from './changes.tsx';
@@ -21,7 +21,7 @@ interface ActionProps<N extends OperationName> {
   title: string;
   operation: N;
   input: InputOf<N>;
-  /** The stack that it concerns, for people whose roles are limited to stacks. */
+  /** The stack that it concerns, for users whose roles are limited to stacks. */
   stack?: string | undefined;
   /** The difference. Not needed for an operation with a dry run. */
   changes?: readonly Change[];

@@ -84,7 +84,7 @@ export function Changes({ changes }: { changes: readonly Change[] }) {
 /** Splits the changes of a dry run into those for a user, and the records and fields that only follow from them. */
 export function splitChanges(changes: Preview['changes']): { own: Change[]; internal: Change[] } {
   const own: Change[] = [];
-const internal: Change[] = [];
+  const internal: Change[] = [];
   for (const change of changes) {
     const { action, differences, id, internal_paths: paths = [], kind, notes = [], summary = [], title } = change;
     const subject = `${kind}/${id}`;
@@ -154,7 +154,7 @@ export function HostAccess({
       </ul>
       {request.later_revisions && <p>The grant holds for every image and command that a deployer chooses later.</p>}
       {request.is_stored && (
-        <p>What it executes comes from the store, and another person may have written it. Check it first.</p>
+        <p>What it executes comes from the store, and another user may have written it. Check it first.</p>
       )}
       {secrets.map(({ name, version, created_by: author = 'an unknown user' }) => (
         <p key={`${name} ${version}`}>

@@ -62,7 +62,7 @@ function replaceSelection(event: InputEvent, view: EditorView): boolean {
   // The editor learns of a new selection a moment after the browser.
   if (view.state.selection.main.empty) {
     const anchor = view.posAtDOM(selected.anchorNode, selected.anchorOffset);
-const head = view.posAtDOM(selected.focusNode, selected.focusOffset);
+    const head = view.posAtDOM(selected.focusNode, selected.focusOffset);
     view.dispatch({ selection: { anchor, head } });
   }
   view.dispatch(view.state.replaceSelection(event.data), { userEvent: 'input.type', scrollIntoView: true });

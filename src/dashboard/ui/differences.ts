@@ -50,7 +50,7 @@ const withoutHashes = (value: unknown): string | undefined =>
 function fieldRow(difference: Difference): Row {
   const label = difference.path.replace(/^\$\.?/, '').replace(/^run\.pinned_image$/, 'image of the tag') || 'record';
   const before = withoutHashes(difference.before);
-const after = withoutHashes(difference.after);
+  const after = withoutHashes(difference.after);
   return before === after || (before ?? after) === '…'
     ? { label, words: verbOf(difference) }
     : { label, before, after };
@@ -99,7 +99,7 @@ export function rowsOf(differences: readonly Difference[]): Row[] {
   const changed = secrets.flatMap((secret): Row[] => {
     if (secret.label !== 'secret') return [secret];
     const before = unlessIn('after', secret.before);
-const after = unlessIn('before', secret.after);
+    const after = unlessIn('before', secret.after);
     return (before ?? after) ? [{ ...secret, before, after }] : [];
   });
   return [...variables.values(), ...changed, ...others];

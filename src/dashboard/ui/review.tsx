@@ -165,7 +165,9 @@ export function Outcome({
       {({ events, outcome }) => (
         <div className="column" aria-busy={!isCurrent}>
           {outcome instanceof Error ? <Failure error={outcome} scope={scope} /> : outcome && children(outcome)}
-          <Findings events={events.filter((event) => !isBrief || event.type !== 'finding' || event.effect === 'refused')} />
+          <Findings
+            events={events.filter((event) => !isBrief || event.type !== 'finding' || event.effect === 'refused')}
+          />
         </div>
       )}
     </Loaded>

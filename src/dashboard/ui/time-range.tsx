@@ -26,7 +26,7 @@ const presets: Readonly<Record<string, string>> = {
 export function useTimeRange(fallback?: string): [TimeRange, (range: TimeRange) => void] {
   const [search, setSearch] = useSearchParams();
   const since = search.get('since') || fallback;
-const until = search.get('until');
+  const until = search.get('until');
   const others = [...search].filter(([name]) => name !== 'since' && name !== 'until');
   return [
     { ...(since && { since }), ...(until && { until }) },

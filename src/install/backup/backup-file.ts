@@ -120,7 +120,7 @@ export async function openBackupFile(encrypted: Buffer, where: string, keyText: 
       : refused('the file was changed, is incomplete, or is no backup', 'Use another copy');
   });
   const packed = plain.subarray(0, -macBytes);
-const mac = plain.subarray(-macBytes);
+  const mac = plain.subarray(-macBytes);
   if (mac.length < macBytes || !timingSafeEqual(mac, macWith(keys).update(packed).digest()))
     throw refused(
       'the file is forged: no controller of this cluster has written it',

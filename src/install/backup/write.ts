@@ -110,7 +110,7 @@ async function placeOfWriter(admin: Admin): Promise<BackupHead['wireguard']> {
 async function masterKeysAt(admin: Admin, { dir, passphrase }: CaSource, revision: number): Promise<string[]> {
   const files = new MasterKeyFiles(dir, passphrase);
   const record = (await readMasterKeys(admin, revision))?.record;
-const ids = await files.ids();
+  const ids = await files.ids();
   const missing = record && keysInUse(record).find((id) => !isSealed(record, id) && !ids.includes(id));
   if (missing !== undefined)
     throw new PhotonError('not_found', `lacks the master key ${missing}`, {

@@ -85,7 +85,7 @@ async function copyOffline(
   } as const;
   const identity = { ca: roots, cert: issueStoreCertificate(issuing, request).certPem + issuing.certPem, key };
   const from = `https://127.0.0.1:${installPorts.storePeers}`;
-const to = clientUrl('127.0.0.1');
+  const to = clientUrl('127.0.0.1');
   const source: StoreOptions = { endpoints: [from], ...(connection.identity && { identity: connection.identity }) };
   const target: StoreOptions = { endpoints: [to], identity: () => identity };
   const ids = await idsOf(etcd.user);

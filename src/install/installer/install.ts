@@ -116,8 +116,8 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   const continues = backup && (await readUnfinished(backup));
   if (continues) terminal.err('continuing the restore; this machine keeps its store\n');
   const facts = await readMachine();
-const user = await findSudoUser(host.env);
-const cluster = await clusterOf(options, backup?.head);
+  const user = await findSudoUser(host.env);
+  const cluster = await clusterOf(options, backup?.head);
   const backupAt = continues ? undefined : backup?.head.created_at;
   const run: Installation = {
     ...options,
@@ -239,7 +239,7 @@ async function clusterOf(options: InstallOptions, restored: BackupHead | undefin
   const place = restored ? await restoredPlace(restored, outside, named) : newPlace(options, outside);
   await checkAddress(outside, place);
   const ip = place?.address ?? outside;
-  // One person may use several clusters, and keeps their files apart by their ids.
+  // One user may use several clusters, and keeps their files apart by their ids.
   const clusterId = restoredId ?? options.cluster ?? `cluster-${sha256Hex(await readMachineId()).slice(0, 4)}`;
   const meta = {
     cluster_id: clusterId,
@@ -259,7 +259,7 @@ async function keptCluster(
   { cluster, named, network, wireguardRange }: InstallOptions & { named: string | undefined },
 ): Promise<Located> {
   const ip = new URL(endpoints[0] ?? '').hostname;
-const saved = await readOwnPlace();
+  const saved = await readOwnPlace();
   const place =
     saved ??
     (network === 'wireguard' ? await lostPlace(ip, wireguardRange ?? defaultWireguardRange, named) : undefined);
@@ -433,7 +433,7 @@ async function createCluster(
   // No program has used the files of an interrupted run.
   if (existsSync(unfinishedStore)) {
     await endNewStore(unfinishedStore, host.signal);
-    // A person may have put other keys there.
+    // A user may have put other keys there.
     const keys = (await diskFiles.list(installPaths.settings)).filter(isKeyFile);
     const aside = join(installPaths.settings, `interrupted-${Date.now()}`);
     if (keys.length > 0) {

@@ -50,7 +50,7 @@ export async function askReadiness(program: UnitProgram): Promise<string | undef
   if (byDefault === undefined) return undefined;
   const health = (await readTable(unitPrograms[program].settings))['health'] as Partial<HealthSection> | undefined;
   const address = parseListen(health?.listen ?? `127.0.0.1:${byDefault}`);
-  return exchange({ ...address, path: '/readyz' }, { timeoutMs: 5000, largestAnswer: 4096 }).then(
+  return exchange({ ...address, path: '/readyz' }, { timeoutMs: 5000, maxAnswerBytes: 4096 }).then(
     ({ status, text }) => {
       if (status === 503) return visible(text.trim());
       // Some programs answer 200 at every path.

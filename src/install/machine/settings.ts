@@ -1,4 +1,4 @@
-// Changes fields in the configuration files of a machine or a person.
+// Changes fields in the configuration files of a machine or a user.
 import { stat } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { parse } from 'smol-toml';

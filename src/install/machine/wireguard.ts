@@ -39,7 +39,7 @@ export async function readOwnPlace(): Promise<MeshPlace | undefined> {
 /** Brings the interface up. The first machine needs it before it can join, as the store listens there. */
 export async function startWireguard({ address, endpoint, range }: MeshPlace): Promise<void> {
   const paths = await ownPaths();
-const own = await readOwnPlace();
+  const own = await readOwnPlace();
   if (own?.range !== range || own.address !== address || own.endpoint !== endpoint) {
     const key = (await readOwnKey(diskFiles, paths)) ?? createWireguardKey();
     await writeOwnKey(diskFiles, paths, key);

@@ -53,7 +53,7 @@ export async function reconnect(
   const first = await runStep(await openShell(before, destination), clusterId, `${ip} --first`);
   const endpoints = [clientUrl(ip)];
   return closingAfter(before.over({ ...connection, endpoints }), async (context) => {
-    // This also shows that the person's certificate works there.
+    // This also shows that the user's certificate works there.
     await setNodeAddress(context, { node: first.node_id, ip });
     await changeSettings(configFile, clusterId, { cluster: { endpoints } });
     return reconnectNodes(context, hosts, { ...options, ip, first });
@@ -94,7 +94,7 @@ async function reconnectNodes(
     ...hosts.map((host) => ({ name: host, open: () => openShell(context, host) })),
   ];
   const states = [first];
-const failed = [] as string[];
+  const failed = [] as string[];
   for (const [at, { name, nodeId, open }] of targets.entries()) {
     const say = (text: string): void =>
       context.terminal.err(`[${at + 1}/${targets.length}] ${name}: ${visible(text)}\n`);

@@ -123,7 +123,7 @@ export async function setAside(path: string): Promise<void> {
 /** Names the address in all settings of this machine. Restarts nothing. */
 export async function pointSettings(clusterId: string, ip: string, isFirst: boolean): Promise<void> {
   const cluster = { endpoints: [clientUrl(ip)] };
-const api = `${ip}:${installPorts.controller}`;
+  const api = `${ip}:${installPorts.controller}`;
   const flags = await diskFiles.read(unitPrograms[store].settings);
   if (flags !== undefined) {
     const pointed = flags.replace(/(--listen-client-urls?[ =])https:\/\/[^\s,"']+/, `$1${clientUrl(ip)}`);

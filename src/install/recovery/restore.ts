@@ -118,7 +118,7 @@ export async function openBackup(host: InstallHost, options: RestoreOptions): Pr
   };
   const storage = storageOf(given);
   const keys = parseTargetKeys(storage.type, given);
-const recoveryKey = await readKey();
+  const recoveryKey = await readKey();
   host.terminal.err(`reading the backup of the cluster from ${storage.location}\n`);
   const refusals: PhotonError[] = [];
   const warn = (text: string): void => host.terminal.err(`warning: ${visible(text)}\n`);
@@ -251,7 +251,7 @@ async function markRestored(
   { hasJoined, ip, isDrill, isIngress, staysFrozen }: NewMachine,
 ): Promise<Node | undefined> {
   const restored = await readRestore(admin);
-const machineId = await readMachineId();
+  const machineId = await readMachineId();
   const writerId = restored.nodes.find((node) => node.machine_id === head.machine_id)?.node_id;
   const own = nodeToTakeOver(restored.nodes, { hostname: hostname(), ip, machineId }, writerId);
   const lostId = lostNodeId(own, machineId, writerId);

@@ -1,4 +1,4 @@
-// Remembers how this person reaches each node over SSH. Not in the store: names of hosts and users belong to a person's
+// Remembers how this user reaches each node over SSH. Not in the store: names of hosts and users belong to a user's
 // own configuration.
 import { join } from 'node:path';
 import { sha256Hex } from '#model/core/digest.ts';

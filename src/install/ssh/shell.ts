@@ -1,4 +1,4 @@
-// Runs scripts as root on a machine: on this one, or over OpenSSH with the person's own configuration, agent and jump
+// Runs scripts as root on a machine: on this one, or over OpenSSH with the user's own configuration, agent and jump
 // hosts.
 // Guarantees: secrets travel only as input. A machine's output is limited in size, and its errors cannot change the
 // terminal.
@@ -53,7 +53,7 @@ export function checkDestination(destination: string): void {
 }
 
 /**
- * Connects to a machine; without a destination, to this one. ssh and sudo may ask the person questions, so open one
+ * Connects to a machine; without a destination, to this one. ssh and sudo may ask the user questions, so open one
  * shell at a time. Throws `process_failed`.
  */
 export async function openShell(context: ShellContext, destination?: string): Promise<RootShell> {
@@ -72,7 +72,10 @@ export async function openShell(context: ShellContext, destination?: string): Pr
     'ControlPersist=10m',
     'RemoteCommand=none',
   ];
-  const flags = ['-T', ...[...settings, ...(terminal.ask ? [] : ['BatchMode=yes'])].flatMap((option) => ['-o', option])];
+  const flags = [
+    '-T',
+    ...[...settings, ...(terminal.ask ? [] : ['BatchMode=yes'])].flatMap((option) => ['-o', option]),
+  ];
   const login: Login = (line, input = '') => runProgram('ssh', [...flags, '--', destination, line], { input, signal });
   const close = async (): Promise<void> => {
     await runProgram('ssh', [...flags, '-O', 'exit', '--', destination]).catch(() => undefined);

@@ -70,7 +70,9 @@ export class StoreCa {
     const unexpired = this.#generations.filter((generation) => isUnexpired(generation, this.#now));
     if (!record) return unexpired;
     const ids = new Set(
-      record.authorities.filter((authority) => isIssuing(authority) && authority.state !== 'retired').map(({ ca_id }) => ca_id),
+      record.authorities
+        .filter((authority) => isIssuing(authority) && authority.state !== 'retired')
+        .map(({ ca_id }) => ca_id),
     );
     return unexpired.filter(({ issuing }) => ids.has(issuing.caId));
   }
@@ -82,9 +84,9 @@ export class StoreCa {
 
   /** Returns the roots that programs trust, in one PEM. */
   roots(): string {
-    return [...new Set(this.#generations.filter((generation) => this.isTrusted(generation)).map(({ root }) => root.certPem))].join(
-      '',
-    );
+    return [
+      ...new Set(this.#generations.filter((generation) => this.isTrusted(generation)).map(({ root }) => root.certPem)),
+    ].join('');
   }
 
   /** Checks whether a PEM contains only roots of this cluster, including retired ones. */

@@ -30,8 +30,8 @@ export async function saveCredentials(
 ): Promise<string> {
   const beside = (name: string): string => join(dirname(configFile), name);
   const ca = `${clusterId}-ca.crt`;
-const cert = `${clusterId}.crt`;
-const key = `${clusterId}.key`;
+  const cert = `${clusterId}.crt`;
+  const key = `${clusterId}.key`;
   await diskFiles.write(beside(key), issued.key, 0o600);
   await diskFiles.write(beside(cert), issued.cert, 0o644);
   if (caFile === undefined) await diskFiles.write(beside(ca), issued.ca, 0o644);

@@ -107,7 +107,7 @@ export async function copyBetween(
   options: Omit<FillOptions, 'endpoints'>,
 ): Promise<TransferSummary> {
   const source = new Transfer(from);
-const target = new Transfer(to);
+  const target = new Transfer(to);
   try {
     const seen = { leased: 0, revision: 0 };
     await checkClusterFormats(itemsOf(source, { ...seen }), target);

@@ -76,7 +76,7 @@ export class Machine {
     return new Promise((done, failed) => {
       const child = spawn(process.execPath, [program, ...args], { stdio: 'pipe', env: this.#environment() });
       let out = '';
-let said = '';
+      let said = '';
       child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
       child.stderr.setEncoding('utf8').on('data', (text: string) => (said += text));
       child.stdin.on('error', () => undefined).end(input);

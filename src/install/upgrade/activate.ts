@@ -115,18 +115,18 @@ async function awaitReadiness(
 ): Promise<void> {
   const pids = await Promise.all(programs.map(mainPidOf));
   let reported = '';
-let unreadyAt = performance.now();
+  let unreadyAt = performance.now();
   while (performance.now() - unreadyAt < steadyMs) {
     await sleep(pollMs, undefined, { signal });
     const problem = await whyUnready(release, programs);
-const now = await Promise.all(programs.map(mainPidOf));
+    const now = await Promise.all(programs.map(mainPidOf));
     if (!(await isCurrent(release))) throw new PhotonError('timeout', reported || 'it was ready too late');
     const ended = programs.find((_, at) => now[at] === 0 || now[at] !== pids[at]);
     if (ended) throw new PhotonError('process_failed', `${ended} has ended; see journalctl -u ${ended}`);
     if (problem === undefined) continue;
     if (problem !== reported) terminal.out(`waiting: ${problem}\n`);
     reported = problem;
-unreadyAt = performance.now();
+    unreadyAt = performance.now();
   }
 }
 

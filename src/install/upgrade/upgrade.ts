@@ -121,7 +121,9 @@ async function switchAll<R extends ReleaseInfo>(
       await machine.shell.run(`${await provide(machine.shell, to)}/photoncloud-ctl machine activate >/dev/null`);
       run.terminal.err(`waiting for ${node} to report version ${to.version}\n`);
       await insist(run.signal, `${node} to report version ${to.version}`, async () =>
-        (await readUpgradeState(run)).versions.find((version) => version.version === to.version && version.programs.includes(node)),
+        (await readUpgradeState(run)).versions.find(
+          (version) => version.version === to.version && version.programs.includes(node),
+        ),
       );
     } catch (thrown) {
       const { code, message } = asPhotonError(thrown);

@@ -50,7 +50,7 @@ function checkDirectories({ secrets, volumes = [] }: Run, refuse: Refuse): void 
   const earlier = secrets?.length ? [secretsDirectory] : [];
   for (const [at, { source, target }] of volumes.entries()) {
     const path = `$.run.volumes[${at}]`;
-const own = normalizePath(target);
+    const own = normalizePath(target);
     if (!source.startsWith('/'))
       refuse(
         `${path}.source`,

@@ -83,7 +83,7 @@ test('an upgrade changes no revision, and so replaces no instance', () => {
 
 test('the order of lists and explicit defaults of container fields do not change a revision', () => {
   const a = { path: '/a', content: 'a' };
-const b = { path: '/b', content: 'b' };
+  const b = { path: '/b', content: 'b' };
   const revisions = [
     { files: [a, b], tmpfs: [a, b], group_add: ['1', '2'], ulimits: [{ name: 'nofile', soft: 9 } as const] },
     {

@@ -11,7 +11,7 @@ import { hasExternalAddress } from './run.ts';
 function canaryObstacle(service: Service): string | undefined {
   const { mode, run, update } = service;
   const [volume] = dataVolumes(run);
-const [port] = claimedPortsOf(service);
+  const [port] = claimedPortsOf(service);
   if (mode === 'global') return 'a global service has one instance on each node';
   if (volume) return `only one can write to the volume ${volume.source}`;
   if (port !== undefined) return `only one can have port ${port} of a machine (a route has no such limit)`;

@@ -5,14 +5,14 @@ import { isIp } from '#model/core/address.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import type { Run, Service } from '#model/core/generated.ts';
-import { childPath, largestPart, type Problem, show } from '#model/core/problem.ts';
+import { childPath, maxPartBytes, type Problem, show } from '#model/core/problem.ts';
 
 /** Linux limit for one argument or environment variable, without the terminating null byte. */
-const longestString = 131_071;
+const maxStringLength = 131_071;
 /** An instance's record contains the run spec too, and must fit in the store. */
-const largestRun = 1024 * 1024;
+const maxRunBytes = 1024 * 1024;
 /** Docker's minimum. */
-export const leastMemory = 6 * 1024 * 1024;
+export const minMemory = 6 * 1024 * 1024;
 
 type Refuse = (path: string, found: unknown, message: string) => void;
 
@@ -54,22 +54,23 @@ function checkTexts(run: Run, health: Service['health'], refuse: Refuse): void {
   ];
   for (const [path, text] of words) {
     const length = Buffer.byteLength(text);
-    if (length > longestString) refuse(path, text, `has ${length} bytes; the kernel allows at most ${longestString}`);
+    if (length > maxStringLength)
+      refuse(path, text, `has ${length} bytes; the kernel allows at most ${maxStringLength}`);
   }
   const bytes = Buffer.byteLength(JSON.stringify(run));
-  if (bytes > largestRun)
+  if (bytes > maxRunBytes)
     refuse(
       '$.run',
       run,
-      `has ${bytes} bytes, most of them in ${largestPart(run, '$.run')}; at most ${largestRun} are allowed`,
+      `has ${bytes} bytes, most of them in ${maxPartBytes(run, '$.run')}; at most ${maxRunBytes} are allowed`,
     );
   for (const [name, value] of Object.entries(run.env ?? {})) {
     const length = Buffer.byteLength(`${name}=${value}`);
-    if (length > longestString)
+    if (length > maxStringLength)
       refuse(
         childPath('$.run.env', name),
         value,
-        `has ${length} bytes with its name; the kernel allows at most ${longestString}`,
+        `has ${length} bytes with its name; the kernel allows at most ${maxStringLength}`,
       );
   }
 }
@@ -125,11 +126,11 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
       'gives all capabilities, and sandbox.strict drops them; leave out one of both',
     );
   const memory = resources?.memory_bytes;
-  if (memory !== undefined && memory < leastMemory)
+  if (memory !== undefined && memory < minMemory)
     refuse(
       '$.resources.memory_bytes',
       memory,
-      `must be at least ${bytesText(leastMemory)} for a container; found ${bytesText(memory)}`,
+      `must be at least ${bytesText(minMemory)} for a container; found ${bytesText(memory)}`,
     );
   const reserved = run.memory_reservation_bytes ?? 0;
   if (memory !== undefined && reserved > memory)

@@ -3,7 +3,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import type { Assignment } from '#model/core/generated.ts';
 
 /** Longest host name in Linux. Docker does not limit container names, but uses them as host names. */
-const longestHostName = 63;
+const maxHostNameLength = 63;
 
 /** Shortens a name that is too long: its start, then its digest. */
 export function shortened(name: string, limit: number): string {
@@ -11,7 +11,7 @@ export function shortened(name: string, limit: number): string {
 }
 
 export function containerName(cluster: string, instance: string): string {
-  return shortened(`pc-${cluster}-${instance}`, longestHostName);
+  return shortened(`pc-${cluster}-${instance}`, maxHostNameLength);
 }
 
 /**
@@ -23,7 +23,7 @@ export function defaultHostnameOf({
   slot = 0,
   stack,
 }: Pick<Assignment, 'service' | 'slot' | 'stack'>): string {
-  return shortened(`${service}-${stack === undefined || slot === 0 ? slot : slot + 1}`, longestHostName);
+  return shortened(`${service}-${stack === undefined || slot === 0 ? slot : slot + 1}`, maxHostNameLength);
 }
 
 /** Prefix of app processes, which distinguishes them from the agent, the sidecar and Caddy. */

@@ -3,7 +3,7 @@ import { PhotonError } from './errors.ts';
 
 const units: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-export const longestDurationMs = 365 * 86_400_000;
+export const maxDurationMs = 365 * 86_400_000;
 
 /** Parses `90s`, `2m`, `1h30m` or `500ms` into milliseconds; a number without a unit means seconds. */
 export function parseDuration(text: string, where: string): number {
@@ -18,7 +18,7 @@ export function parseDuration(text: string, where: string): number {
   let total = 0;
   for (const [, amount, unit] of text.matchAll(/([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d)/gy))
     total += Number(amount) * (units[unit ?? ''] ?? 0);
-  return Number.isFinite(total) && total <= longestDurationMs ? total : refuse();
+  return Number.isFinite(total) && total <= maxDurationMs ? total : refuse();
 }
 
 /** Formats an age for a table: `12s`, `3m`, `5h`, `2d`; `0s` for a time in the future. */

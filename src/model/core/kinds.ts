@@ -72,7 +72,7 @@ export type Kind = keyof RecordByKind;
 export type AnyRecord = RecordByKind[Kind];
 
 export interface KindInfo {
-  /** Title of the schema, shown to people as the name of the record. */
+  /** Title of the schema, shown to users as the name of the record. */
   title: string;
   /** File name in schemas/, without `.json`. */
   schema: string;

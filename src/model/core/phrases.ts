@@ -8,7 +8,7 @@ export const cpuKeys = 'cpus or deploy.resources.limits.cpus in a compose file, 
 
 export const editMeta = 'photoncloud-ctl edit cluster';
 
-const mostNamed = 8;
+const maxNamed = 8;
 
 /** Returns the command that prints the output of a node's agent, sidecars and Caddy. */
 export function nodeLogsCommand({ node }: Pick<About, 'node'>): string {
@@ -20,7 +20,7 @@ export function signerAdvice({ node, signers }: About): string {
   if (signers?.length === 0)
     return 'start a controller with the CA directory (--ca-dir): none that runs signs certificates';
   const which = signers
-    ? `a controller that signs: ${signers.slice(0, mostNamed).join(', ')}`
+    ? `a controller that signs: ${signers.slice(0, maxNamed).join(', ')}`
     : 'a controller with a CA directory';
   return `check that ${node === unnamed.node ? 'the node' : node} reaches ${which}`;
 }

@@ -8,7 +8,7 @@ export interface Problem {
   found: string;
   /** The broken rule: a JSON Schema keyword or a rule of this project. */
   rule: string;
-  /** For people; does not repeat the path. */
+  /** For users; does not repeat the path. */
   message: string;
   /** The most similar name or value that is allowed. */
   nearest?: string;
@@ -47,12 +47,12 @@ export function show(value: unknown): string {
 const maxPartDepth = 4;
 
 /** Returns the path of the part that makes up more than half of a value's text, at most `maxPartDepth` levels deep. */
-export function largestPart(value: unknown, path = '$', depth = 0): string {
+export function maxPartBytes(value: unknown, path = '$', depth = 0): string {
   if (value === null || typeof value !== 'object' || depth === maxPartDepth) return path;
   const isList = Array.isArray(value);
   const half = JSON.stringify(value).length / 2;
   const found = Object.entries(value).find(([, part]) => (JSON.stringify(part)?.length ?? 0) > half);
-  return found ? largestPart(found[1], childPath(path, isList ? Number(found[0]) : found[0]), depth + 1) : path;
+  return found ? maxPartBytes(found[1], childPath(path, isList ? Number(found[0]) : found[0]), depth + 1) : path;
 }
 
 /** Formats a problem as one line: the path, then the message. */

@@ -24,11 +24,11 @@ export function parseTimestamp(text: string): number | undefined {
   const found = pattern.exec(text);
   if (!found) return undefined;
   const year = Number(found[1]);
-const month = Number(found[2]);
-const day = Number(found[3]);
+  const month = Number(found[2]);
+  const day = Number(found[3]);
   const hour = Number(found[4]);
-const minute = Number(found[5]);
-const second = Number(found[6]);
+  const minute = Number(found[5]);
+  const second = Number(found[6]);
   const offsetHour = Number(found[9] ?? 0);
   const offsetMinute = Number(found[10] ?? 0);
   if (month < 1 || month > 12 || day < 1 || day > daysIn(year, month)) return undefined;

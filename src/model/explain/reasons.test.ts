@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { PhotonError } from '#model/core/errors.ts';
 import { explain, readReason, reasonFields, reasonFieldsOf, reasonOf, reasonOfFailure, sentenceOf } from './reasons.ts';
 
-test('a record carries the code and the details of a reason, and its sentence for people', () => {
+test('a record carries the code and the details of a reason, and its sentence for users', () => {
   assert.deepEqual(reasonFields(reasonOf('port_taken', { port: 20_003 })), {
     reason: 'port_taken: port 20003 is in use by another process',
     reason_code: 'port_taken',

@@ -8,9 +8,9 @@ import { isHttpRoute } from './routes.ts';
 import { childPath, type Refuse } from '#model/core/problem.ts';
 
 /** The routes of all services share one record on each ingress node. */
-const mostBytes = 32 * 1024;
+const maxBytes = 32 * 1024;
 /** Caddy compiles an expression for each of them at each change of any route. */
-const mostGuardedSegments = 256;
+const maxGuardedSegments = 256;
 /** Headers that frame a message, or belong to a connection or to the mesh. */
 const reservedHeader =
   /^(connection|content-length|keep-alive|te|trailer|transfer-encoding|upgrade|x-photoncloud-.*)$/i;
@@ -19,8 +19,8 @@ const forApps = ['request_headers', 'max_body_bytes', 'compress', 'sticky', 'una
 /** Refuses options of routes that contradict each other, or that Caddy would not load as they are. */
 export function checkRouteOptions({ routes = [] }: Service, refuse: Refuse): void {
   const bytes = new TextEncoder().encode(JSON.stringify(routes)).length;
-  if (bytes > mostBytes)
-    refuse('$.routes', routes, 'size', `must have at most ${mostBytes} bytes as JSON; found ${bytes}`);
+  if (bytes > maxBytes)
+    refuse('$.routes', routes, 'size', `must have at most ${maxBytes} bytes as JSON; found ${bytes}`);
   else checkGuards(routes, refuse);
   for (const [at, route] of routes.entries()) {
     const path = `$.routes[${at}]`;
@@ -60,8 +60,8 @@ function checkGuards(routes: NonNullable<Service['routes']>, refuse: Refuse): vo
   const segments = all
     .flatMap((route) => protectedBelow(route, all))
     .reduce((sum, { path = '' }) => sum + path.split('/').length - 1, 0);
-  if (segments <= mostGuardedSegments) return;
-  const rule = `must have at most ${mostGuardedSegments} segments in protected paths, counted once for each route above them`;
+  if (segments <= maxGuardedSegments) return;
+  const rule = `must have at most ${maxGuardedSegments} segments in protected paths, counted once for each route above them`;
   refuse('$.routes', routes, 'size', `${rule}; found ${segments}`);
 }
 

@@ -8,7 +8,7 @@ type HttpRoute = Route & { host: string };
 export type Stream = Omit<StreamRoute, 'generation'>;
 
 /** As many as a node can report. */
-export const mostStreams = 256;
+export const maxStreams = 256;
 
 export function isHttpRoute(route: Route): route is HttpRoute {
   return route.host !== undefined;

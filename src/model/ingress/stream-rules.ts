@@ -41,7 +41,8 @@ function targetProblem(service: Service, { port, protocol }: Stream): string | u
       ? undefined
       : `is missing: a TCP route needs a port with protocol tcp, and the main port has ${main}`;
   }
-  const declared = port === ports[main] ? main : extraPortsOf(service).find((candidate) => candidate.port === port)?.protocol;
+  const declared =
+    port === ports[main] ? main : extraPortsOf(service).find((candidate) => candidate.port === port)?.protocol;
   if (declared === 'tcp' || (declared === undefined && hasEveryPort(service))) return undefined;
   return `must be a port of the service with protocol tcp; found ${declared === undefined ? `${port}, which is not there` : `protocol ${declared}`}`;
 }

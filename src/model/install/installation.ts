@@ -53,7 +53,7 @@ export type Unit = UnitProgram | typeof wireguardUnit;
 /** Where the documentation is after an installation from a package or a tarball. */
 export const docsDirectory = `${installPaths.current}/share/doc/photoncloud/docs`;
 
-/** The programs that people start: each has a link in /usr/bin. */
+/** The programs that users start: each has a link in /usr/bin. */
 export const linkedPrograms = ['photoncloud-ctl', 'photoncloud-agent'] as const;
 
 /**

@@ -9,8 +9,8 @@ import { anyMeshOf } from './wireguard.ts';
 
 /** Service name of the mesh on ingress nodes. No Service record may have it. */
 export const reservedService = 'ingress';
-/** People, as callers in policies: they use `photoncloud-ctl port-forward`. No Service record may have this name. */
-export const peopleCaller = 'port-forward';
+/** Users, as callers in policies: they use `photoncloud-ctl port-forward`. No Service record may have this name. */
+export const portForwardCaller = 'port-forward';
 
 /**
  * Checks a service without a main port. If nothing calls it, it has no ports; a protocol or other ports mean that one
@@ -121,7 +121,7 @@ export function checkCluster(meta: ClusterMeta, refuse: Refuse): void {
     refuse('$.container_range', containers, 'network', message);
   }
   const services = serviceRangeOf(meta);
-const mesh = parseServiceRange(anyMeshOf(meta) ?? '');
+  const mesh = parseServiceRange(anyMeshOf(meta) ?? '');
   if (mesh && mesh.first < services.first + services.size && services.first < mesh.first + mesh.size)
     refuse('$.service_range', meta.service_range, 'network', `must not overlap the WireGuard mesh, ${anyMeshOf(meta)}`);
 }
@@ -142,12 +142,12 @@ export function checkPolicy(
   { access, mode, mtls_required: required, source_service: source }: MTLSPolicy,
   refuse: Refuse,
 ): void {
-  if (source === peopleCaller && mode !== undefined)
+  if (source === portForwardCaller && mode !== undefined)
     refuse(
       '$.mode',
       mode,
       'caller',
-      `has no effect for ${peopleCaller}, whose connections are always secured; leave it out`,
+      `has no effect for ${portForwardCaller}, whose connections are always secured; leave it out`,
     );
   if (mode === undefined && required === undefined && access !== undefined) return;
   const missing = 'is missing: a policy needs mode and mtls_required, or only access';

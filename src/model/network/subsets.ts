@@ -8,9 +8,9 @@ import { extraPortsOf } from './ports.ts';
 export const slotVariable = 'PHOTONCLOUD_SLOT';
 
 /** Each caller keeps a connection to each instance. */
-const mostReplicas = 16;
+const maxReplicas = 16;
 /** Each name takes a virtual address for each port. */
-const mostAddresses = 128;
+const maxAddresses = 128;
 
 /** Returns the host name of a subset or a slot. It begins with the service, so that no other service can have it. */
 export function partHost(service: string, part: string | number): string {
@@ -31,13 +31,13 @@ export function checkSubsets(service: Service, refuse: Refuse): void {
   if (!run || meshModeOf(service) === 'none')
     return no('need run, and a sidecar, which checks each instance; leave them out');
   if (main === undefined) return no('need a port; set protocol and ports, or expose in a compose file');
-  if (mode === 'global' || replicas > mostReplicas) no(`need a fixed number of replicas, at most ${mostReplicas}`);
+  if (mode === 'global' || replicas > maxReplicas) no(`need a fixed number of replicas, at most ${maxReplicas}`);
   const protocols = new Map([
     [main, protocol],
     ...extraPortsOf(service).map((port) => [port.port, port.protocol] as const),
   ]);
-  if ((1 + subsets.length + Math.min(replicas, mostReplicas)) * protocols.size > mostAddresses)
-    no(`need an address for each subset and slot at each port, at most ${mostAddresses}; declare fewer ports`);
+  if ((1 + subsets.length + Math.min(replicas, maxReplicas)) * protocols.size > maxAddresses)
+    no(`need an address for each subset and slot at each port, at most ${maxAddresses}; declare fewer ports`);
   for (const [at, { expect, path, port = main, send }] of subsets.entries()) {
     const wrong = (why: string): void => refuse(`$.subsets[${at}]`, subsets[at], 'subsets', why);
     if ((send === undefined) !== (expect === undefined) || (send === undefined) === (path === undefined))

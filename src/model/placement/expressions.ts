@@ -1,6 +1,6 @@
 // Checks and evaluates constraints in CEL. A comparison of a label is an expression too, with the label and its values
 // as variables.
-// Guarantees: never throws. The expressions of a service take at most `mostSteps` for a node, whatever the node's
+// Guarantees: never throws. The expressions of a service take at most `maxSteps` for a node, whatever the node's
 // record contains.
 // Only the controller and the CLI may import this module: the library would enlarge the other programs.
 import { type ASTNode, Environment, ParseError, type ParseResult } from '@marcbachmann/cel-js';
@@ -60,9 +60,9 @@ const labelPrograms = { id: comparisons.parse(isListed.id), label: comparisons.p
 // ---------------------------------------------------------------- what is allowed, and its cost
 
 /** For all expressions of a service together. A step is about one operator. */
-const mostSteps = 3000;
+const maxSteps = 3000;
 /** The schema of a node allows no more labels, roles or devices. */
-const mostEntries = 64;
+const maxEntries = 64;
 /** For an operation that reads a whole text. */
 const slowSteps = 40;
 /** For one that may fail: an error takes long to create, and `||` and loops continue after it. */
@@ -162,7 +162,7 @@ function plainSteps(parts: readonly ASTNode[], key: string | undefined): number 
 }
 
 function entriesOf(ast: ASTNode): number {
-  return ast.op === 'list' ? ast.args.length : mostEntries;
+  return ast.op === 'list' ? ast.args.length : maxEntries;
 }
 
 function callSteps(ast: ASTNode, name: string, args: readonly ASTNode[], key: string | undefined): number {
@@ -203,11 +203,11 @@ export function expressionProblems(service: Pick<Service, 'placement'>): Problem
   let steps = 0;
   return constraintsOf(service).flatMap(({ path, text }) => {
     const constraint = parseConstraint(text);
-    if (constraint?.form !== 'expression' || steps > mostSteps) return [];
+    if (constraint?.form !== 'expression' || steps > maxSteps) return [];
     const compiled = compile(constraint.source);
     steps += 'steps' in compiled ? compiled.steps : 0;
-    const costly = `costs too much: the expressions of the service may take ${steps} steps for a node, and ${mostSteps} are allowed; use fewer loops`;
-    const message = 'problem' in compiled ? compiled.problem : steps > mostSteps ? costly : undefined;
+    const costly = `costs too much: the expressions of the service may take ${steps} steps for a node, and ${maxSteps} are allowed; use fewer loops`;
+    const message = 'problem' in compiled ? compiled.problem : steps > maxSteps ? costly : undefined;
     return message === undefined ? [] : [{ path, found: show(text), rule: 'expression', message }];
   });
 }
@@ -232,21 +232,21 @@ function run(program: ParseResult, record: Node, more?: { label: string; values:
 
 /** By their sources: many services have the same expression. */
 const tests = new Map<string, NodeTest>();
-const mostTests = 1000;
+const maxTests = 1000;
 
 /** Compiles a constraint about the node itself. */
 export function nodeTestOf(constraint: Exclude<Constraint, { form: 'affinity' }>): NodeTest {
   if (constraint.form === 'label') {
     const { isNegated, label, values } = constraint;
     const program = labelPrograms[label === nodeIdLabel ? 'id' : 'label'];
-const variables = { label, values };
+    const variables = { label, values };
     return (node) => {
       const verdict = run(program, node, variables);
       return typeof verdict === 'boolean' ? verdict !== isNegated : verdict;
     };
   }
   const test = tests.get(constraint.source) ?? expressionTestOf(constraint.source);
-  if (tests.size >= mostTests) tests.clear();
+  if (tests.size >= maxTests) tests.clear();
   tests.set(constraint.source, test);
   return test;
 }
@@ -258,6 +258,6 @@ const variables = { label, values };
 function expressionTestOf(source: string): NodeTest {
   const compiled = compile(source);
   if ('problem' in compiled) return () => compiled;
-  if (compiled.steps > mostSteps) return () => ({ problem: 'it costs too much' });
+  if (compiled.steps > maxSteps) return () => ({ problem: 'it costs too much' });
   return oncePer((node: Node) => run(compiled.program, node));
 }

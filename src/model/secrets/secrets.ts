@@ -18,7 +18,7 @@ export interface SecretContent extends SecretId {
 }
 
 /** As in Docker. */
-export const largestSecretBytes = 500 * 1024;
+export const maxSecretBytes = 500 * 1024;
 
 /** The scope of the cluster's own keys and credentials, which no service can use. */
 export const clusterScope = '_cluster';
@@ -64,7 +64,7 @@ export interface LoginTest {
   warning?: string;
 }
 
-/** A secret as a person names it. */
+/** A secret as a user names it. */
 export interface SecretName {
   /** Without `stack`, also `STACK/NAME`. */
   name: string;
@@ -178,15 +178,17 @@ export function encodeVariables(variables: Readonly<Record<string, string>>): Bu
   return Buffer.from(JSON.stringify(Object.entries(variables).sort(([a], [b]) => (a < b ? -1 : 1))));
 }
 
-export const mostVariables = 1024;
+export const maxVariables = 1024;
 
 /** Decodes a value from `encodeVariables`; undefined for any other value. */
 export function decodeVariables(value: Buffer): Map<string, string> | undefined {
   try {
     const entries: unknown = JSON.parse(value.toString());
     const isPair = (value: unknown): boolean =>
-      Array.isArray(value) && value.length === 2 && value.every((part) => typeof part === 'string' && !part.includes('\0'));
-    return Array.isArray(entries) && entries.length <= mostVariables && entries.every(isPair)
+      Array.isArray(value) &&
+      value.length === 2 &&
+      value.every((part) => typeof part === 'string' && !part.includes('\0'));
+    return Array.isArray(entries) && entries.length <= maxVariables && entries.every(isPair)
       ? new Map(entries)
       : undefined;
   } catch {

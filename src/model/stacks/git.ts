@@ -43,15 +43,15 @@ const withScheme = new RegExp(
 const likeScp = new RegExp(String.raw`^${login}:(?!//)(?<path>[\w.~/][\w.~/+@-]*)$`, 'i');
 /** Records and messages show a URL. Tokens of GitHub, GitLab and Gitea also work in place of the user. */
 const withCredential = /^\w+:\/\/([^/@:]*:[^/@]*|(gh[pousr]_|github_pat_|glpat-)[^/@]*|[0-9a-f]{40})@/;
-const longestUrl = 1024;
+const maxUrlLength = 1024;
 
 /** Parses the URL of a repository. Throws `invalid_argument`, without the text: it may have a password. */
 export function parseGitUrl(text: string): GitUrl {
-  if (withCredential.test(text.slice(0, longestUrl)))
+  if (withCredential.test(text.slice(0, maxUrlLength)))
     throw new PhotonError('invalid_argument', 'the URL of the repository has a password or a token', {
       next: 'Remove it from the URL, and give it as the token',
     });
-  const parts = text.length <= longestUrl ? (withScheme.exec(text) ?? likeScp.exec(text))?.groups : undefined;
+  const parts = text.length <= maxUrlLength ? (withScheme.exec(text) ?? likeScp.exec(text))?.groups : undefined;
   const { host: given = '', path = '', port: named, scheme: written, user } = parts ?? {};
   const scheme = (written?.toLowerCase() ?? 'ssh') as GitUrl['scheme'];
   // It has one spelling for `127.1`, `0x7f000001` and the like.

@@ -2,14 +2,14 @@
 import { shortened } from '#model/apps/unit-names.ts';
 
 /** Of a DNS label. */
-const longestName = 63;
+const maxNameLength = 63;
 
 /**
  * Returns the name `STACK-NAME`. If that is too long, a digest replaces the end of NAME: access rights depend on the
  * stack's part.
  */
 export function nameInStack(stack: string, name: string): string {
-  return `${stack}-${shortened(name, longestName - stack.length - 1)}`;
+  return `${stack}-${shortened(name, maxNameLength - stack.length - 1)}`;
 }
 
 /**

@@ -16,7 +16,7 @@ const firstFormat = 3;
 const oldestFormatOf = (own: number): number => Math.max(firstFormat, own - 1);
 
 /**
- * The oldest format that this version understands. A meta record that a person wrote without `format` counts as having
+ * The oldest format that this version understands. A meta record that a user wrote without `format` counts as having
  * it.
  */
 export const oldestFormat = oldestFormatOf(formatVersion);

@@ -30,7 +30,7 @@ import {
   checkPolicy,
   checkPortless,
   checkUpstreams,
-  peopleCaller,
+  portForwardCaller,
   reservedService,
 } from '#model/network/rules.ts';
 import { checkFloatingAddress } from '#model/ingress/floating-address.ts';
@@ -73,12 +73,12 @@ function checkService(service: Service, refuse: Refuse): void {
       `${reservedService} is reserved for the mesh on ingress nodes; choose another name`,
     );
   }
-  if (service.name === peopleCaller)
+  if (service.name === portForwardCaller)
     refuse(
       '$.name',
       service.name,
       'reserved',
-      `${peopleCaller} is reserved for users in policies; choose another name`,
+      `${portForwardCaller} is reserved for users in policies; choose another name`,
     );
   checkStack(service, refuse);
   if (service.udp_ports && !hasEveryPort(service))

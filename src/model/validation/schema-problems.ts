@@ -55,7 +55,7 @@ const formats: Record<string, string> = {
   'date-time': 'must be a date and time of RFC 3339 with zone, such as 2026-12-01T08:30:00Z',
 };
 
-/** Patterns that people often miss, by how the pattern ends. */
+/** Patterns that users often miss, by how the pattern ends. */
 const patternRules: Record<string, string> = {
   '\\.service$': 'must be the full name of a service of systemd, such as wiki.service',
   '^sha256:[0-9a-f]{64}$': 'must be sha256: followed by 64 hexadecimal digits in lower case',

@@ -236,7 +236,7 @@ describe('a service that breaks a rule across its fields is refused', () => {
     ['a placeholder of Caddy in a route', { routes: [{ host: 'a.example', path: '/{env.HOME}' }] }, '$.routes[0].path'],
     ['a wildcard in a route', { routes: [{ host: 'a.example', path: '/*/admin' }] }, '$.routes[0].path'],
     ['a parent segment in a route', { routes: [{ host: 'a.example', path: '/a/../b' }] }, '$.routes[0].path'],
-    ['the name of people in policies', { name: 'port-forward' }, '$.name'],
+    ['the name of users in policies', { name: 'port-forward' }, '$.name'],
     ['docker without an image', { run: {} }, '$.run.image'],
     ['a process without a command', { run: { driver: 'process' } }, '$.run.command'],
     ['a process with an empty command', { run: { driver: 'process', command: [''] } }, '$.run.command'],

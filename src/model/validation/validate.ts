@@ -7,7 +7,7 @@ import { specIdOf } from '#model/apps/revision.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
 import { type AnyRecord, type Kind, kinds, type RecordByKind } from '#model/core/kinds.ts';
 import { schemaProblemOf, unknownFieldProblem, unknownFieldOf } from './schema-problems.ts';
-import { largestPart, type Problem, type UnknownField } from '#model/core/problem.ts';
+import { maxPartBytes, type Problem, type UnknownField } from '#model/core/problem.ts';
 import { checkRules } from './rules.ts';
 import { checkSchema, schemaOf } from './schema.ts';
 import { checkStartable } from '#model/apps/startable.ts';
@@ -59,7 +59,7 @@ function checkSize(value: unknown, known: number | undefined): Problem | undefin
   const bytes = known ?? sizeOf(value);
   if (bytes === undefined) return tooDeep;
   if (bytes <= maxRecordBytes) return undefined;
-  const most = sizeOf(value) === undefined ? '$' : largestPart(value);
+  const most = sizeOf(value) === undefined ? '$' : maxPartBytes(value);
   const where = most === '$' ? '' : `; most of it is ${most}`;
   const message = `is too large for the store: ${bytes} bytes as JSON; at most ${maxRecordBytes} bytes (1.4 MiB) are allowed${where}`;
   return { path: '$', found: `${bytes} bytes`, rule: 'too_large', message };

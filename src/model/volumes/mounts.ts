@@ -34,7 +34,9 @@ export function runOfSlot<R extends Pick<t.Run, 'volumes'> | undefined>(run: R, 
   if (slot === 0 || !run?.volumes) return run;
   return {
     ...run,
-    volumes: run.volumes.map((volume) => (volume.per_slot ? { ...volume, source: volumeOfSlot(volume.source, slot) } : volume)),
+    volumes: run.volumes.map((volume) =>
+      volume.per_slot ? { ...volume, source: volumeOfSlot(volume.source, slot) } : volume,
+    ),
   };
 }
 

@@ -48,4 +48,4 @@ export function unmountedPaths(declared: readonly string[], mounted: readonly st
 }
 
 /** Of a volume record. */
-export const mostSources = 32;
+export const maxSources = 32;

@@ -4,7 +4,7 @@ import { ownField } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
-import type { PersonRole, Person } from '#plan/access/person.ts';
+import type { UserRole, Principal } from '#plan/access/principal.ts';
 import { type OperationRule, operationRules } from '#model/access/operation-rules.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
@@ -14,11 +14,11 @@ import { testWrite } from '#ops/store/write-access.ts';
  * Returns the caller's name in the audit log, and roles. With direct access, the role is what the store allows.
  * @role viewer for stacks
  */
-export async function whoAmI(context: OpContext): Promise<Person> {
-  return context.person ?? { name: context.operator, roles: [{ role: await roleInStore(context) }] };
+export async function whoAmI(context: OpContext): Promise<Principal> {
+  return context.principal ?? { name: context.operator, roles: [{ role: await roleInStore(context) }] };
 }
 
-async function roleInStore(context: OpContext): Promise<PersonRole> {
+async function roleInStore(context: OpContext): Promise<UserRole> {
   const { clusterId, store } = context;
   await checkExists(context);
   await testWrite(store, [keyOf(clusterId, 'grant', 'any')]);

@@ -1,9 +1,9 @@
 // Creates, lists and ends API tokens, sessions, login links and passkeys.
-// Guarantees: a person sees and ends only the own ones, and an operator of the cluster those without more roles. No
+// Guarantees: a user sees and ends only the own ones, and an operator of the cluster those without more roles. No
 // result has a hash.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Credential } from '#model/core/generated.ts';
-import type { PersonRole, RoleBinding } from '#plan/access/person.ts';
+import type { UserRole, RoleBinding } from '#plan/access/principal.ts';
 import {
   boundToPipeline,
   credentialRules,
@@ -37,7 +37,7 @@ import {
 } from './logins.ts';
 
 export interface ApiTokenOptions {
-  role: PersonRole;
+  role: UserRole;
   /** Absent or empty: the role holds for the whole cluster. */
   stacks?: string[] | undefined;
   /** How long the token is valid; at most a year. */
@@ -48,7 +48,7 @@ export interface ApiTokenOptions {
 
 export interface PersonalTokenOptions extends Omit<ApiTokenOptions, 'role'> {
   /** Absent: the roles that the user has now. */
-  role?: PersonRole | undefined;
+  role?: UserRole | undefined;
 }
 
 type NewToken = CredentialSummary & WithLoginCommand & { token: string };
@@ -109,7 +109,7 @@ export async function createPersonalToken(
   return createToken(context, options, () => holder.user, { roles, sources: [`user/${login}`] });
 }
 
-function rolesIn(role: PersonRole, stacks: readonly string[] = []): RoleBinding[] {
+function rolesIn(role: UserRole, stacks: readonly string[] = []): RoleBinding[] {
   return checkedRoles(stacks.length === 0 ? [{ role }] : stacks.map((stack) => ({ role, stack })));
 }
 

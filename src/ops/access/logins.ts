@@ -7,7 +7,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { listHostCertificates } from '#ops/ingress/tls.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import { type Holder, isExpired, isFreshLogin, isOfUser, sourceIdOf } from '#plan/access/credentials.ts';
-import type { RoleBinding } from '#plan/access/person.ts';
+import type { RoleBinding } from '#plan/access/principal.ts';
 import { type AccessRecords, firstCreatorOf, remainsOf, type Withdrawn } from '#plan/access/remaining-access.ts';
 import { isValidName } from '#plan/access/users.ts';
 import type { Credentials } from '#store/access/credentials.ts';
@@ -70,7 +70,9 @@ export async function dashboardUrls(context: CredentialsContext): Promise<[strin
   const host = (await readRecord(context, 'cluster', []))?.dashboard_host;
   const isServed =
     host !== undefined &&
-    (await listHostCertificates(context)).some((certificate) => certificate.host === host && certificate.state === 'valid');
+    (await listHostCertificates(context)).some(
+      (certificate) => certificate.host === host && certificate.state === 'valid',
+    );
   const [url, ...others] = new Set([...(isServed ? [`https://${host}`] : []), ...(await context.logins.urls())]);
   if (url !== undefined) return [url, ...others];
   throw new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'See: photoncloud-ctl status' });
@@ -110,7 +112,8 @@ export function checkedRoles(roles: readonly RoleBinding[]): RoleBinding[] {
     });
   for (const { stack } of roles) if (stack !== undefined) checkStackName(stack);
   return roles.filter(
-    (candidate, at) => roles.findIndex(({ role, stack }) => role === candidate.role && stack === candidate.stack) === at,
+    (candidate, at) =>
+      roles.findIndex(({ role, stack }) => role === candidate.role && stack === candidate.stack) === at,
   );
 }
 
@@ -133,7 +136,7 @@ export async function readCredentials({
   logins: { credentials },
 }: CredentialsContext): Promise<Pick<AccessRecords, 'valid' | 'ended'>> {
   const valid: Credential[] = [];
-const ended: Credential[] = [];
+  const ended: Credential[] = [];
   for (const { record } of await credentials.list()) {
     if (isExpired(record, clock.now())) continue;
     const hasCreator = record.type === 'invitation' || (record.type === 'token' && !isOfUser(record));

@@ -12,7 +12,7 @@ import {
   manages,
   sourceIdOf,
 } from '#plan/access/credentials.ts';
-import type { RoleBinding } from '#plan/access/person.ts';
+import type { RoleBinding } from '#plan/access/principal.ts';
 import { type LoginMethod, methodsOf, stateOf, type UserState } from '#plan/access/users.ts';
 import {
   checkedRoles,

@@ -51,7 +51,7 @@ export async function findRunningInstances(
 }
 
 /**
- * Keeps the person's access while `use` runs. Throws `not_found` if the app does not run, and the errors of `Agents`.
+ * Keeps the user's access while `use` runs. Throws `not_found` if the app does not run, and the errors of `Agents`.
  */
 export function withDebugChannel<Channel, R>(
   context: ChannelsContext<Channel>,

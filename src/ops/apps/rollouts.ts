@@ -186,13 +186,13 @@ function readRollout(context: OpContext, name: string): Promise<[ServiceRevision
 }
 
 /** A shorter prefix could match a revision's id by accident. */
-const leastPrefix = 6;
+const minPrefix = 6;
 
 /** Digits match a revision's number or its whole id; other text matches its id or a prefix of it. */
 function isNamed({ number, revision }: ServiceRevision, requested: string): boolean {
   if (revision === requested) return true;
   if (/^[0-9]+$/.test(requested)) return number === Number(requested);
-  return requested.length >= leastPrefix && revision.startsWith(requested);
+  return requested.length >= minPrefix && revision.startsWith(requested);
 }
 
 /**
@@ -215,7 +215,7 @@ export function undoTarget(
       ? `${JSON.stringify(requested)} matches several revisions`
       : `has no revision ${JSON.stringify(requested)}`;
     const expected = known
-      ? `the number or at least ${leastPrefix} digits of the id of one of ${known}`
+      ? `the number or at least ${minPrefix} digits of the id of one of ${known}`
       : 'a revision; none is recorded yet';
     throw new PhotonError('invalid_argument', problem, { where, expected });
   }

@@ -20,7 +20,7 @@ export async function includeInBackups(
 ): Promise<{ sources: string[] }> {
   await checkExists(context);
   const name = input.name.replace(/(^\/|[^/])\/+$/, '$1');
-const { isIncluded } = input;
+  const { isIncluded } = input;
   const { tables } = (await readSnapshot(context)).snapshot;
   const allDataOf = (service: Service): string[] => [...dataOf(service, tables), ...networkDataOf(service.run)];
   const writersOf = (source: string): Service[] =>

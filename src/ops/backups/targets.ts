@@ -210,7 +210,8 @@ export async function removeBackupTarget(
   input: { name: string; force?: boolean },
 ): Promise<{ name: string }> {
   const name = idOf('backup-target', input.name);
-  const { backups = 0, services = [] } = (await listBackupTargets(context)).find((target) => target.name === name) ?? {};
+  const { backups = 0, services = [] } =
+    (await listBackupTargets(context)).find((target) => target.name === name) ?? {};
   if (!input.force && backups + services.length > 0)
     throw new PhotonError(
       'conflict',

@@ -1,5 +1,5 @@
 // Adds, updates and removes catalogs, and reads their templates through a builder.
-// Guarantees: templates come from the commit that an operator has chosen. Texts for people have no control characters.
+// Guarantees: templates come from the commit that an operator has chosen. Texts for users have no control characters.
 import { plainText } from '#api/agent-protocol.ts';
 import type { TemplateTexts } from '#compose/templates/template.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';

@@ -52,7 +52,7 @@ export interface CertificatesRenewed extends CertificatesChanged {
 /** Enough time for a live owner to get a new certificate, even if the controllers are unreachable for a while. */
 const renewWithinMs = 600_000;
 /** Writes in one transaction; leaves room for their audit record. */
-const mostAtOnce = 100;
+const maxAtOnce = 100;
 const yearsMs = 10 * 365 * 86_400_000;
 
 /**
@@ -137,7 +137,9 @@ export function renewCertificates(
       const found = ofHolder(context, records, whose, how, barred.length > 0);
       const freed = await Promise.all(barred.map((record) => freedWrite(context, record)));
       const writes = [...freed, ...(await revocationWrites(context, found))];
-      await write(context, selectorName(whose), how.reason, [...new Map(writes.map((write) => [write.key, write])).values()]);
+      await write(context, selectorName(whose), how.reason, [
+        ...new Map(writes.map((write) => [write.key, write])).values(),
+      ]);
       const freedOnes = new Set(barred.map(({ fingerprint_sha256 }) => fingerprint_sha256));
       const isFreed = found.every(({ fingerprint_sha256 }) => freedOnes.has(fingerprint_sha256));
       return {
@@ -161,8 +163,12 @@ function heldBy({ nodes, issued }: IssuanceRecords, { holder, node }: Certificat
   const isHolder = ({ subject }: { subject: string }): boolean =>
     holder === undefined || subject.endsWith(`/${holder}`);
   return {
-    nodes: nodes.filter((candidate) => isHolder(candidate) && (node === undefined || candidate.subject.endsWith(`/node/${node}`))),
-    issued: issued.filter((certificate) => isHolder(certificate) && (node === undefined || certificate.node_id === node)),
+    nodes: nodes.filter(
+      (candidate) => isHolder(candidate) && (node === undefined || candidate.subject.endsWith(`/node/${node}`)),
+    ),
+    issued: issued.filter(
+      (certificate) => isHolder(certificate) && (node === undefined || certificate.node_id === node),
+    ),
   };
 }
 
@@ -237,8 +243,8 @@ async function freedWrite(context: OpContext, record: RevokedCertificate): Promi
 }
 
 async function write(context: OpContext, subject: string, reason: string, writes: readonly Write[]): Promise<void> {
-  for (let at = 0; at < writes.length; at += mostAtOnce) {
-    const some = writes.slice(at, at + mostAtOnce);
+  for (let at = 0; at < writes.length; at += maxAtOnce) {
+    const some = writes.slice(at, at + maxAtOnce);
     await commitAudited(context, { writes: some }, [
       { action: 'certificate_revoked', subject, reason, count: some.length },
     ]);

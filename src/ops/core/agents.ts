@@ -22,7 +22,7 @@ import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 export type PlacedInstance = Pick<ServiceInstance, 'service' | 'instance_id' | 'node_id'>;
 
 /**
- * One person's access to the agents. Each request throws `api_unreachable` if it gets no response or its signal fires,
+ * One user's access to the agents. Each request throws `api_unreachable` if it gets no response or its signal fires,
  * `api_denied` or `policy_refused` if the agent refuses it, and `unsupported` if the agent serves no API. Operations
  * only pass a `Channel` on.
  */
@@ -104,7 +104,7 @@ export interface AgentsContext<Channel = unknown> extends OpContext {
   openAgents: () => Promise<Agents<Channel>>;
 }
 
-/** The requests whose bytes a person's program carries itself: terminals and tunnels. */
+/** The requests whose bytes a user's program carries itself: terminals and tunnels. */
 export type Channels<Channel> = Pick<Agents<Channel>, 'checkTunnel' | 'openTunnel' | 'openDebug' | 'close'>;
 
 export interface ChannelsContext<Channel> {
@@ -160,7 +160,7 @@ export async function askEachNode<T>(
   ask: (nodeId: string, signal: AbortSignal) => Promise<T>,
 ): Promise<{ answers: Map<string, T>; errors: Map<string, PhotonError> }> {
   const answers = new Map<string, T>();
-const errors = new Map<string, PhotonError>();
+  const errors = new Map<string, PhotonError>();
   const askOne = (id: string) => (): Promise<unknown> =>
     withTimeLimit(context, limitMs, (signal) => ask(id, signal)).then(
       (answer) => answers.set(id, answer),

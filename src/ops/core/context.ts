@@ -1,7 +1,7 @@
 // What every operation gets from its caller, the CLI or an API.
 import type { Clock, Random, Store } from '#platform/ports.ts';
-import type { Person } from '#plan/access/person.ts';
-import type { StorePerson } from '#plan/access/user-changes.ts';
+import type { Principal } from '#plan/access/principal.ts';
+import type { StoreOperator } from '#plan/access/user-changes.ts';
 import type { StoreAccessFacts } from '#plan/explain/doctor/facts.ts';
 import type { ListedEvent, PastProblem, PastQuery } from '#plan/explain/past-events.ts';
 import type { Voter } from '#plan/reboots/impact.ts';
@@ -12,25 +12,25 @@ export interface StoreInspector {
   /** Returns the store's members, whether it authenticates clients, and whether it is full. Every client may ask. */
   state(): Promise<StoreAccessFacts>;
   /** Lists the users with access; only `user` if that user may not list the others. */
-  people(user: string): Promise<StorePerson[]>;
+  operators(user: string): Promise<StoreOperator[]>;
   voters(): Promise<Voter[]>;
 }
 
-/** What operations need besides the store if the person has a role for stacks. */
+/** What operations need besides the store if the user has a role for stacks. */
 export interface StackView {
   /** Throws `store_denied` and `too_large` as these writes would, and writes nothing. */
   checkWrites(writes: readonly { key: string; value: string }[]): Promise<void>;
-  /** Returns the networks that a service shares with the person's stacks, even if the store hides the service. */
+  /** Returns the networks that a service shares with the user's stacks, even if the store hides the service. */
   networksSharedWith(service: string): Promise<string[]>;
-  /** Returns the networks from which a Traefik reaches the person's stacks, even if the store hides its service. */
+  /** Returns the networks from which a Traefik reaches the user's stacks, even if the store hides its service. */
   traefikNetworks(): Promise<string[]>;
   /**
-   * Returns the nodes that report an image. Their records hide the ids that no service of the person's stacks has yet.
+   * Returns the nodes that report an image. Their records hide the ids that no service of the user's stacks has yet.
    */
   nodesWithImage(id: string): Promise<string[]>;
 }
 
-/** One person's access to one cluster. Every operation throws the `store_*` errors of its store. */
+/** One user's access to one cluster. Every operation throws the `store_*` errors of its store. */
 export interface OpContext {
   store: Store;
   /**
@@ -50,10 +50,10 @@ export interface OpContext {
    * Returns when the user or the token got that name, which another may have had before; undefined for other logins.
    */
   operatorSince?: () => Promise<string | undefined>;
-  /** Set if the person reads only these stacks: a record that `store` does not list may still exist. */
+  /** Set if the user reads only these stacks: a record that `store` does not list may still exist. */
   stacks?: readonly string[];
   /** Absent with direct access: the store then has the role. */
-  person?: Person;
+  principal?: Principal;
   stackView?: StackView;
   /** Writes a change together with its audit record: see `commitAudited`. */
   audit: AuditChain;
@@ -70,7 +70,7 @@ export interface OpContext {
 }
 
 /**
- * Runs a step that reads all records of the cluster into memory. In a program that serves others too, a person's steps
+ * Runs a step that reads all records of the cluster into memory. In a program that serves others too, a user's steps
  * run one at a time, so `work` must not call this function again.
  */
 export function holdCluster<T>(context: Pick<OpContext, 'holdCluster'>, work: () => Promise<T>): Promise<T> {

@@ -6,7 +6,7 @@ import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceTag } from '#plan/secrets/registry-logins.ts';
 
 /**
- * One person's access to secrets. Each call throws `api_unreachable` if no controller answers, and `api_denied` for a
+ * One user's access to secrets. Each call throws `api_unreachable` if no controller answers, and `api_denied` for a
  * viewer.
  */
 export interface Secrets {

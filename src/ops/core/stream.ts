@@ -6,7 +6,7 @@ import { type Mirror, openMirror } from '#store/mirror.ts';
 import type { OpContext } from './context.ts';
 
 /** Of the events that arrive while the caller is busy with earlier ones, as JSON. */
-const largestBacklog = 16 * 1024 * 1024;
+const maxBacklogBytes = 16 * 1024 * 1024;
 
 /**
  * Runs `work`, yields the events that it emits in their order, and returns its result. Its signal fires with `signal`,
@@ -22,7 +22,7 @@ export async function* stream<E, R>(
   const state = { isOver: false, isWaiting: true, backlog: 0, wake: (): void => undefined };
   const emit = (event: E): void => {
     if (!state.isWaiting) state.backlog += JSON.stringify(event).length;
-    if (state.backlog > largestBacklog) stop.abort();
+    if (state.backlog > maxBacklogBytes) stop.abort();
     else events.push(event);
     state.wake();
   };
@@ -36,7 +36,7 @@ export async function* stream<E, R>(
       if (events.length === 0) await new Promise<void>((resolve) => (state.wake = resolve));
       Object.assign(state, { isWaiting: false, backlog: 0 });
       yield* events.splice(0);
-      if (state.backlog > largestBacklog)
+      if (state.backlog > maxBacklogBytes)
         throw new PhotonError('too_large', 'the output is read more slowly than it arrives', {
           next: 'Read it faster, or select less',
         });

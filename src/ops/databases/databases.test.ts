@@ -243,7 +243,7 @@ test('a rotation whose job fails keeps the URL, and the next one continues with 
   const context = await start();
   await apply(context, appOf('web'));
   const url = () => show(context, 'database.main.web.url');
-const logins = () => show(context, 'database.main.app_web.logins');
+  const logins = () => show(context, 'database.main.app_web.logins');
   const before = await url();
   assert.match((await rotate(context, /^main-web/)).change?.problem ?? '', /has failed/);
   assert.equal(await url(), before);
@@ -555,7 +555,7 @@ test('neither the primary nor the last copy is released, and a server whose prim
   await replicate(context);
   for (const slot of [0, 1, 2]) {
     const id = `main-${slot}`;
-const about = { service: server, node_id: `n${slot + 1}` };
+    const about = { service: server, node_id: `n${slot + 1}` };
     await putAs(context, keyOf('demo', 'volume', server, `${slot}`), {
       ...about,
       slot: `${slot}`,

@@ -11,14 +11,14 @@ import { checkChange, hasSecret, readValid } from '#ops/store/change.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { planSecrets, writeSecrets } from '#ops/secrets/change.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import { hasRole } from '#plan/access/person.ts';
+import { hasRole } from '#plan/access/principal.ts';
 import {
   databaseJobOf,
   databasesOn,
   isLogin,
   jobNameOf,
   loginsSecretOf,
-  mostDatabasesOfStack,
+  maxDatabasesOfStack,
   newLogin,
   type Server,
   serverOf,
@@ -76,7 +76,9 @@ interface Part {
 }
 
 async function openPart(context: SecretsContext, given: readonly Service[]): Promise<Part> {
-  const services = new Map([...(await readRecords(context, 'service')), ...given].map((service) => [service.name, service]));
+  const services = new Map(
+    [...(await readRecords(context, 'service')), ...given].map((service) => [service.name, service]),
+  );
   return { context, services, jobs: new Map(), policies: new Map(), contents: new Map() };
 }
 
@@ -138,7 +140,8 @@ async function writePart(part: Part): Promise<void> {
 /** Throws `invalid_argument` if an app needs a new database, for operations that write only one record. */
 export function refuseNewDatabases(app: Service): void {
   const missing = requestedDatabasesOf(app).find(
-    (database) => !app.run?.secrets?.some(({ env, name }) => env === database.env && name === urlSecretOf(database).name),
+    (database) =>
+      !app.run?.secrets?.some(({ env, name }) => env === database.env && name === urlSecretOf(database).name),
   );
   if (!missing) return;
   throw new PhotonError(
@@ -171,8 +174,8 @@ async function partFor(
       `in its stack, the name ${name} means ${stack}-${name}`,
       `Write server: ${stack}-${name}, or rename that service`,
     );
-  const { person } = context;
-  if (!person || hasRole(person, 'deployer', services.get(name)?.stack) || !hasRole(person, 'deployer', stack))
+  const { principal } = context;
+  if (!principal || hasRole(principal, 'deployer', services.get(name)?.stack) || !hasRole(principal, 'deployer', stack))
     return own;
   const lent = await context.asDeployerOfServer?.(name, stack);
   if (lent) {
@@ -200,9 +203,13 @@ function usableServer({ services }: Part, app: Service, database: Database, isSh
   const job = jobNameOf(database);
   if (services.has(job) && !present.some((database) => jobNameOf(database) === job))
     throw refusal(`another service has the name of its job, ${job}`, 'Delete that service');
-  if (isShared && !services.has(job) && present.filter((database) => database.stack === stack).length >= mostDatabasesOfStack)
+  if (
+    isShared &&
+    !services.has(job) &&
+    present.filter((database) => database.stack === stack).length >= maxDatabasesOfStack
+  )
     throw refusal(
-      `the stack ${stack} has ${mostDatabasesOfStack} databases on ${name}, which is the limit for its deployers`,
+      `the stack ${stack} has ${maxDatabasesOfStack} databases on ${name}, which is the limit for its deployers`,
       'Ask a deployer of the cluster to deploy it once',
     );
   const other = server.engine.isSingle && present.find((database) => jobNameOf(database) !== job);
@@ -225,7 +232,7 @@ async function missingSecrets(
   hasJob: boolean,
 ): Promise<{ logins?: SecretContent; url?: SecretContent }> {
   const logins = loginsSecretOf(server, database);
-const url = urlSecretOf(database);
+  const url = urlSecretOf(database);
   const isKnown = await hasSecret(context, logins);
   if (hasJob && isKnown && (await hasSecret(context, url))) return {};
   const [login = newLogin(server, database, newPassword(context))] = isKnown

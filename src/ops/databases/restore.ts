@@ -121,7 +121,7 @@ export async function startDatabaseRestore(
       : undefined;
   if (as === undefined && !input.confirm) {
     const older = `its state of ${at}`;
-const instead = 'restore with --as NAME';
+    const instead = 'restore with --as NAME';
     if (!whole) throw unconfirmedReplacement(`the database ${database} of ${name}`, older, instead);
     refuseUnconfirmed(tables, whole.move, older, instead);
   }
@@ -152,7 +152,7 @@ function refusalOf(name: string, at: string, why: string, next: string): PhotonE
 
 function checkedPoint(context: PlanContext, server: Server, at: string, { as, database }: DatabaseRestoreInput): Point {
   const { tables } = context.snapshot;
-const { image, service } = server;
+  const { image, service } = server;
   const refusal = (why: string, next: string): PhotonError => refusalOf(service.name, at, why, next);
   const point = restorePointOf(tables, service.name, at, restoringSlotsOf(context, service.name));
   const archives = archivesOf(tables, service.name);

@@ -57,7 +57,9 @@ export async function startDatabaseRotation(
 ): Promise<StartedRotation> {
   const server = await readServer(context, name);
   const services = await readRecords(context, 'service');
-  const databases = databasesOn(server.service, services).filter((database) => (only ?? sqlNameOf(database)) === sqlNameOf(database));
+  const databases = databasesOn(server.service, services).filter(
+    (database) => (only ?? sqlNameOf(database)) === sqlNameOf(database),
+  );
   if (databases.length === 0)
     throw new PhotonError('not_found', `has no database${only === undefined ? '' : ` ${only}`}`, {
       where: `service/${name}`,
@@ -73,7 +75,9 @@ export async function startDatabaseRotation(
     .flatMap((database) => consumersOfDatabase(database, services))
     .find((service) => restartsForPassword(service) && updateSettingsOf(service).paused);
   if (paused) throw pausedError(paused.name);
-  const secrets = databases.flatMap((database) => rotationPhases.map((phase) => secretOfPhase(server, database, phase)));
+  const secrets = databases.flatMap((database) =>
+    rotationPhases.map((phase) => secretOfPhase(server, database, phase)),
+  );
   const consumers = services
     .filter((service) => !isOneOff(service) && secrets.some((id) => uses(service, id)))
     .map((service) => service.name);

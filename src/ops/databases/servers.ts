@@ -18,7 +18,7 @@ import {
   databasesOn,
   jobNameOf,
   loginsSecretOf,
-  longestServerName,
+  maxServerNameLength,
   newLogin,
   newServer,
   type Server,
@@ -87,9 +87,9 @@ export async function writeServer(
     volume,
   );
   if (!server) throw unknownImage(image);
-  if (name.length > longestServerName)
+  if (name.length > maxServerNameLength)
     throw new PhotonError('invalid_argument', `the name ${name} is too long`, {
-      expected: `at most ${longestServerName} characters`,
+      expected: `at most ${maxServerNameLength} characters`,
     });
   const where = `service/${name}`;
   validated('service', server.service);
@@ -124,7 +124,9 @@ export async function writeServer(
   if ((await listKind(context, 'backup-target')).length > 0) return written;
   const note =
     'it has NO BACKUPS until the cluster has a target for them. To add one: photoncloud-ctl backup target add';
-  return written.map((written) => (written.kind === 'service' ? { ...written, notes: [...(written.notes ?? []), note] } : written));
+  return written.map((written) =>
+    written.kind === 'service' ? { ...written, notes: [...(written.notes ?? []), note] } : written,
+  );
 }
 
 const usualResources: Resources = { cpu_millicores: 1000, memory_bytes: 1024 * 1024 * 1024 };
@@ -281,11 +283,12 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
   return servers.map((server, at) => {
     const { image, service } = server;
     const instances = allInstances[at] ?? [];
-const ready = statuses.get(service.name)?.ready ?? 0;
+    const ready = statuses.get(service.name)?.ready ?? 0;
     const members = membersOf(service, instances, silent);
     const unknown = instances.filter(({ node_id: id, state }) => state === 'ready' && silent.has(id));
     const isUnknown =
-      unknown.some((instance) => !members || instance.subset === 'primary') && !members?.some(({ role }) => role === 'primary');
+      unknown.some((instance) => !members || instance.subset === 'primary') &&
+      !members?.some(({ role }) => role === 'primary');
     const has = (problem: string): boolean =>
       statuses.get(service.name)?.conditions.some(({ type }) => type === problem) ?? false;
     // The primary may run without its agent.
@@ -357,7 +360,7 @@ function membersOf(
       if (silent.has(instance.node_id) || instance.reason_code === 'node_lost')
         return { ...ids, state: 'unknown', note: 'its agent does not report' };
       const role = subsetOf(instance);
-const note = instance.state === 'ready' ? instance.health_note : undefined;
+      const note = instance.state === 'ready' ? instance.health_note : undefined;
       return { ...ids, state: instance.state, ...(role && { role }), ...(note && { note }) };
     });
 }

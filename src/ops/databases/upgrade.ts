@@ -70,7 +70,8 @@ async function writeUpgradeJobs(
   const to = serverOf({ ...from.service, run: { ...run, image } });
   if (!to) throw unknownImage(image);
   if (to.engine !== from.engine) throw refusal('they are different programs');
-  const difference = to.version.map((part, at) => part - (from.version[at] ?? part)).find((difference) => difference !== 0) ?? 0;
+  const difference =
+    to.version.map((part, at) => part - (from.version[at] ?? part)).find((difference) => difference !== 0) ?? 0;
   if (difference < 0) throw refusal('an older version cannot load the data of a newer one');
   const obstacle = replicatedVolumeOf(run) && whyNoReplicas(to);
   if (obstacle) throw refusal(obstacle);

@@ -104,7 +104,7 @@ export async function* testAlertChannel(
 ): AsyncGenerator<MessageEvent, { name: string }> {
   const { clock, clusterId, random, signal, store } = context;
   const name = idOf('alert-channel', input.name);
-const id = random.hex(16);
+  const id = random.hex(16);
   await changeRecord(context, 'alert-channel', [name], (channel) => ({ ...channel, test_id: id }));
   const where = `alert-channel/${name}`;
   let progressMs = clock.monotonic();

@@ -23,7 +23,9 @@ export async function compareCanary(context: AgentsContext, input: { service: st
   const { name } = (await readValid(context, 'service', [idOf('service', input.service)])).record;
   const { rollout } = (await readRecord(context, 'service-status', [name])) ?? {};
   if (!rollout?.canary) return { revisions: [], unanswered: [] };
-  const instances = (await readRecords(context, 'instance', [name])).filter((instance) => desiredOf(instance) === 'running');
+  const instances = (await readRecords(context, 'instance', [name])).filter(
+    (instance) => desiredOf(instance) === 'running',
+  );
   const nodes = [...new Set(instances.map(({ node_id: id }) => id))];
   const { answers, unanswered } = await askNodes(context, nodes, (agents, id, signal) =>
     agents.calls(id, name, signal),

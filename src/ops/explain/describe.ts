@@ -38,7 +38,7 @@ export async function describeRecords(context: OpContext, { kind: name, ids = []
 
 async function relatedTo(context: OpContext, found: Found): Promise<Found[]> {
   const kind = entryKindOf(found);
-const ids = keyIdsOf(found);
+  const ids = keyIdsOf(found);
   const related: (Found | undefined)[] = [];
   if (kind === 'service') {
     related.push(await readOne(context, 'grant', ids));
@@ -47,7 +47,9 @@ const ids = keyIdsOf(found);
     related.push(...(await listKind(context, 'revision', ids)));
     related.push(...(await listKind(context, 'volume', ids)));
     related.push(
-      ...(await listKind(context, 'service-address')).filter((entry) => entry.ok && entry.entry.record.service === ids[0]),
+      ...(await listKind(context, 'service-address')).filter(
+        (entry) => entry.ok && entry.entry.record.service === ids[0],
+      ),
     );
     related.push(await readOne(context, 'service-certificate', ids));
     const about = (policy: MTLSPolicy) =>

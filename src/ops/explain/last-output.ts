@@ -20,7 +20,7 @@ import { hasFailed } from '#plan/logs/select-instances.ts';
 import { findGone } from '#ops/logs/gone.ts';
 
 const query = { follow: false, tail: 10 };
-const mostInstances = 3;
+const maxInstances = 3;
 const patienceMs = 5000;
 /**
  * After a failure, the output is often all that a pipeline can show, and the machine of an app that crashes is often
@@ -89,7 +89,7 @@ async function readTaskOutputs(context: AgentsContext, run: JobRun): Promise<Las
   const failed = new Set(run.tasks?.flatMap(({ index, state }) => (state === 'succeeded' ? [] : String(index))));
   return (await outputsOf(context, run))
     .filter(({ task, text }) => failed.has(task) && text !== '')
-    .slice(0, mostInstances)
+    .slice(0, maxInstances)
     .map(({ instance_id, text }) => ({ instance_id, lines: text.trimEnd().split('\n').slice(-query.tail) }));
 }
 
@@ -119,7 +119,7 @@ async function readOutputs(
     });
     return { instance_id, lines };
   };
-  const outputs = await Promise.all(instances.slice(0, mostInstances).map(read));
+  const outputs = await Promise.all(instances.slice(0, maxInstances).map(read));
   return { outputs: outputs.filter(({ lines }) => lines.length > 0), unanswered };
 }
 

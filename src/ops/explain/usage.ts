@@ -126,7 +126,7 @@ export async function usageHistory(context: AgentsContext, input: UsageHistoryQu
 
 function rangeOf({ since = '1h', until }: UsageHistoryQuery, nowMs: number): HistoryQuery {
   const firstMs = parseTime(since, nowMs);
-const lastMs = until === undefined ? nowMs : parseTime(until, nowMs, '--until');
+  const lastMs = until === undefined ? nowMs : parseTime(until, nowMs, '--until');
   if (firstMs >= lastMs)
     throw new PhotonError('invalid_argument', 'the time range is empty: its start is not before its end');
   const query = queryFor(firstMs, lastMs, nowMs);

@@ -64,7 +64,7 @@ function subjectOf(tables: ClusterTables, text: string): WhySubject {
   const named = first === 'job' && rest.length > 1 ? 'job-run' : kindOf(first);
   if (named === 'instance') return instanceSubject(tables, rest, text);
   const kind = subjectKinds[named];
-const ids = named === 'job-run' ? parseIds(named, rest.join('/')) : rest;
+  const ids = named === 'job-run' ? parseIds(named, rest.join('/')) : rest;
   if (!kind || ids.length !== (kind === 'job-run' ? 2 : 1)) throw unclear(text);
   return { kind, ids };
 }
@@ -90,7 +90,8 @@ function unclear(text: string): PhotonError {
 /** Resolves a name without a kind: a service, else an instance, else a node. */
 function byName(tables: ClusterTables, name: string): WhySubject {
   const known = (table: ReadonlyMap<string, unknown>, kind: string, field: string): boolean =>
-    table.has(name) || [...tables.invalid.values()].some((invalid) => invalid.kind === kind && invalid.ids[field] === name);
+    table.has(name) ||
+    [...tables.invalid.values()].some((invalid) => invalid.kind === kind && invalid.ids[field] === name);
   if (known(tables.services, 'service', 'name')) return { kind: 'service', ids: [name] };
   const service = serviceOfInstance(tables, name);
   if (service !== undefined) return { kind: 'instance', ids: [service, name] };
@@ -108,9 +109,9 @@ function serviceOfInstance(tables: ClusterTables, id: string): string | undefine
   for (const [service, row] of tables.instances) if (row.has(id)) return service;
   for (const [service, row] of tables.assignments)
     for (const { record } of row.values()) if (record.instance_id === id) return service;
-  return [...tables.invalid.values()].find((invalid) => invalid.kind === 'instance' && invalid.ids['instance_id'] === id)?.ids[
-    'service'
-  ];
+  return [...tables.invalid.values()].find(
+    (invalid) => invalid.kind === 'instance' && invalid.ids['instance_id'] === id,
+  )?.ids['service'];
 }
 
 function missing(tables: ClusterTables, { kind, ids }: WhySubject): PhotonError {

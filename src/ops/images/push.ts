@@ -1,4 +1,4 @@
-// Sends images to nodes, through their agents: from the person's machine, or from a node that has built them.
+// Sends images to nodes, through their agents: from the user's machine, or from a node that has built them.
 // Guarantees: sends nothing to a node that has the image. A node that fails or stalls does not stop the transfers to
 // the others.
 import PQueue from 'p-queue';
@@ -9,7 +9,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { stream, type WarningEvent } from '#ops/core/stream.ts';
-import { mayPushImages } from '#plan/access/person.ts';
+import { mayPushImages } from '#plan/access/principal.ts';
 import { allowsDeployers, ruleAgainstPushes } from '#plan/grants/node-policy.ts';
 import { lacksDriver } from '#plan/placement/filters.ts';
 import { lacksArchitecture } from '#model/nodes/architecture.ts';
@@ -21,7 +21,7 @@ import { nodesWithImage } from './holders.ts';
 
 /** The context of operations that send images. */
 export interface ImagesContext extends AgentsContext {
-  /** An image of the person's machine, by its name or id. Throws if there is none. */
+  /** An image of the user's machine, by its name or id. Throws if there is none. */
   findImage: (name: string) => Promise<LocalImage>;
 }
 
@@ -77,7 +77,7 @@ export async function* pushImage(
   const image = await context.findImage(name);
   const all = [...nodes.values()].map(({ record }) => record);
   const accepts = (node: Node): boolean =>
-    canRun(node, image) && takesPushes(node) && mayPushImages(context.person, node.policy?.deployers);
+    canRun(node, image) && takesPushes(node) && mayPushImages(context.principal, node.policy?.deployers);
   const chosen = all.filter((node) => (named.length > 0 ? named.includes(node.node_id) : accepts(node)));
   if (chosen.length === 0) throw noNode(image, `no node${ofArch(image)} accepts pushed images`);
   return yield* transfer(

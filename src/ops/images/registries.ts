@@ -78,7 +78,7 @@ export async function listLogins(
   await checkExists(context);
   return (await readRecords(context, 'secret')).flatMap((secret) => {
     const name = loginIn(secret);
-const current = secret.versions[0];
+    const current = secret.versions[0];
     return name && current ? [{ ...name, updated_at: current.created_at, updated_by: current.created_by }] : [];
   });
 }

@@ -9,7 +9,7 @@ import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import { readStackState } from '#ops/stacks/record.ts';
 import { writeRecords } from '#ops/stacks/write-records.ts';
-import { hasRole } from '#plan/access/person.ts';
+import { hasRole } from '#plan/access/principal.ts';
 import { policiesIn, servicesIn } from '#plan/stacks/deployment-records.ts';
 import { isCancelled } from '#plan/stacks/deployment-steps.ts';
 import { readRecords } from '#ops/store/read.ts';

@@ -21,7 +21,7 @@ export interface UpgradeState {
 export async function readUpgradeState(context: OpContext): Promise<UpgradeState> {
   const { format = oldestFormat } = await readMeta(context);
   const liveness = await listKind(context, 'liveness');
-const controllers = await listKind(context, 'controller');
+  const controllers = await listKind(context, 'controller');
   const alive = new Set(liveness.flatMap(keyIdsOf));
   const nodes: UpgradeState['nodes'] = [];
   for (const found of await listKind(context, 'node')) {

@@ -99,7 +99,7 @@ async function openAsOperator<Channel>(
   stack?: string,
 ): Promise<Agents<Channel>> {
   if (!abilitiesOf(run).fields.includes('attached')) throw new NotAttached('the service runs as a process');
-  const refusal = context.person && whyForbidden(context.person, { type: 'agent', function: 'debug', stack });
+  const refusal = context.principal && whyForbidden(context.principal, { type: 'agent', function: 'debug', stack });
   if (refusal !== undefined) throw new NotAttached(refusal);
   return context.openAgents();
 }

@@ -142,7 +142,7 @@ export function runRows(
   const rows = runs.map(({ revision, run_id: id, service }, at) => {
     const key = keys[at] ?? '';
     const checkStarts = startChecker();
-const checkImage = imageChecker(clusterId, service);
+    const checkImage = imageChecker(clusterId, service);
     const evaluate = (mirror: Mirror) => {
       const run = mirroredEntry(clusterId, mirror, 'job-run', service, id);
       see?.(run);

@@ -104,7 +104,7 @@ async function readNodes(context: OpContext): Promise<{ node: Node; isAlive: boo
   return nodes.map((node) => ({ node, isAlive: alive.has(node.node_id) }));
 }
 
-const mostNamed = 10;
+const maxNamed = 10;
 
 /** Returns a warning for each of the first nodes that send nothing. */
 function describeSilent(nodes: readonly { node: Node; isAlive: boolean }[]): string[] {
@@ -113,8 +113,8 @@ function describeSilent(nodes: readonly { node: Node; isAlive: boolean }[]): str
     return why === undefined ? [] : `${node.node_id} sends nothing: ${why}`;
   });
   const rest =
-    all.length > mostNamed
+    all.length > maxNamed
       ? [`${all.length} nodes send nothing. To list them: photoncloud-ctl log-forwarding status`]
       : [];
-  return [...all.slice(0, mostNamed), ...rest];
+  return [...all.slice(0, maxNamed), ...rest];
 }

@@ -1,5 +1,5 @@
 // Finds instances that are gone: only their nodes still know them.
-import { type GoneInstance, goneNamesOf, mostGoneNames } from '#api/agent-protocol.ts';
+import { type GoneInstance, goneNamesOf, maxGoneNames } from '#api/agent-protocol.ts';
 import { type Agents, askEachNode, type PlacedInstance, type Unanswered } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { listKind } from '#ops/store/read.ts';
@@ -17,9 +17,11 @@ export async function findGone(
   const asked = new Set(names);
   const { answers, errors } = await askEachNode(context, nodes, limits, async (node_id, signal) => {
     const found: GoneInstance[][] = [];
-    for (let at = 0; at < names.length; at += mostGoneNames)
-      found.push(await agents.goneInstances(node_id, names.slice(at, at + mostGoneNames).join(), signal));
-    return found.flat().flatMap((instance) => (goneNamesOf(instance).some((name) => asked.has(name)) ? { ...instance, node_id } : []));
+    for (let at = 0; at < names.length; at += maxGoneNames)
+      found.push(await agents.goneInstances(node_id, names.slice(at, at + maxGoneNames).join(), signal));
+    return found
+      .flat()
+      .flatMap((instance) => (goneNamesOf(instance).some((name) => asked.has(name)) ? { ...instance, node_id } : []));
   });
   const unanswered = [...(context.signal.aborted ? [] : errors)].map(([node_id, error]) => ({
     node_id,

@@ -102,7 +102,9 @@ test('a search also reads the previous instances of its range, one after another
     const { events, result } = await collect(readLogs(context, { subjects: ['service/web', 'service/db'], ...input }));
     return [
       result.failed,
-      ...events.flatMap((event) => (event.type === 'line' ? event.text : event.type === 'unanswered' ? event.node_id : [])),
+      ...events.flatMap((event) =>
+        event.type === 'line' ? event.text : event.type === 'unanswered' ? event.node_id : [],
+      ),
     ];
   };
   assert.deepEqual(await read({}), [false, 'now']);

@@ -14,7 +14,7 @@ import { type LogSource, nextSource } from '#plan/logs/order.ts';
 export type OutputEvent = PlacedInstance &
   ({ type: 'line'; time: string; text: string; cut?: true; at?: string } | { type: 'dropped' });
 
-/** Events about the reading itself. Each `message` is for people. */
+/** Events about the reading itself. Each `message` is for users. */
 export type ReadingEvent =
   /** Precedes the output of an instance. `merged`: the subjects may select others too. */
   | (PlacedInstance & { type: 'instance'; merged: boolean })
@@ -83,7 +83,7 @@ export class LogMerger {
       new Promise((taken) => {
         if (this.#hasEnded) return taken();
         source.next = { taken };
-source.nextMs = ms;
+        source.nextMs = ms;
         this.#wake();
       });
     const close = (): void => {

@@ -1,6 +1,6 @@
 // Reads the output of instances, which their agents send.
 // Guarantees: with `follow`, no line is lost or doubled, even after lost connections, and new instances join in.
-import { invalidParameterOf, type LogQuery, longestGrep, mostTail } from '#api/agent-protocol.ts';
+import { invalidParameterOf, type LogQuery, maxGrepLength, maxTail } from '#api/agent-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { parseTime } from '#ops/core/time-options.ts';
@@ -87,8 +87,8 @@ const subjectForms = 'SERVICE, INSTANCE, stack/NAME, job-run/JOB/RUN or node/ID'
 
 const validForms: Readonly<Record<string, string>> = {
   until: 'a time after since, and no follow',
-  grep: `at most ${longestGrep} characters`,
-  tail: `a whole number up to ${mostTail}`,
+  grep: `at most ${maxGrepLength} characters`,
+  tail: `a whole number up to ${maxTail}`,
 };
 
 function queryOf({ after = {}, follow, grep, since, tail, until }: LogsInput, nowMs: number): LogQuery {

@@ -44,10 +44,10 @@ const noneGone =
 const noneFound =
   'no line matches. By default, nodes keep the last 16 to 32 MB of an instance, and for three days after its end';
 /** Of one node, for removed instances. */
-const mostOpen = 100;
+const maxOpen = 100;
 const againMs = 1000;
 /** An agent that sends nothing for so long delays the lines of other instances no more. */
-const mostSilentMs = 10_000;
+const maxSilentMs = 10_000;
 /** How long to ask for the last lines of an instance whose record is deleted. */
 const patienceMs = 60_000;
 /**
@@ -116,7 +116,10 @@ export class LogReader {
     // This runs for each change in the cluster, so a stack parses only its own instances.
     const ofStacks = [...this.#servicesByStack().values()].flat().flatMap((name) => below(name));
     if (subjects.every(({ kind }) => kind === 'stack')) return ofStacks;
-    return [...ofStacks, ...below().filter((instance) => subjectKeysOf(instance).some((key) => this.#subjectKeys.has(key)))];
+    return [
+      ...ofStacks,
+      ...below().filter((instance) => subjectKeysOf(instance).some((key) => this.#subjectKeys.has(key))),
+    ];
   }
 
   /** Returns the names of the present services of each selected stack. */
@@ -194,7 +197,8 @@ export class LogReader {
     }
     const { sinceMs = 0, untilMs = Infinity } = query;
     return gone.filter(
-      (instance) => (parseTimestamp(instance.ended_at) ?? 0) >= sinceMs && (parseTimestamp(instance.started_at) ?? 0) <= untilMs,
+      (instance) =>
+        (parseTimestamp(instance.ended_at) ?? 0) >= sinceMs && (parseTimestamp(instance.started_at) ?? 0) <= untilMs,
     );
   }
 
@@ -217,8 +221,8 @@ export class LogReader {
       // A job can have thousands of previous instances, and an agent serves few requests at once.
       await source.waitUntil(parseTimestamp(startedAt) ?? 0);
       const count = (change: number): void => void this.#open.set(node_id, (this.#open.get(node_id) ?? 0) + change);
-      if (this.#open.get(node_id) === mostOpen)
-        throw new PhotonError('too_many_requests', `${node_id} has more than ${mostOpen} instances of this time`, {
+      if (this.#open.get(node_id) === maxOpen)
+        throw new PhotonError('too_many_requests', `${node_id} has more than ${maxOpen} instances of this time`, {
           next: 'Select fewer services',
         });
       count(1);
@@ -237,7 +241,7 @@ export class LogReader {
       // Asked first: the last lines are complete only after the record is deleted.
       const isGone = !mirror.get(key);
       let hasMore = false;
-      let inTime = clock.deadline(mostSilentMs, source.live);
+      let inTime = clock.deadline(maxSilentMs, source.live);
       try {
         for await (const items of agents.logs(instance, query, signal)) {
           inTime();
@@ -248,7 +252,7 @@ export class LogReader {
             hasMore = this.#hasLines = true;
             query = continued(query, item.at);
           }
-          inTime = clock.deadline(mostSilentMs, source.live);
+          inTime = clock.deadline(maxSilentMs, source.live);
         }
         silentSinceMs = undefined;
       } catch (thrown) {

@@ -73,7 +73,7 @@ export function startRebalance(context: OpContext, input: RebalanceInput): Promi
     const { result, tables } = await prepare(context, input);
     if (result.under_way || result.steps.length === 0) return result;
     const key = keyOf(context.clusterId, 'rebalance');
-const options = moveOptionsOf(input);
+    const options = moveOptionsOf(input);
     const requestedAt = timestamp(context.clock.now());
     const record = validated('rebalance', {
       requested_at: requestedAt,
@@ -120,7 +120,7 @@ function progressOf(tables: ClusterTables): Progress {
   const steps = tables.rebalance?.record.steps;
   if (!steps) return { state: 'failed', text: 'its record is missing or invalid' };
   const open = steps.filter(isOpen);
-const undone = steps.filter(({ state }) => state !== 'done');
+  const undone = steps.filter(({ state }) => state !== 'done');
   const counts = `${steps.length - undone.length} of ${count(steps.length, 'step')} done`;
   const describe = (step: RebalanceStep): string => {
     const move = step.state === 'moving' && step.data_of ? activeMoveOf(tables, step) : undefined;

@@ -58,7 +58,7 @@ test('the question before a restore has the time of the backup, and says if that
   const context = opContext();
   await putUpdatedService(context);
   const first = '2026-12-01T00:00:00Z';
-const second = '2026-12-02T00:00:00Z';
+  const second = '2026-12-02T00:00:00Z';
   const asks = (more: Partial<RestoreInput>, text: string) =>
     assert.rejects(restoreBackup(context, { slots: 'notes', ...more }), ({ message }: Error) => message.includes(text));
   await asks({}, 'its newest backup (time unknown: ');
@@ -74,7 +74,7 @@ const second = '2026-12-02T00:00:00Z';
     repository: 'demo-5f0c1a2e/_/notes/0',
   };
   const key = keyOf('demo', 'backup', 'notes', '0');
-const record = { ...slot, created_at: first, saved_at: second, snapshots };
+  const record = { ...slot, created_at: first, saved_at: second, snapshots };
   await putAs(context, key, { ...record, saved_sources: [] });
   await asks({}, `(from ${second} if the directory on home has that one)`);
   await putAs(context, key, record);

@@ -150,7 +150,7 @@ async function startRestore(
   };
   const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
   const planning = createContext(snapshot);
-const moves = [] as Move[];
+  const moves = [] as Move[];
   for (const slot of slotsOf(tables, service, named, revision !== undefined)) {
     const request: RestoreRequest = { ...common, service: name, slot, trigger: 'operator' };
     // Slots may share their volumes.

@@ -42,7 +42,7 @@ export async function listCalls(context: OpContext, { stack }: { stack: string }
   const seen = reports.flatMap((report) => report.calls);
   const pairs = [...declared, ...seen].filter(({ source, target }) => {
     const from = services.get(source);
-const to = services.get(target);
+    const to = services.get(target);
     return (
       from && to && from !== to && to.kind !== 'job' && isCalled(to) && (from.stack === stack || to.stack === stack)
     );

@@ -1,4 +1,4 @@
-// Adds people's devices to the WireGuard mesh, and deletes them. No operation sees a private key.
+// Adds users' devices to the WireGuard mesh, and deletes them. No operation sees a private key.
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';

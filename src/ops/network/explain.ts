@@ -6,7 +6,7 @@ import { anyMeshOf } from '#model/network/wireguard.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { ClusterMeta, Node, Service, ServiceInstance } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
-import { peopleCaller, reservedService } from '#model/network/rules.ts';
+import { portForwardCaller, reservedService } from '#model/network/rules.ts';
 import { decideAccess, describeAccess, meshAccessOf } from '#plan/network/policies/access-policy.ts';
 import { asksForTls, mayCallLocally, needsSidecars, readyOnOneNode } from '#plan/network/policies/local-calls.ts';
 import {
@@ -72,7 +72,7 @@ export interface CallExplanation extends AccessExplanation, Pick<Resolved, 'mode
 
 /**
  * Evaluates the policies for a call. The source `*` is a caller without an identity. For `port-forward` only access is
- * explained: agents always secure the connections of people. Throws `invalid_argument` for a malformed name, and
+ * explained: agents always secure the connections of users. Throws `invalid_argument` for a malformed name, and
  * `not_found` without a valid meta record.
  * @role viewer for stacks
  */
@@ -96,7 +96,7 @@ export async function explainCall(
     readOne(context, 'call-target', [target]),
   ]);
   const warnings = found ? [] : [await unknownService(context, target)];
-  const isService = ![anyService, peopleCaller, reservedService].includes(source);
+  const isService = ![anyService, portForwardCaller, reservedService].includes(source);
   const calling = isService ? await readOne(context, 'service', [source]) : undefined;
   if (isService && !calling) warnings.push(await unknownService(context, source));
   // Only the controller knows whether a route asks the target for authentication.
@@ -117,7 +117,7 @@ export async function explainCall(
     const { allowed, rule } = decideAccess(query, caller);
     return { access: allowed ? 'allow' : 'deny', access_rule: describeAccess(rule) };
   };
-  if (source === peopleCaller) return { source, target, environment, ...accessFor(source), warnings };
+  if (source === portForwardCaller) return { source, target, environment, ...accessFor(source), warnings };
   const resolution = resolvePolicy({ ...query, source });
   const { mode, mtlsRequired, speaks, accepts, rule } = resolution;
   const identified = source !== anyService && speaks === 'mtls';
@@ -220,15 +220,19 @@ async function placesOf(
     readRecords(context, 'node'),
   ]);
   const nodesOf = (instances: readonly ServiceInstance[]): Node[] =>
-    nodes.filter(({ node_id: id }) => instances.some((instance) => instance.node_id === id && instance.state !== 'gone'));
+    nodes.filter(({ node_id: id }) =>
+      instances.some((instance) => instance.node_id === id && instance.state !== 'gone'),
+    );
   const from = nodesOf(callers);
-const to = nodesOf(called);
+  const to = nodesOf(called);
   const shared = source === target ? undefined : nodesOf(readyOnOneNode(called)).find((node) => from.includes(node));
   if (prefersNear && to.length > 1)
     return { shared, obstacle: `the sidecars choose the nearest instance of ${target}` };
   const obstacleOf = (node: Node, other: Node): string | undefined =>
     obstacleOnNodes({ node, service: source }, { node: other, service: target }) ??
-    (areConnected(node, other) ? undefined : `WireGuard has no direct path between ${node.node_id} and ${other.node_id}`);
+    (areConnected(node, other)
+      ? undefined
+      : `WireGuard has no direct path between ${node.node_id} and ${other.node_id}`);
   const [obstacle] = from.flatMap((node) =>
     to.flatMap((other) => (node === other ? [] : (obstacleOf(node, other) ?? []))),
   );

@@ -1,4 +1,4 @@
-// Leads a person's connections to an app, through the agent of its node. The caller carries the bytes.
+// Leads a user's connections to an app, through the agent of its node. The caller carries the bytes.
 // Guarantees: if an instance does not accept a connection, others are tried before it fails.
 import { highestPort, type TunnelRequest } from '#api/tunnel-protocol.ts';
 import { hasEveryPort } from '#model/network/ports.ts';
@@ -28,7 +28,7 @@ export interface TunnelDestination {
   same_ports?: true;
 }
 
-/** The app and the ports that a person wants to reach. */
+/** The app and the ports that a user wants to reach. */
 export interface TunnelInput {
   /** SERVICE or INSTANCE. */
   subject: string;
@@ -100,7 +100,7 @@ interface TunnelsOptions<Channel> {
 }
 
 /** Instances to try for one connection: its client waits. */
-const mostTries = 3;
+const maxTries = 3;
 
 /**
  * Tunnels to one destination. Each call throws `not_found` if there is no instance, else the error of the last one that
@@ -142,7 +142,7 @@ export class Tunnels<Channel> {
     const isNamed = port !== undefined && port !== this.#options.destination.service_port;
     const tried = new Set<string>();
     let last: unknown;
-    while (tried.size < mostTries) {
+    while (tried.size < maxTries) {
       const experience = { failed: this.#failed, ...(this.#worked !== undefined && { worked: this.#worked }) };
       const instance = chooseInstance(this.#candidates(), experience, tried);
       if (!instance) break;
@@ -168,7 +168,9 @@ export class Tunnels<Channel> {
     const { instance, revisions_without_subsets: earlier = [], subset } = destination;
     if (instance !== undefined) return instances().filter((candidate) => candidate.instance_id === instance);
     return instances().filter(
-      (instance) => isReady(instance) && (subset === undefined || instance.subset === subset || earlier.includes(instance.revision ?? '')),
+      (instance) =>
+        isReady(instance) &&
+        (subset === undefined || instance.subset === subset || earlier.includes(instance.revision ?? '')),
     );
   }
 

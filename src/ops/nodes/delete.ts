@@ -25,7 +25,7 @@ import type { WaitEvent, WaitResult } from '#ops/store/wait-rows.ts';
 import { modRevisionOf, recordsIn, keyAndRevisionOf, recordIn } from '#plan/core/entries.ts';
 
 /** Writes in one transaction; leaves room for their audit records. */
-const mostAtOnce = 100;
+const maxAtOnce = 100;
 
 /** The result of deleting a node. */
 export interface NodeDeleted {
@@ -134,8 +134,8 @@ async function deleteOnce(
     { key: keyOf(clusterId, 'node', node), expect: modRevisionOf(found) },
   ];
   // Deletes the node's record last, so that the operator can repeat the command after a failure.
-  while (writes.length > mostAtOnce)
-    await commitAudited(context, { writes: writes.splice(0, mostAtOnce) }, acts.splice(0, acts.length - 1));
+  while (writes.length > maxAtOnce)
+    await commitAudited(context, { writes: writes.splice(0, maxAtOnce) }, acts.splice(0, acts.length - 1));
   await commitAudited(context, { writes, guards: alive || force ? [] : [{ key: liveness, modRevision: 0 }] }, acts);
   // In a secured store, the controller deletes what the node writes until its permissions end.
   await deleteNodeKeys(store, clusterId, node, [{ key: keyOf(clusterId, 'node', node), modRevision: 0 }]);

@@ -45,7 +45,10 @@ export function drainProgress(tables: ClusterTables, nodeId: string, nodeKey: st
 
 function leftText(tables: ClusterTables, left: readonly LeftOver[]): string {
   if (left.length === 0) return 'no instance left';
-  const held = left.map((leftover) => ({ name: `${leftover.service}/${leftover.instance}`, ...whyStillOnNode(tables, leftover) }));
+  const held = left.map((leftover) => ({
+    name: `${leftover.service}/${leftover.instance}`,
+    ...whyStillOnNode(tables, leftover),
+  }));
   // Instances that end by themselves come last: the operator has nothing to do about them.
   held.sort((a, b) => Number(a.reason === 'ending') - Number(b.reason === 'ending'));
   const texts = held

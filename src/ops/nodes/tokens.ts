@@ -16,7 +16,7 @@ import {
   refuseIgnoredOptions,
 } from '#ops/certificates/join-target.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { longestDurationMs } from '#model/core/duration.ts';
+import { maxDurationMs } from '#model/core/duration.ts';
 
 /** What a new token allows. */
 export interface TokenOptions extends NewNodeOptions {
@@ -45,7 +45,7 @@ export interface CreatedToken {
 export async function createToken(context: OpContext, options: TokenOptions): Promise<CreatedToken> {
   const { clusterId, clock, operator, random } = context;
   const { node, replace = false, ttlMs, uses } = options;
-  if (!(ttlMs >= 0 && ttlMs <= longestDurationMs))
+  if (!(ttlMs >= 0 && ttlMs <= maxDurationMs))
     throw new PhotonError('invalid_argument', `a token can't be valid for ${ttlMs} ms`, {
       where: '--ttl',
       expected: 'at most 365d',

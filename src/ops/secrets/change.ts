@@ -71,7 +71,7 @@ export async function planSecrets(
     },
   );
   const given = await planChanges(context, manifests, { supplied });
-const others = await planChanges(context, users, { supplied, whole: true });
+  const others = await planChanges(context, users, { supplied, whole: true });
   return { values, changes: [...given, ...others] };
 }
 

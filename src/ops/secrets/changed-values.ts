@@ -40,7 +40,7 @@ export function changedValues(
       (key) => ownField(had, key) !== ownField(has, key) && !isPasswordName(key),
     );
     const from = await read(before, names);
-const to = await read(after, names);
+    const to = await read(after, names);
     return from && to ? differences(from, to, '$.run.env') : [];
   };
 }

@@ -51,7 +51,8 @@ export async function buildProject(
   const isUsed = ([name, value]: [string, string]): boolean =>
     !isServiceVariable(name) &&
     checked.some(
-      ({ args, secrets }) => secrets.some((secret) => secret.name === name) || args.some(([, image]) => image.includes(value)),
+      ({ args, secrets }) =>
+        secrets.some((secret) => secret.name === name) || args.some(([, image]) => image.includes(value)),
     );
   const used = Object.fromEntries(Object.entries(variables).filter(isUsed));
   const builders = await findBuilders(context, stack);

@@ -1,7 +1,7 @@
 // Asks the builders of a stack, or those of catalogs.
 // Guarantees: a stack has the same builder while that node runs and is able, so its caches are used. Each answer is
 // limited in time.
-import { mostContent } from '#api/git-protocol.ts';
+import { maxContent } from '#api/git-protocol.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -20,7 +20,7 @@ export interface Question {
 }
 
 /** An agent fills its messages. Each costs memory, however short it is. */
-const mostMessages = 64;
+const maxMessages = 64;
 
 /**
  * Finds the running builders. Throws `unsupported` if the cluster has none, and `api_unreachable` if none is running.
@@ -59,21 +59,21 @@ export class Builders {
    */
   async *stream(
     { ask, limitMs, passesOn = isFaultOfBuilder }: Question,
-    mostBytes = Infinity,
+    maxBytes = Infinity,
   ): AsyncGenerator<Uint8Array> {
     const { clock, openAgents, signal } = this.#context;
     const agents = await openAgents();
-const late = new AbortController();
+    const late = new AbortController();
     const timer = clock.after(limitMs, () => late.abort());
     let bytes: number = 0;
-let first: unknown = undefined;
+    let first: unknown = undefined;
     try {
       for (const node of this.#nodes) {
         this.node = node;
         try {
           for await (const chunk of ask(agents, node, AbortSignal.any([signal, late.signal]))) {
-            if ((bytes += chunk.length) > mostBytes)
-              throw new PhotonError('too_large', `the files have more than ${bytesText(mostBytes)}`);
+            if ((bytes += chunk.length) > maxBytes)
+              throw new PhotonError('too_large', `the files have more than ${bytesText(maxBytes)}`);
             yield chunk;
           }
           return;
@@ -92,8 +92,8 @@ let first: unknown = undefined;
   /** Returns an answer of JSON. Throws as `stream`. */
   async answer(question: Question): Promise<Record<string, unknown>> {
     const chunks: Uint8Array[] = [];
-    for await (const chunk of this.stream(question, 2 * mostContent))
-      if (chunks.push(chunk) > mostMessages) this.refuse();
+    for await (const chunk of this.stream(question, 2 * maxContent))
+      if (chunks.push(chunk) > maxMessages) this.refuse();
     return parseJsonObject(Buffer.concat(chunks).toString()) ?? this.refuse();
   }
 

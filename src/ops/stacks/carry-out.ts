@@ -18,7 +18,7 @@ import { runsOf, stopRun } from '#ops/jobs/runs.ts';
 import { readValid } from '#ops/store/change.ts';
 import { readEntries, readRecord, readRecords } from '#ops/store/read.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
-import { isDeployer } from '#plan/access/person.ts';
+import { isDeployer } from '#plan/access/principal.ts';
 import { createdIn, decideRollback, planRollback, undoneDeployments } from '#plan/stacks/automatic-rollback.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { policiesIn, servicesIn } from '#plan/stacks/deployment-records.ts';
@@ -162,7 +162,7 @@ async function forWrites({ context, deployment, guards }: Step, more: readonly G
 async function begin(deployment: KeptDeployment, given: StackRecords, input: StepInput) {
   const { context, history } = input;
   // A deployer may have written the deployment by hand, and the nodes pull before any write is checked.
-  const isChecked = !isDeployer(context.person) || deployment.is_written;
+  const isChecked = !isDeployer(context.principal) || deployment.is_written;
   const desired = isChecked ? given : { ...given, services: await checkServices(context, deployment, given.services) };
 
   const [services, policies, grants, instances, nodes] = await Promise.all([
@@ -229,7 +229,7 @@ async function rollOut(work: Work): Promise<StatusChange> {
   // A service that was scaled during the pulls stays so.
   const services = changed.map((service) => {
     const current = stored.get(service.name);
-const before = baseline.get(service.name);
+    const before = baseline.get(service.name);
     return current && before ? withChange(current, before, service) : service;
   });
   const { dropped = [], grants = {}, later_revisions: laterRevisions = false, stack } = deployment;
@@ -431,7 +431,7 @@ async function restoreSettings(step: Step): Promise<void> {
   if (undone.length === 0 || record.deployment !== number) return;
 
   // A value that an operator stores counts as that operator's choice.
-  const trusted = undone.filter((deployment) => isDeployer(context.person) || !isOfDeployer(deployment));
+  const trusted = undone.filter((deployment) => isDeployer(context.principal) || !isOfDeployer(deployment));
   for (const [name, version] of new Map(trusted.flatMap(({ previous }) => Object.entries(previous?.secrets ?? {}))))
     await withSecrets(context, async (secrets) => {
       const { value } = await secrets.read({ scope: stack, name }, version);

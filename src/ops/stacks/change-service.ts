@@ -156,7 +156,7 @@ async function* changeInStack(
   options: Consent & DryRun,
 ): Changing {
   const { name } = service;
-const { overrides: all = {}, stack } = record;
+  const { overrides: all = {}, stack } = record;
   const before = overridesOf(all, name);
   const prefix = serviceVariable(name, '');
   const names =

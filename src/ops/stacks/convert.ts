@@ -24,7 +24,7 @@ export interface ConvertInput {
   stack?: string | undefined;
 }
 
-type ParseContext = Pick<OpContext, 'parse' | 'person'>;
+type ParseContext = Pick<OpContext, 'parse' | 'principal'>;
 
 /** The input of `beginConversion`. `known`: deployed services, whose notes about jobs are not repeated. */
 type ConversionInput = ConvertInput &

@@ -1,4 +1,4 @@
-// Deletes the services, jobs and policies of a stack. Its data and the secrets of people stay.
+// Deletes the services, jobs and policies of a stack. Its data and the secrets of users stay.
 // Guarantees: data that stays keeps its passwords: the history, the variables, and the secrets of the deployments.
 import { releaseVolumeCommand } from '#model/core/commands.ts';
 import { count } from '#model/core/count.ts';
@@ -212,7 +212,9 @@ function isOfGit(record: Stack | undefined, deployments: readonly KeptDeployment
 function sharedWithOthers(kept: readonly Volume[], all: readonly Volume[]): string[] {
   const others = all.filter((other) => !kept.includes(other));
   return others.flatMap(({ node_id: node, service, slot, sources }) => {
-    const common = sources.filter((source) => kept.some((volume) => volume.node_id === node && volume.sources.includes(source)));
+    const common = sources.filter((source) =>
+      kept.some((volume) => volume.node_id === node && volume.sources.includes(source)),
+    );
     return common.length === 0 ? [] : [`${common.join(', ')} on ${node} (${service}/${slot})`];
   });
 }

@@ -18,7 +18,7 @@ import { backupAfter } from '#plan/stacks/deployments.ts';
 import { readArchives, refuseUnsent, sendDirectories, type StackContext, withArchives } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import type { Facts } from './facts.ts';
-import { type Content, largestPlainContent } from './record.ts';
+import { type Content, maxPlainContentBytes } from './record.ts';
 import { type PlannedStack, planStack } from './plan.ts';
 import { plannedInStack } from './planned.ts';
 import { refuseOldFormat, storeDeployment } from './store.ts';
@@ -134,7 +134,7 @@ async function readFiles(context: StackContext, request: StackRequest, { facts, 
 async function readContentToKeep(context: StackContext, request: StackRequest, facts: Facts): Promise<Content> {
   const { bundle } = request;
   const { conversion, overrides, placed, state, variables } = facts;
-  const archives = await readArchives(context.directories, placed.transfers, largestPlainContent / 2);
+  const archives = await readArchives(context.directories, placed.transfers, maxPlainContentBytes / 2);
   const isOwn = ([name]: [string, string]): boolean => !conversion.usedVariables.includes(name);
   const content: Content = {
     bundle: {

@@ -163,8 +163,8 @@ test('from another machine, a writable directory fills a volume once, and not wh
 test('a read-only directory gets a new volume if it has changed', async () => {
   const { deploy } = await cluster('./data:/data:ro');
   const first = await deploy({});
-const same = await deploy({ machine: 'a' });
-const changed = await deploy({ version: '2' });
+  const same = await deploy({ machine: 'a' });
+  const changed = await deploy({ version: '2' });
   assert.deepEqual(same.record, first.record);
   assert.equal(changed.volume?.content, sha256Hex('2'));
   assert.notEqual(changed.volume.source, first.volume?.source);

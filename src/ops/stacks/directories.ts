@@ -117,16 +117,16 @@ export function keptDirectories(hashes: Readonly<Record<string, string>>): Local
 }
 
 /**
- * Reads the smallest archives, up to `mostBytes` in all, in base64 by path. Leaves out those that have changed since
+ * Reads the smallest archives, up to `maxBytes` in all, in base64 by path. Leaves out those that have changed since
  * they were measured.
  */
 export async function readArchives(
   directories: LocalDirectories,
   transfers: readonly Transfer[],
-  mostBytes: number,
+  maxBytes: number,
 ): Promise<Record<string, string>> {
   const archives: Record<string, string> = {};
-  let left = mostBytes;
+  let left = maxBytes;
   for (const { archive, path } of transfers.toSorted((a, b) => a.archive.bytes - b.archive.bytes)) {
     if (archive.bytes === 0 || (left -= archive.bytes) < 0) continue;
     const read = async (): Promise<Buffer> => {
@@ -337,7 +337,8 @@ function* warnOfNested(relative: readonly RelativePath[], places: ReadonlyMap<st
   const isVolume = ({ path }: RelativePath): boolean => places.get(path)?.source.startsWith('/') === false;
   for (const inner of relative) {
     const outer = relative.find(
-      (relative) => relative !== inner && isWithin(inner.path, relative.path) && (relative.isWritten || inner.isWritten),
+      (relative) =>
+        relative !== inner && isWithin(inner.path, relative.path) && (relative.isWritten || inner.isWritten),
     );
     if (outer && [inner, outer].some(isVolume))
       yield {

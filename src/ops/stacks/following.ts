@@ -356,7 +356,7 @@ export async function* approveCommit(
       next: `See: photoncloud-ctl stack status ${stack}`,
     });
   const remote = await remoteOf(context, stack, git);
-const variables = await readVariables(context, record);
+  const variables = await readVariables(context, record);
   yield* deployCommit(context, { ...consent, record, git, remote, variables, commit });
   return { request: git.request, commit };
 }

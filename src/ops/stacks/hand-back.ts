@@ -45,7 +45,9 @@ async function checkReturn(context: AgentsContext, takeover: Takeover, force: bo
   const all = await withAgents(context, (agents) =>
     withTimeLimit(context, answerMs, (signal) => agents.findContainers(node, query, signal)),
   );
-  const missing = containers.filter(({ id, is_running: isRunning }) => isRunning && !all.some((container) => container.id === id));
+  const missing = containers.filter(
+    ({ id, is_running: isRunning }) => isRunning && !all.some((container) => container.id === id),
+  );
   const cutOff = all.find(
     ({ id, lacks_network: network }) =>
       network !== undefined && containers.some((container) => container.id === id && container.is_running),

@@ -83,7 +83,7 @@ for (const [name, services] of Object.entries(changes))
   test(`${name} is refused for a database until its node is ignored, and noted for other data`, async () => {
     for (const isDeleted of [false, true]) {
       const database = await cluster('1.db');
-const other = await cluster('1');
+      const other = await cluster('1');
       if (isDeleted) for (const { remove } of [database, other]) await remove();
       await assert.rejects(database.deploy(services), {
         message: /without the database in the volume/,

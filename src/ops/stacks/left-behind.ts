@@ -24,7 +24,7 @@ export async function checkLeftData(context: OpContext, services: readonly Chang
   const desired = services.map(({ record }) => record as Service);
   for (const { base, notes, record } of services) {
     const before = base as Service | undefined;
-const after = record as Service;
+    const after = record as Service;
     // The same revision keeps its image, whatever its tag names now.
     if (!declared.has(after.name) || (before && revisionOf(before) === revisionOf(after))) continue;
     const change = { before, after, declared: declared.get(after.name) };

@@ -54,7 +54,9 @@ function withoutInternal(services: readonly Found<'service'>[]): Found<'service'
 /** Returns the state of the service that most needs attention. */
 function worstOf(states: readonly ServiceState[]): StackSummary['state'] {
   return (
-    (['failed', 'waiting', 'stopped'] as const).find((state) => states.some((candidate) => candidate.state === state)) ?? 'ready'
+    (['failed', 'waiting', 'stopped'] as const).find((state) =>
+      states.some((candidate) => candidate.state === state),
+    ) ?? 'ready'
   );
 }
 

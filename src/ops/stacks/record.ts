@@ -37,9 +37,9 @@ export interface Content {
 }
 
 /** So the history of a stack takes at most 5 MiB of the 128 MiB that all histories share. */
-const largestContent = 256 * 1024;
+const maxContentBytes = 256 * 1024;
 /** Before the compression, which blocks the event loop. */
-export const largestPlainContent = 4 * 1024 * 1024;
+export const maxPlainContentBytes = 4 * 1024 * 1024;
 
 /**
  * Reads the record of a stack; undefined if it has none. Throws `invalid_argument` for an invalid name, and
@@ -139,7 +139,7 @@ export async function readVariables(
 ): Promise<Record<string, string>> {
   if (!record?.variables) return {};
   const id = variablesSecret(record.stack);
-const { version } = record.variables;
+  const { version } = record.variables;
   const found = await withSecrets(context, (secrets) => secrets.read(id, version)).catch((thrown: unknown) => {
     if (asPhotonError(thrown).code !== 'not_found') throw thrown;
   });
@@ -163,10 +163,10 @@ export function encodeContent({ bundle: { archives = {}, ...bundle }, ...content
       ...content,
       bundle: { ...bundle, archives: Object.fromEntries(kept.slice(0, count)) },
     });
-    const value = Buffer.byteLength(text) <= largestPlainContent ? gzipSync(text) : undefined;
-    if (value && value.length <= largestContent) return value;
+    const value = Buffer.byteLength(text) <= maxPlainContentBytes ? gzipSync(text) : undefined;
+    if (value && value.length <= maxContentBytes) return value;
     if (count === 0)
-      throw new PhotonError('too_large', `they have more than ${bytesText(largestContent)} after compression`);
+      throw new PhotonError('too_large', `they have more than ${bytesText(maxContentBytes)} after compression`);
   }
 }
 
@@ -198,7 +198,7 @@ export async function readContent(
   // Loaded on demand: the schema of compose files is large.
   const { checkBundle } = await import('#compose/bundle.ts');
   const content = unlessThrown(() => {
-    const found = parseJson(gunzipSync(value, { maxOutputLength: largestPlainContent }).toString()) as Content;
+    const found = parseJson(gunzipSync(value, { maxOutputLength: maxPlainContentBytes }).toString()) as Content;
     checkBundle(found.bundle);
     const { directories, overrides = {}, source = {}, variables } = found;
     const isSource =

@@ -49,7 +49,7 @@ export async function* redeploy(
   basis: Basis,
 ): Redeployed {
   const context = { ...given, directories: keptDirectories(content.directories) };
-const input = { keepImages: true, ...rest };
+  const input = { keepImages: true, ...rest };
   if (dryRun !== true) return yield* deployBundle(context, input, basis);
   yield { type: 'preview', preview: yield* diffBundle(context, input, basis) };
   return [];
@@ -166,7 +166,7 @@ export async function* setStackVariables(
   const { setVariables, stack } = input;
   const { lineage, record: read } = await readStackState(context, stack);
   const names = Object.keys(setVariables);
-const { names: stored = [] } = read.variables ?? {};
+  const { names: stored = [] } = read.variables ?? {};
   if (names.some((name) => setVariables[name] === null && !stored.includes(name)))
     throw new PhotonError('not_found', 'that variable is not set in the cluster; nothing was written', {
       where: `stack ${stack}`,
@@ -247,7 +247,7 @@ export async function* rollbackStack(
     clusterVariables: { ...stored, ...variables },
   });
   const then = new Map(Object.entries(variables));
-const now = new Map(Object.entries(stored));
+  const now = new Map(Object.entries(stored));
   const differing = usedVariables.filter((name) => then.get(name) !== now.get(name));
   const restoreEnv = restoreAllEnv === true ? differing : named;
   if (restoreEnv.some((name) => !differing.includes(name)))

@@ -128,7 +128,7 @@ test('a hostile builder causes an error with an invalid or endless answer, or wi
   for (const answer of ['[', JSON.stringify(fields)]) {
     chunks = [Buffer.from(answer)];
     const resolve = () => repository.resolve();
-const scan = () => repository.scanHostKey();
+    const scan = () => repository.scanHostKey();
     for (const ask of [
       resolve,
       scan,
@@ -140,7 +140,9 @@ const scan = () => repository.scanHostKey();
   const spaces = Buffer.alloc(2 ** 20, ' ');
   chunks = { [Symbol.iterator]: () => ({ next: () => ({ done: false, value: spaces }) }) };
   await assert.rejects(repository.resolve(), { code: 'too_large' });
-  chunks = Array.from(' '.repeat(1000) + JSON.stringify({ ref: 'main', commit: anyCommit }), (chunk) => Buffer.from(chunk));
+  chunks = Array.from(' '.repeat(1000) + JSON.stringify({ ref: 'main', commit: anyCommit }), (chunk) =>
+    Buffer.from(chunk),
+  );
   await assert.rejects(repository.resolve(), { code: 'api_unreachable' });
   assert.equal(agents.opened, 0);
   const silent = async function* (...given: unknown[]): AsyncGenerator<Uint8Array> {

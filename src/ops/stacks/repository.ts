@@ -2,8 +2,8 @@
 // Guarantees: each answer is checked, and limited in size and time. Compose files are parsed here, so a builder gets no
 // variables. Archives only pass through.
 import { createHash } from 'node:crypto';
-import { largestArchive, plainText } from '#api/agent-protocol.ts';
-import { type GitQuestion, mostContent } from '#api/git-protocol.ts';
+import { maxArchiveBytes, plainText } from '#api/agent-protocol.ts';
+import { type GitQuestion, maxContent } from '#api/git-protocol.ts';
 import type { ImageBuild } from '#compose/build.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -54,8 +54,8 @@ interface RepositorySource {
 /** Longer than a builder lets git fetch. */
 const answerMs = 900_000;
 /** Each level of `include` and `extends` takes one round. */
-const mostRounds = 20;
-const mostImages = 100;
+const maxRounds = 20;
+const maxImages = 100;
 
 /** Asks no builder yet. Throws `invalid_argument` for the URL, and as `findBuilders`. */
 export async function openRepository(context: AgentsContext, source: RepositorySource): Promise<Repository> {
@@ -154,11 +154,13 @@ export class Repository {
       stack: this.#source.stack,
     };
     const known = new Map<string, RepositoryFile | undefined>();
-    for (let [round, size] = [0, 0]; round < mostRounds && size <= mostContent; round++) {
+    for (let [round, size] = [0, 0]; round < maxRounds && size <= maxContent; round++) {
       const packed = await parse(this.#context, 'repository', project, known);
       if ('bundle' in packed) {
         const { builds, bundle, images } = packed;
-        const volumes = await this.imageVolumes(images.filter((image) => !builds.some((build) => build.image === image)));
+        const volumes = await this.imageVolumes(
+          images.filter((image) => !builds.some((build) => build.image === image)),
+        );
         return {
           commit,
           author: line(author),
@@ -184,7 +186,7 @@ export class Repository {
   /** Returns the directories of a commit, for `deployStack`. */
   directories(commit: string): LocalDirectories {
     const read = (path: string) =>
-      this.#builders.stream(this.#question({ type: 'archive', commit, path }), largestArchive);
+      this.#builders.stream(this.#question({ type: 'archive', commit, path }), maxArchiveBytes);
     const measure = async (path: string) => {
       const hash = createHash('sha256');
       let bytes = 0;
@@ -213,7 +215,7 @@ export class Repository {
    */
   async imageVolumes(images: readonly string[]): Promise<Record<string, string[]>> {
     if (images.length === 0) return {};
-    const found = await this.#ask({ type: 'volumes', images: images.slice(0, mostImages) });
+    const found = await this.#ask({ type: 'volumes', images: images.slice(0, maxImages) });
     const isPaths = (value: unknown): value is string[] =>
       Array.isArray(value) && value.every((value) => typeof value === 'string');
     return Object.fromEntries(images.flatMap((image) => (isPaths(found[image]) ? [[image, found[image]]] : [])));

@@ -24,7 +24,7 @@ export async function refuseSecondWriters(
   const known = { names: [...declared.keys(), ...inactive], stored: [...present, ...others] };
   for (const change of services) {
     const before = change.base as Service | undefined;
-const after = change.record as Service;
+    const after = change.record as Service;
     for (const { record, source, writer } of writtenByOthers({ before, after }, volumes, known)) {
       const { node_id: id, service } = record;
       if (!nodes.some((node) => node.node_id === id && mayRun(after, node, facts))) continue;

@@ -1,5 +1,5 @@
 // The secrets that a deployment makes of the variables and secret files of a stack.
-// Guarantees: needs a controller only for a stack that has some. Never writes or deletes a secret that a person
+// Guarantees: needs a controller only for a stack that has some. Never writes or deletes a secret that a user
 // created.
 import type { Conversion } from '#compose/convert.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -103,7 +103,9 @@ export async function readKeptData(
     readRecords(context, 'stack'),
   ]);
   const deleted = recordsIn(services);
-  const existing = all.map((entry) => keyIdsOf(entry)[0] ?? '').filter((candidate) => !deleted.some(({ name }) => name === candidate));
+  const existing = all
+    .map((entry) => keyIdsOf(entry)[0] ?? '')
+    .filter((candidate) => !deleted.some(({ name }) => name === candidate));
   const slots = volumes.map(
     (volume) => recordIn(volume) ?? { service: keyIdsOf(volume)[0] ?? '', slot: keyIdsOf(volume)[1] ?? '' },
   );

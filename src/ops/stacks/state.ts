@@ -49,10 +49,10 @@ export async function readStates(context: OpContext, services: readonly Found<'s
     const entry = entryIn(found);
     if (!entry || isOneOff(entry.record)) return [];
     const { name } = entry.record;
-const awaited = awaitedOf(entry.record);
+    const awaited = awaitedOf(entry.record);
     const [status] = recordsIn(statuses.get(name) ?? []);
     const own = instances.get(name) ?? [];
-const ownRuns = recordsIn(runs.get(name) ?? []);
+    const ownRuns = recordsIn(runs.get(name) ?? []);
     if (awaited === 'run') return stateOfJob(entry.record, ownRuns);
     if (awaited === 'schedule') return stateOfCronJob(entry, status, recordsIn(own), ownRuns);
     const state = stateOfService(entry, status, endpoints, {
@@ -148,7 +148,9 @@ function stateOfService(
   if (state === 'done') {
     // In a WireGuard mesh, only nodes reach a published port at the address of the instance.
     const published = instances.valid.flatMap((instance) =>
-      instance.state === 'ready' ? describePublished(run, endpoints.get(instance.node_id) ?? instance.ip, instance.listening_ports) : [],
+      instance.state === 'ready'
+        ? describePublished(run, endpoints.get(instance.node_id) ?? instance.ip, instance.listening_ports)
+        : [],
     );
     return {
       ...common,
@@ -158,7 +160,7 @@ function stateOfService(
   }
   const obstacles = status ? obstaclesOf(name, status, instances.valid) : [];
   const found = obstacles[0];
-const crash = obstacles.find(({ reason }) => crashes.has(reason));
+  const crash = obstacles.find(({ reason }) => crashes.has(reason));
   const advice =
     crash && adviceOn(crash.reason, { ...crash.about, ...aboutRollback(record.stack, status) }, crash.details);
   return {

@@ -16,7 +16,7 @@ import { checkChange } from '#ops/store/change.ts';
 import { listKind, readRecord, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { type Change, isService } from '#ops/write/change.ts';
-import { hasRole, isDeployer, stacksWith } from '#plan/access/person.ts';
+import { hasRole, isDeployer, stacksWith } from '#plan/access/principal.ts';
 import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 import { keyAndRevisionOf, keyIdsOf } from '#plan/core/entries.ts';
 import { needsRun } from '#plan/stacks/deployment-plan.ts';
@@ -115,10 +115,10 @@ async function readRecordFacts(
 }
 
 /** Returns the least roles with which the controller can do what this user may. */
-function rolesOf({ person }: OpContext): Deployment['roles'] {
-  if (!person || !isDeployer(person)) return [{ role: 'operator' }];
-  if (hasRole(person, 'deployer')) return [{ role: 'deployer' }];
-  return stacksWith(person, 'deployer').map((stack) => ({ role: 'deployer', stack }));
+function rolesOf({ principal }: OpContext): Deployment['roles'] {
+  if (!principal || !isDeployer(principal)) return [{ role: 'operator' }];
+  if (hasRole(principal, 'deployer')) return [{ role: 'deployer' }];
+  return stacksWith(principal, 'deployer').map((stack) => ({ role: 'deployer', stack }));
 }
 
 /** Writes the record of the stack together with its new deployment, if it has one, and returns that record. */

@@ -136,7 +136,7 @@ test('the services get the node, the images and all volumes of their containers,
   const { deploy, finish, service, takeover } = await cluster();
   assert.doesNotMatch((await deploy({ takeOver })).said, /docker rm/);
   const db = await service('shop-db');
-const web = await service('shop-web');
+  const web = await service('shop-web');
   assert.deepEqual(
     db.run?.volumes?.map(({ external, source }) => [source, external]),
     [anonymous, 'my_shop_data'].map((source) => [source, true]),

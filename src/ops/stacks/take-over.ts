@@ -81,7 +81,9 @@ export async function* findOldProject(
     )
     .filter(
       (node) =>
-        node.last_heartbeat !== undefined && !ignoreDataOn.includes(node.node_id) && !lacksDriver(node, driverOfRun({})),
+        node.last_heartbeat !== undefined &&
+        !ignoreDataOn.includes(node.node_id) &&
+        !lacksDriver(node, driverOfRun({})),
     );
   const query = { projects: isAsked ? [stack, project.name] : [], directory: project.directory };
   const { answers, errors } = await askAll(context, nodes, (agents, id, signal) =>
@@ -92,7 +94,9 @@ export async function* findOldProject(
       `could not ask ${id} for its containers: ${message}`,
       'Repair that; or stop the project, and deploy without --take-over',
     );
-  const found = nodes.filter(({ node_id: id }) => answers.get(id)?.some((container) => isAsked || container.is_running));
+  const found = nodes.filter(({ node_id: id }) =>
+    answers.get(id)?.some((container) => isAsked || container.is_running),
+  );
   const [node] = found;
   if (!node && !isAsked) return undefined;
   if (!node)
@@ -196,7 +200,8 @@ export async function requestTakeover(context: OpContext, { record, replaces }: 
 export async function findOldNames(context: AgentsContext, facts: ExistingFacts): Promise<string[]> {
   const { desired, ignoreDataOn = [], mayGrant, project, stack } = facts;
   const naming = desired.filter(
-    ({ name, run }) => run?.container_name !== facts.present.find((service) => service.name === name)?.run?.container_name,
+    ({ name, run }) =>
+      run?.container_name !== facts.present.find((service) => service.name === name)?.run?.container_name,
   );
   const nodes = facts.nodes
     .filter(({ last_heartbeat: seen, node_id: id }) => mayGrant && seen !== undefined && !ignoreDataOn.includes(id))

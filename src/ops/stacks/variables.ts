@@ -3,7 +3,7 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { encodeVariables, mostVariables, variablesSecret } from '#model/secrets/secrets.ts';
+import { encodeVariables, maxVariables, variablesSecret } from '#model/secrets/secrets.ts';
 import { isServiceVariable, isVariableName } from '#model/stacks/rules.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { GrantRecords } from '#ops/write/grant-records.ts';
@@ -37,10 +37,10 @@ export async function planVariables(
   const isName = (name: string): boolean => isVariableName(name) || isServiceVariable(name);
   if (
     given.some(([name, value]) => !isName(name) || value?.includes('\0')) ||
-    Object.keys(planned.values).length > mostVariables
+    Object.keys(planned.values).length > maxVariables
   )
     throw new PhotonError('invalid_argument', 'the name or the value of a variable is invalid; nothing was written', {
-      expected: `at most ${mostVariables} names of letters, digits and underscores, and values without a null byte`,
+      expected: `at most ${maxVariables} names of letters, digits and underscores, and values without a null byte`,
     });
   return planned;
 }

@@ -61,7 +61,10 @@ export async function writeRecords(context: OpContext, writes: Writes): Promise<
   await write(changes.filter((change) => !isApp(change)));
 
   const apps = changes.filter(isApp);
-  for (const stage of inDependencyOrder([...jobs, ...apps.map(({ record }) => record as Service)], (service) => service)) {
+  for (const stage of inDependencyOrder(
+    [...jobs, ...apps.map(({ record }) => record as Service)],
+    (service) => service,
+  )) {
     for (const job of stage.filter(({ kind }) => kind === 'job')) await ensureRun(context, job);
     await write(apps.filter(({ record }) => stage.includes(record as Service)));
   }

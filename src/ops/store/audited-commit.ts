@@ -46,7 +46,7 @@ function grantAct(subject: string, before: unknown, value: string | undefined): 
     return { access: Array.isArray(access) ? (access as unknown[]) : [], terms };
   });
   const granted = has?.access ?? [];
-const previous = had?.access ?? [];
+  const previous = had?.access ?? [];
   const changed = auditedChanges([
     ...granted.map((after) => ({ path: '$.access', after })),
     ...previous.filter((access) => !granted.includes(access)).map((access) => ({ path: '$.access', before: access })),

@@ -40,7 +40,7 @@ export async function readSnapshot(
     else putParsed(tables, parsed);
   }
   const nowMs = clock.now();
-const monotonicMs = clock.monotonic();
+  const monotonicMs = clock.monotonic();
   const leader = kvs.find(({ key }) => key === leaderKey(clusterId));
   const memory = memoryOfRecords(tables, events, leader?.createRevision, { nowMs, monotonicMs });
   const snapshot = {

@@ -131,7 +131,9 @@ export class MemoryAgents implements Agents<never> {
   }
 
   async findContainers(nodeId: string, { projects }: Omit<DataQuery, 'sources'>): Promise<ComposeContainer[]> {
-    return (this.#node(nodeId).containers ?? []).filter((container) => container.is_here || projects.includes(container.project));
+    return (this.#node(nodeId).containers ?? []).filter(
+      (container) => container.is_here || projects.includes(container.project),
+    );
   }
 
   async hasProject(nodeId: string, stack: string): Promise<boolean> {

@@ -7,7 +7,7 @@ import { takeStep } from '#ops/stacks/carry-out.ts';
 import { readHistory } from '#ops/stacks/record.ts';
 import { deleteRecordsOf } from '#ops/stacks/write-records.ts';
 import { readRecord } from '#ops/store/read.ts';
-import type { Person } from '#plan/access/person.ts';
+import type { Principal } from '#plan/access/principal.ts';
 import { type DeploymentStep, nextStep } from '#plan/stacks/deployment-steps.ts';
 
 /** What the nodes would make of a deployment. By default, all images exist and all services become ready. */
@@ -17,14 +17,14 @@ export type Verdict = (step: DeploymentStep) => StatusChange | 'waits' | undefin
 export interface StandInOptions {
   verdict?: Verdict | undefined;
   /** Returns the context of an author. By default, it has the author's name, and the store checks no role. */
-  contextOf?: (person: Person) => SecretsContext;
+  contextOf?: (principal: Principal) => SecretsContext;
 }
 
 /** Carries out the deployments of a stack until they have ended, or wait. */
 export async function carryOutDeployments(
   context: SecretsContext,
   stack: string,
-  { contextOf = (person) => ({ ...context, operator: person.name, person }), verdict }: StandInOptions = {},
+  { contextOf = (principal) => ({ ...context, operator: principal.name, principal }), verdict }: StandInOptions = {},
 ): Promise<void> {
   for (;;) {
     const record = await readRecord(context, 'stack', [stack]);

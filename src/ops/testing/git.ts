@@ -64,7 +64,9 @@ export class MemoryGit {
     if (request.type === 'describe') return { author: 'Anna', subject };
     const all = Object.entries(files);
     if (request.type === 'texts')
-      return Object.fromEntries(all.filter(([name]) => request.patterns.some((pattern) => matchesPattern(name, pattern))));
+      return Object.fromEntries(
+        all.filter(([name]) => request.patterns.some((pattern) => matchesPattern(name, pattern))),
+      );
     const fileAt = (path: string): RepositoryFile | undefined => {
       const text = files[path.slice(repositoryRoot.length + 1)];
       if (text !== undefined) return { kind: 'file', base64: Buffer.from(text).toString('base64') };

@@ -46,7 +46,7 @@ function reportMissing(cluster: RestoringCluster, services = ['db', 'cron']): Re
   const reason = reasonFields(reasonOf('copy_missing', { problem: 'missing', volumes: ['data'] }));
   for (const service of services) {
     const [instance = assert.fail()] = cluster.instances(service);
-const [assignment = assert.fail()] = cluster.assignments(service);
+    const [assignment = assert.fail()] = cluster.assignments(service);
     cluster.put('assignment', { ...assignment, copies: { data: 'first' } }, 'n0', service, instance.instance_id);
     cluster.put('instance', { ...instance, state: 'unhealthy', ...reason });
   }

@@ -6,7 +6,7 @@ import { runOfSlot } from '#model/volumes/mounts.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { isImageVolume, mostSources } from '#model/volumes/slot-volumes.ts';
+import { isImageVolume, maxSources } from '#model/volumes/slot-volumes.ts';
 import { timestamp } from '#model/core/time.ts';
 import { changeOf, commitAudited, commitWrite } from '#ops/store/audited-commit.ts';
 import { type AgentsContext, withAgents, withTimeLimit } from '#ops/core/agents.ts';
@@ -45,7 +45,7 @@ export type Bound = Changed & { warnings: string[] };
  */
 export async function bindVolume(context: AgentsContext, input: Binding): Promise<Bound> {
   const id = input.slot;
-const node = idOf('node', input.node);
+  const node = idOf('node', input.node);
   const [service = '', slot = ''] = parseWholeIds('volume', id);
   const [{ record }, found] = await Promise.all([
     readValid(context, 'service', [service]),
@@ -56,7 +56,7 @@ const node = idOf('node', input.node);
   if (named.length === 0 && subject.run?.image_volumes === undefined)
     throw new PhotonError('invalid_argument', `service/${service} has no volume with data`);
   const ofImage = (found.record.unrecorded_volumes ?? []).filter((name) => isImageVolume(name, subject));
-  const sources = [...new Set([...named, ...ofImage])].slice(0, mostSources);
+  const sources = [...new Set([...named, ...ofImage])].slice(0, maxSources);
   if (await readOne(context, 'volume', [service, slot]))
     return adopt(context, { service, slot: subject.slot }, { ...input, node });
   const own = sources.filter((source) => ofImage.includes(source) || namedVolumesOf(subject).includes(source));

@@ -132,7 +132,7 @@ test('delete refuses while a rollout may return to a revision that uses the volu
   const { agents, context } = await cluster();
   const created_at = '2026-11-01T00:00:00Z';
   const from_revision = '0000000000000001';
-const revision = '0000000000000002';
+  const revision = '0000000000000002';
   const spec = {
     ports: { tcp: 1 },
     protocol: 'tcp',

@@ -46,7 +46,8 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
   const instances = [...(tables.instances.get(service)?.values() ?? [])].map(({ record }) => record);
   const waiting = instances.filter(
     (instance) =>
-      (slot === undefined || String(instance.slot) === slot) && (missingCopies(instance).length > 0 || isHeldForDatabase(instance)),
+      (slot === undefined || String(instance.slot) === slot) &&
+      (missingCopies(instance).length > 0 || isHeldForDatabase(instance)),
   );
   const [first] = waiting;
   const backups = tables.backups.get(service)?.values() ?? [];

@@ -15,7 +15,7 @@ import { buildRefusal } from '#plan/apps/rollouts/builds.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 
 /** In one request to the API. Its checks compare records with each other. */
-const mostRecords = 5000;
+const maxRecords = 5000;
 
 interface Planned {
   kind: Kind;
@@ -29,11 +29,11 @@ function changedOf(planned: readonly Planned[]): Planned[] {
 }
 
 /** Throws `too_large` if a controller should not check so many records for one request. */
-export function checkCount({ person }: Pick<OpContext, 'person'>, records: number): void {
-  if (!person || records <= mostRecords) return;
+export function checkCount({ principal }: Pick<OpContext, 'principal'>, records: number): void {
+  if (!principal || records <= maxRecords) return;
   throw new PhotonError(
     'too_large',
-    `the input has ${records} records, and the API takes ${mostRecords} at once; nothing was written`,
+    `the input has ${records} records, and the API takes ${maxRecords} at once; nothing was written`,
     {
       next: 'Split it into smaller files or stacks, or use direct access to the store',
     },
@@ -87,8 +87,8 @@ export async function checkQuotas(
   for (const name of stacks) {
     const isMember = ({ stack }: Service): boolean => stack === name;
     const quota = quotas.get(name);
-const was = before.filter(isMember);
-const is = after.filter(isMember);
+    const was = before.filter(isMember);
+    const is = after.filter(isMember);
     refuse(
       await compute(
         context,

@@ -83,7 +83,7 @@ function inPlainWords({
     return { is_internal: true, ...(kind === 'service' && { title: databaseTitleOf(record as Service) }) };
   if (kind !== 'service' || (base && !isValid)) return {};
   const before = base as Service | undefined;
-const after = record as Service;
+  const after = record as Service;
   const summary = describeDatabases(before, after);
   return summary.length === 0
     ? {}

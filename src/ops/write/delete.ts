@@ -125,7 +125,7 @@ function commitDeletions(context: OpContext, all: readonly Found[]): Promise<Out
 }
 
 /**
- * Deletes a record; a service together with its grant, if this person may write grants. Adds to `notes` what became of
+ * Deletes a record; a service together with its grant, if this user may write grants. Adds to `notes` what became of
  * the grant.
  */
 async function deleteWithGrant(context: OpContext, found: Found, notes: string[]): Promise<Outcome> {

@@ -8,5 +8,5 @@ import { Credentials } from '#store/access/credentials.ts';
  * access to the store, perhaps none has run since.
  */
 export async function deleteEndedLoginsBefore(context: OpContext, kind: Kind): Promise<void> {
-  if (kind === 'oidc' && context.person === undefined) await new Credentials(context).deleteEnded();
+  if (kind === 'oidc' && context.principal === undefined) await new Credentials(context).deleteEnded();
 }

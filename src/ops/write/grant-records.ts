@@ -93,7 +93,7 @@ export class GrantRecords {
     return { reserved, revisions: [], registered };
   }
 
-  /** Returns the versions in `after` that this person neither supplies now nor has set. */
+  /** Returns the versions in `after` that this user neither supplies now nor has set. */
   async othersSecrets(
     after: Service,
     before: Service | undefined,
@@ -126,7 +126,7 @@ export class GrantRecords {
     };
   }
 
-  /** Checks whether the store lets this person write grants. */
+  /** Checks whether the store lets this user write grants. */
   mayGrant(): Promise<boolean> {
     const { clusterId, store } = this.#context;
     return (this.#mayGrant ??= testWrite(store, [keyOf(clusterId, 'grant', 'any')]).then(

@@ -25,7 +25,7 @@ import { type GrantGap, requestGap, type Workload, workloadOfService } from '#pl
 import { type AccessRequest, accessRequestOf } from '#plan/grants/request.ts';
 import { authorRefusal, beyondCeiling } from '#plan/grants/node-policy.ts';
 import { withAuthor } from '#plan/grants/authors.ts';
-import { isDeployer } from '#plan/access/person.ts';
+import { isDeployer } from '#plan/access/principal.ts';
 import { findAuthorConflict } from '#plan/placement/authors.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import type { Outcome, Write } from '#store/commit.ts';
@@ -61,7 +61,7 @@ export interface GrantChange {
 export interface GrantPlan {
   changes: GrantChange[];
   requests: AccessRequest[];
-  /** False if there are requests, and this person can't confirm them. */
+  /** False if there are requests, and this user can't confirm them. */
   mayGrant: boolean;
 }
 
@@ -188,7 +188,10 @@ async function changeOfService(
   if (!after || (carrier.kind === 'instance' && after.run)) return undefined;
   const before = given ? (given.before as Service | undefined) : after;
   const reserved = await records.reserved();
-  if (after.run && [after, before].every((service) => !service || workloadOfService(service, reserved).access.length === 0))
+  if (
+    after.run &&
+    [after, before].every((service) => !service || workloadOfService(service, reserved).access.length === 0)
+  )
     return undefined;
   const { registered } = await records.requested(after);
   if (!after.run && !before?.run && registered.length === 0 && nameAccessOf(after, reserved).length === 0)
@@ -230,8 +233,8 @@ async function checkAuthors(context: OpContext, records: GrantRecords, subjects:
   for (const subject of subjects.filter(({ kind }) => kind === 'service')) {
     await context.giveWay?.();
     const before = subject.before as Service | undefined;
-const after = subject.record as Service;
-    const service = isDeployer(context.person) ? withAuthor(after, before, 'deployer') : after;
+    const after = subject.record as Service;
+    const service = isDeployer(context.principal) ? withAuthor(after, before, 'deployer') : after;
     if (!service.run?.by_deployer || before?.run?.by_deployer) continue;
 
     const nodes = await records.valid('node');

@@ -40,7 +40,7 @@ export interface Manifest {
   where: string;
   /** The versions of secrets that the same operation stores. */
   supplied?: readonly SecretVersionId[];
-  /** The record is from the store, so the person has not seen it. */
+  /** The record is from the store, so the user has not seen it. */
   isStored?: boolean;
   /** A deployer, a commit or a template has decided the record, even if an operator writes it. */
   isByDeployer?: boolean;
@@ -92,7 +92,9 @@ export function parseDocuments(
 ): { manifests: Manifest[]; contents: SecretContent[] } {
   if (
     !Array.isArray(sources) ||
-    !sources.every((source) => isObject(source) && typeof source['file'] === 'string' && typeof source['text'] === 'string')
+    !sources.every(
+      (source) => isObject(source) && typeof source['file'] === 'string' && typeof source['text'] === 'string',
+    )
   )
     throw new PhotonError('invalid_argument', 'the documents are invalid', {
       expected: 'texts with names: {file, text}',

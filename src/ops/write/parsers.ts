@@ -1,4 +1,4 @@
-// The steps that turn a person's text into records. A small text can need any amount of time and memory, so a
+// The steps that turn a user's text into records. A small text can need any amount of time and memory, so a
 // controller runs them in a worker.
 // Guarantees: the arguments and the result of a parser are data that `structuredClone` copies.
 import type { OpContext } from '#ops/core/context.ts';

@@ -10,7 +10,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { clusterPrefix, keyOf } from '#model/core/keys.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
 import { timestamp } from '#model/core/time.ts';
-import { hasRole, stacksWith } from '#plan/access/person.ts';
+import { hasRole, stacksWith } from '#plan/access/principal.ts';
 import { type ClusterAction, runSpecWritesOf } from '#plan/core/cluster/actions.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import { withFrozenRecords } from '#plan/core/frozen.ts';
@@ -66,16 +66,16 @@ export async function previewChanges(
   changes: readonly Change[],
   consent: Consent = {},
 ): Promise<Preview> {
-  const { person } = context;
+  const { principal } = context;
   // A viewer may preview what it can't write.
   const isDeployed = ({ record }: Change): boolean =>
-    !!person && 'stack' in record && hasRole(person, 'deployer', record.stack);
+    !!principal && 'stack' in record && hasRole(principal, 'deployer', record.stack);
   await checkClaims(context, changes.filter(isDeployed).map(grantSubject));
   const planned = await planGrants(context, changes.map(grantSubject), consent);
   // A deployer can't write the grants, so the preview shows that its services would wait for them.
   const grants = planned.mayGrant ? planned : { ...planned, changes: [] };
   const preview = await holdCluster(context, () => comparePlans(context, changes, grants));
-  const isViewer = person && !hasRole(person, 'deployer') && stacksWith(person, 'deployer').length === 0;
+  const isViewer = principal && !hasRole(principal, 'deployer') && stacksWith(principal, 'deployer').length === 0;
   const keys = isViewer ? [] : firstKeysOf(changes);
   const denied =
     keys.length === 0 ? undefined : await testWrite(context.store, keys).then(() => undefined, asPhotonError);

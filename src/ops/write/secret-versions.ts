@@ -62,7 +62,7 @@ export function checkVersions(service: Service, versionsOf: VersionsOf, restored
   );
   if (!missing) return;
   const where = `service/${service.name}`;
-const problem = `${explainReason(missing).message}; nothing was written`;
+  const problem = `${explainReason(missing).message}; nothing was written`;
   // A new secret of that name would have another version.
   if (restored && missing.details.version !== undefined)
     throw new PhotonError('invalid_argument', `could not roll back to revision ${restored.number}: it ${problem}`, {

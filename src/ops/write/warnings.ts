@@ -17,7 +17,7 @@ import { explain } from '#model/explain/reasons.ts';
 import { adviceOn, nextStep } from '#model/explain/advice.ts';
 import { enableDriver } from '#model/nodes/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
-import { peopleCaller, reservedService } from '#model/network/rules.ts';
+import { portForwardCaller, reservedService } from '#model/network/rules.ts';
 import { copiesChangingFiles, settingsTablesOf } from '#plan/backups/settings.ts';
 import { cycleOf } from '#plan/apps/services/dependencies.ts';
 import { passwordWarnings } from '#plan/databases/passwords.ts';
@@ -110,12 +110,12 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
       change.notes.push('$.mtls_required: true has no effect with mode disabled: these calls are in plaintext');
     for (const name of new Set([source, target]))
       if (
-        ![anyService, peopleCaller, reservedService].includes(name) &&
+        ![anyService, portForwardCaller, reservedService].includes(name) &&
         !known?.has(name) &&
         !mayBeHidden(context, known, name)
       )
         change.notes.push(`this policy has no effect until the service ${name} exists`);
-    if (access !== undefined && source !== peopleCaller && known?.get(target)?.mesh_mode === 'none')
+    if (access !== undefined && source !== portForwardCaller && known?.get(target)?.mesh_mode === 'none')
       change.notes.push(`$.access has no effect: ${target} has mesh_mode none, so no sidecar checks its callers`);
     const open = access === 'deny' && [source, target].includes(anyService) ? [source, target].flatMap(networksOf) : [];
     if (open.length > 0)
@@ -128,7 +128,7 @@ export async function addWarnings(context: OpContext, changes: readonly Change[]
       );
     else if (meta && !mayBeHidden(context, known, target)) {
       const own = meta.environment;
-const called = known?.get(target);
+      const called = known?.get(target);
       remarkAnonymous(change, {
         environment: own,
         policies: all,
@@ -165,7 +165,7 @@ async function checkPorts(context: OpContext, changes: readonly Change[], change
   )
     return;
   const all = await servicesWith(context, changes);
-const names = new Set(changed.map((change) => serviceOf(change).name));
+  const names = new Set(changed.map((change) => serviceOf(change).name));
   for (const [name, caller] of all)
     for (const [at, { port, service }] of (caller?.upstreams ?? []).entries()) {
       const target = all.get(service);
@@ -234,7 +234,7 @@ async function remarkClosing(
     ...found.anonymous.map(({ target }) => `callers without an identity → ${target}`),
   ];
   const count = calls.length;
-const some = calls.slice(0, 10).join(', ');
+  const some = calls.slice(0, 10).join(', ');
   if (count > 0)
     notes.push(
       `$.mesh_access: deny refuses calls that were seen in the last day: ${some}${count > 10 ? `, and ${count - 10} more` : ''}; to allow them: photoncloud-ctl policy suggest`,
@@ -392,7 +392,7 @@ async function checkProxyProtocol(context: OpContext, { base, record }: Change):
 /** Adds a note about existing data if a service is applied again, has fewer instances, or no longer uses a volume. */
 async function remarkData(context: OpContext, { base, notes, record }: Change): Promise<void> {
   const before = base as Service | undefined;
-const after = record as Service;
+  const after = record as Service;
   notes.push(...(await compute(context, () => passwordWarnings(before, after))));
   const [had, has] = [before, after].map((service) => dataVolumes(service?.run).map(({ source }) => source)) as [
     string[],

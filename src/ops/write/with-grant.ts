@@ -19,7 +19,7 @@ export function writeWithGrant(
     const parse = (value = '') =>
       parseEntry(context.clusterId, { key, value, createRevision: 0, modRevision: 0, lease: '0' });
     const before = parse(text);
-const after = parse(write.value);
+    const after = parse(write.value);
     if (!after?.ok) return commitChange(context, write, text);
     const subject = {
       kind: after.kind,

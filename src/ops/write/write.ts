@@ -12,7 +12,7 @@ import { secretCommand, secretTitle, type SecretVersionId } from '#model/secrets
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 import { inDependencyOrder } from '#plan/apps/services/dependencies.ts';
-import { isDeployer } from '#plan/access/person.ts';
+import { isDeployer } from '#plan/access/principal.ts';
 import { type Author, deployerSecretFinder, withAuthor } from '#plan/grants/authors.ts';
 import { readRecords } from '#ops/store/read.ts';
 import type { KeyValue } from '#platform/ports.ts';
@@ -92,7 +92,7 @@ export async function planChanges(
 
 /** Returns the author of the user's own documents. */
 async function readWriter(context: OpContext, manifests: readonly Manifest[]): Promise<Author> {
-  if (isDeployer(context.person)) return 'deployer';
+  if (isDeployer(context.principal)) return 'deployer';
   const nodes = manifests.some(({ kind }) => kind === 'service') ? await readRecords(context, 'node') : [];
   return nodes.some(({ policy }) => policy?.deployers) ? 'reviewer' : 'operator';
 }

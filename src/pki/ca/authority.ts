@@ -50,7 +50,7 @@ export function createAuthorities({
 export function generationOf(rootPem: string, issuingPem: string, key: KeyObject): Authorities {
   const certificate = new X509Certificate(rootPem);
   const clusterId = clusterOf(certificate) ?? '';
-const caId = caIdOf(key);
+  const caId = caIdOf(key);
   const root = { certPem: rootPem, certificate, caId: rootIdOf(certificate) };
   if (anchoredCluster(certificate) === undefined) {
     const issuing = { certPem: issuingPem, certificate: new X509Certificate(issuingPem), key, caId };

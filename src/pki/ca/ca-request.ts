@@ -63,7 +63,7 @@ export async function writeRequest(place: Place, clusterId: string, file: string
       next: 'Name another file',
     });
   const keyFile = keyFileOf(place);
-const kept = await readKey(place);
+  const kept = await readKey(place);
   const key = kept ?? generateKey().privateKey;
   makeDirectory(dirname(keyFile));
   if (!kept) await writeNew(keyFile, writePrivateKey(key, place.passphrase), 0o600);

@@ -139,7 +139,7 @@ function checkAuthority(certificate: X509Certificate, below: number, { names, no
 async function tryHandshake(issuing: Authority, names: readonly string[], now: number): Promise<void> {
   const { privateKey: publicKey, privateKeyPem: key } = generateKey();
   const dns = names.filter((name) => isIP(name) === 0);
-const ips = names.filter((name) => isIP(name) !== 0);
+  const ips = names.filter((name) => isIP(name) !== 0);
   const cert = issueServerCertificate(issuing, { dns, ips, publicKey, now }).certPem + issuing.certPem;
   const [near, far] = duplexPair();
   try {

@@ -118,8 +118,8 @@ describe('issuing', () => {
     };
     const check = (pem: string) => verifyPeer([...readCertificates(pem), authorities.issuing.certificate.raw], rules);
     const one = check(client.certPem);
-const other = check(member.certPem);
-const identity = check(service.certPem);
+    const other = check(member.certPem);
+    const identity = check(service.certPem);
     assert.equal(!one.ok && one.reason, 'wrong_extended_key_usage');
     assert.equal(!other.ok && other.reason, 'not_one_uri_san');
     assert.equal(identity.ok && identity.identity.name, 'root');

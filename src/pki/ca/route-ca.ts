@@ -14,7 +14,7 @@ export function createRouteCa(clusterId: string, now: number): Buffer {
 
 export function readRouteCa(value: Buffer): Authority {
   const certificate = new X509Certificate(value);
-const key = readPrivateKey(value.toString());
+  const key = readPrivateKey(value.toString());
   return { certPem: certificate.toString(), certificate, key, caId: caIdOf(key) };
 }
 

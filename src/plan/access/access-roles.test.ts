@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import {
   nodeOfRole,
-  personRoleOf,
+  userRoleOf,
   type StoreClient,
   type StoreRole,
   storeRoles,
@@ -79,11 +79,11 @@ describe('access rights in the store', () => {
     assert.deepEqual(added.sort(), ['photoncloud/prod/mesh', 'photoncloud/prod/operator', 'root']);
   });
 
-  test("a person's role follows from the roles in etcd; a controller is no person", () => {
+  test("a user's role follows from the roles in etcd; a controller is no user", () => {
     const namesOf = (client: StoreClient) => storeRoles('prod', client).map(({ name }) => name);
-    for (const role of directRoles) assert.equal(personRoleOf('prod', namesOf({ kind: 'operator', role })), role);
-    assert.equal(personRoleOf('prod', namesOf({ kind: 'controller' })), undefined);
-    assert.equal(personRoleOf('stg', namesOf({ kind: 'operator' })), undefined);
+    for (const role of directRoles) assert.equal(userRoleOf('prod', namesOf({ kind: 'operator', role })), role);
+    assert.equal(userRoleOf('prod', namesOf({ kind: 'controller' })), undefined);
+    assert.equal(userRoleOf('stg', namesOf({ kind: 'operator' })), undefined);
   });
 
   test('a node has its own role, in its own cluster only', () => {

@@ -29,7 +29,7 @@ export interface NodeClient {
 /** A client of etcd. */
 export type StoreClient =
   | NodeClient
-  /** A person with photoncloud-ctl. Without a role: keeps the current one, and a new person is an operator. */
+  /** A user with photoncloud-ctl. Without a role: keeps the current one, and a new user is an operator. */
   | { kind: 'operator'; name?: string; role?: DirectRole }
   /** `mesh`: the sidecar of any service. `etcd`: a member of the store itself, without rights. */
   | { kind: 'mesh' | 'controller' | 'etcd' };
@@ -46,13 +46,13 @@ export interface StoreRole {
 }
 
 /** RFC 5280, ub-common-name. */
-const longestName = 64;
+const maxNameLength = 64;
 
 /** Returns the etcd user of a client. etcd reads it from the common name of the client's certificate. */
 export function storeUser(clusterId: string, client: StoreClient): string {
   const name = 'name' in client && client.name !== undefined ? `-${client.name}` : '';
   const user = `${client.kind}${name}@${clusterId}`;
-  return user.length <= longestName ? user : `${client.kind}-${sha256Hex(user).slice(0, 40)}`;
+  return user.length <= maxNameLength ? user : `${client.kind}-${sha256Hex(user).slice(0, 40)}`;
 }
 
 /** Checks whether a name from `storeUser` is that of a node. */
@@ -124,7 +124,7 @@ export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] 
         },
       ];
     case 'operator':
-      return rolesOfPerson(clusterId, client.role ?? 'operator');
+      return rolesOfUser(clusterId, client.role ?? 'operator');
     case 'controller':
       return [{ name: rootRole, rights: [write('')] }];
     case 'etcd':
@@ -132,7 +132,7 @@ export function storeRoles(clusterId: string, client: StoreClient): StoreRole[] 
   }
 }
 
-function rolesOfPerson(clusterId: string, role: DirectRole): StoreRole[] {
+function rolesOfUser(clusterId: string, role: DirectRole): StoreRole[] {
   const rights = [clusterPrefix, deployerPrefix, secretsPrefix].map((prefix) => write(prefix(clusterId)));
   return [
     { name: `${rolePrefix(clusterId)}operator`, rights },
@@ -145,12 +145,14 @@ function rolesOfPerson(clusterId: string, role: DirectRole): StoreRole[] {
  * it.
  */
 export function rolesFor(clusterId: string, client: StoreClient): StoreRole[] {
-  return client.kind === 'operator' ? rolesOfPerson(clusterId, 'admin') : storeRoles(clusterId, client);
+  return client.kind === 'operator' ? rolesOfUser(clusterId, 'admin') : storeRoles(clusterId, client);
 }
 
 /** Returns a user's role in the cluster, from its roles in etcd; undefined if it is not a user of this cluster. */
-export function personRoleOf(clusterId: string, roles: readonly string[]): DirectRole | undefined {
-  return directRoles.findLast((person) => rolesOfPerson(clusterId, person).every(({ name }) => roles.includes(name)));
+export function userRoleOf(clusterId: string, roles: readonly string[]): DirectRole | undefined {
+  return directRoles.findLast((principal) =>
+    rolesOfUser(clusterId, principal).every(({ name }) => roles.includes(name)),
+  );
 }
 
 /** Checks whether one of the roles may read or write a key. */

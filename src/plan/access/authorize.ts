@@ -12,7 +12,7 @@ import type { AnyRecord } from '#model/core/kinds.ts';
 import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 import { isInstanceIdOf } from '#plan/apps/instances/instance-views.ts';
 import { secretRefusal } from './secrets.ts';
-import { type PersonRole, hasRole, type Person, roleIn, stacksWith } from './person.ts';
+import { type UserRole, hasRole, type Principal, roleIn, stacksWith } from './principal.ts';
 import type { OperationRule } from '#model/access/operation-rules.ts';
 import { Owners } from './owners.ts';
 import { type RecordRule, recordRules } from './record-rules.ts';
@@ -43,7 +43,7 @@ const agentFunctions = {
   git: 'deployer',
   /** To read the repository of a catalog. */
   catalog: 'viewer',
-} as const satisfies Record<string, PersonRole>;
+} as const satisfies Record<string, UserRole>;
 
 /**
  * A request to an agent. Without `stack`, `service` and `volume`, its answer is about all stacks, unless `isFiltered`.
@@ -54,7 +54,7 @@ export interface AgentCall {
   service?: string;
   instance?: string;
   volume?: string;
-  /** The answer says nothing about a stack, or the controller removes what the person may not see. */
+  /** The answer says nothing about a stack, or the controller removes what the user may not see. */
   isFiltered?: boolean;
   /** The service has, or may have, access to its machine. */
   hasGrant?: boolean;
@@ -65,7 +65,7 @@ export interface AgentCall {
 }
 
 export type Request =
-  /** Without `stack`: for any stack of the person. */
+  /** Without `stack`: for any stack of the user. */
   | { type: 'operation'; rule: OperationRule; stack?: string | undefined }
   /** Without `value`: whether it may know that the record is absent. */
   | { type: 'read'; key: string; value?: string | undefined }
@@ -85,31 +85,33 @@ export interface AccessFacts {
 const noFacts: AccessFacts = { clusterId: '', owners: new Owners() };
 
 /** Returns why the user may not make the request; undefined if it is allowed. */
-export function whyForbidden(person: Person, request: Request, facts: AccessFacts = noFacts): string | undefined {
+export function whyForbidden(principal: Principal, request: Request, facts: AccessFacts = noFacts): string | undefined {
   switch (request.type) {
     case 'operation': {
       const { rule, stack } = request;
-      if (!rule.forStacks) return lackOf(person, rule.role);
-      if (stack !== undefined) return lackOf(person, rule.role, stack);
-      if (stacksWith(person, rule.role).length > 0) return undefined;
-      const isOfStacks = !roleIn(person) && stacksWith(person, 'viewer').length > 0;
-      return isOfStacks ? `this needs the role ${rule.role}, and you have it for no stack` : lackOf(person, rule.role);
+      if (!rule.forStacks) return lackOf(principal, rule.role);
+      if (stack !== undefined) return lackOf(principal, rule.role, stack);
+      if (stacksWith(principal, rule.role).length > 0) return undefined;
+      const isOfStacks = !roleIn(principal) && stacksWith(principal, 'viewer').length > 0;
+      return isOfStacks
+        ? `this needs the role ${rule.role}, and you have it for no stack`
+        : lackOf(principal, rule.role);
     }
     case 'read':
-      return mayRead(person, request, facts) ? undefined : 'your roles do not show it';
+      return mayRead(principal, request, facts) ? undefined : 'your roles do not show it';
     case 'write':
-      return writeRefusal(person, request, facts);
+      return writeRefusal(principal, request, facts);
     case 'delete-range':
-      return isInReportsOfNode(request, facts) ? lackOf(person, 'operator') : 'only the controller deletes ranges';
+      return isInReportsOfNode(request, facts) ? lackOf(principal, 'operator') : 'only the controller deletes ranges';
     case 'agent':
-      return agentRefusal(person, request, facts);
+      return agentRefusal(principal, request, facts);
     case 'secret': {
       const stack = stackOfScope(request.id.scope);
-      const role = roleIn(person, stack);
-      return role ? secretRefusal(role, request.id, request.isChange) : lackOf(person, 'deployer', stack);
+      const role = roleIn(principal, stack);
+      return role ? secretRefusal(role, request.id, request.isChange) : lackOf(principal, 'deployer', stack);
     }
     case 'master-key':
-      return lackOf(person, 'operator');
+      return lackOf(principal, 'operator');
   }
 }
 
@@ -121,32 +123,32 @@ function isInReportsOfNode({ end, key }: { key: string; end: string }, { cluster
   return key.startsWith(prefix) && (end.startsWith(prefix) || end === `${prefix.slice(0, -1)}0`);
 }
 
-function lackOf(person: Person, needed: PersonRole, stack?: string): string | undefined {
-  if (hasRole(person, needed, stack)) return undefined;
+function lackOf(principal: Principal, needed: UserRole, stack?: string): string | undefined {
+  if (hasRole(principal, needed, stack)) return undefined;
   const where =
-    stacksWith(person, 'viewer').length === 0
+    stacksWith(principal, 'viewer').length === 0
       ? ''
       : stack === undefined
         ? ' for the cluster'
         : ` for the stack ${stack}`;
-  const stacks = stack === undefined ? stacksWith(person, needed) : [];
+  const stacks = stack === undefined ? stacksWith(principal, needed) : [];
   const own = `${stacks.length === 1 ? 'the stack' : 'the stacks'} ${stacks.join(', ')}`;
   if (stacks.length > 0)
     return `this needs the role ${needed} for the cluster, and you have it only for ${own}; name a stack, as with --stack`;
-  return `this needs the role ${needed}${where}, and you have ${roleIn(person, stack) ?? 'none'}`;
+  return `this needs the role ${needed}${where}, and you have ${roleIn(principal, stack) ?? 'none'}`;
 }
 
 /** Returns the scope of the stacks in which the user has at least this role. */
-export function stackScopeOf(person: Person, role: PersonRole, { owners }: AccessFacts): StackScope {
-  return new StackScope(stacksWith(person, role), owners);
+export function stackScopeOf(principal: Principal, role: UserRole, { owners }: AccessFacts): StackScope {
+  return new StackScope(stacksWith(principal, role), owners);
 }
 
 /**
  * Returns the stack through which the user sees a service; undefined with a role for the cluster, or if the user does
  * not see it.
  */
-export function limitingStackOf(person: Person, service: string, { owners }: AccessFacts): string | undefined {
-  const stacks = roleIn(person) ? [] : stacksWith(person, 'viewer');
+export function limitingStackOf(principal: Principal, service: string, { owners }: AccessFacts): string | undefined {
+  const stacks = roleIn(principal) ? [] : stacksWith(principal, 'viewer');
   return stacks.find((stack) => stack === owners.stackOf(service, stacks));
 }
 
@@ -156,7 +158,7 @@ export function isOfViewers(clusterId: string, prefix: string): boolean {
 }
 
 function mayRead(
-  person: Person,
+  principal: Principal,
   { key, value }: { key: string; value?: string | undefined },
   facts: AccessFacts,
 ): boolean {
@@ -164,14 +166,14 @@ function mayRead(
   const parsed = parseKey(clusterId, key);
   const rule = parsed && recordRules[parsed.kind];
   if (key.startsWith(secretsPrefix(clusterId)))
-    return parsed ? rule?.toRead !== undefined && hasRole(person, rule.toRead) : hasRole(person, 'operator');
+    return parsed ? rule?.toRead !== undefined && hasRole(principal, rule.toRead) : hasRole(principal, 'operator');
   if (!isOfViewers(clusterId, key)) return false;
-  if (roleIn(person)) return true;
-  if (person.roles.length === 0) return false;
+  if (roleIn(principal)) return true;
+  if (principal.roles.length === 0) return false;
   if (!parsed) return key === leaderKey(clusterId);
   let fields: Record<string, unknown> | undefined;
   const shown = { ids: parsed.ids, fields: () => (fields ??= parseJsonObject(value)) };
-  return rule?.isSeen?.(stackScopeOf(person, 'viewer', facts), shown) ?? false;
+  return rule?.isSeen?.(stackScopeOf(principal, 'viewer', facts), shown) ?? false;
 }
 
 function recordIn(clusterId: string, key: string, value: string | undefined): AnyRecord | undefined {
@@ -183,16 +185,20 @@ function recordIn(clusterId: string, key: string, value: string | undefined): An
 }
 
 /**
- * Returns what the person sees of a value that the person may read; undefined if that is all of it. An invalid one
+ * Returns what the user sees of a value that the user may read; undefined if that is all of it. An invalid one
  * becomes empty.
  */
-export function redactionOf(person: Person, key: string, facts: AccessFacts): ((value: string) => string) | undefined {
-  const kind = roleIn(person) ? undefined : parseKey(facts.clusterId, key)?.kind;
+export function redactionOf(
+  principal: Principal,
+  key: string,
+  facts: AccessFacts,
+): ((value: string) => string) | undefined {
+  const kind = roleIn(principal) ? undefined : parseKey(facts.clusterId, key)?.kind;
   const rule = kind && (recordRules[kind] as RecordRule<AnyRecord>);
   if (!rule?.redact) return undefined;
   return (value) => {
     const record = recordIn(facts.clusterId, key, value);
-    const redacted = record && rule.redact?.(stackScopeOf(person, 'viewer', facts), record);
+    const redacted = record && rule.redact?.(stackScopeOf(principal, 'viewer', facts), record);
     return redacted === record && record ? value : redacted ? encodeRecord(redacted) : '';
   };
 }
@@ -215,7 +221,7 @@ export function withDeployerMark(
 }
 
 function writeRefusal(
-  person: Person,
+  principal: Principal,
   { after, before, key }: Request & { type: 'write' },
   facts: AccessFacts,
 ): string | undefined {
@@ -225,47 +231,47 @@ function writeRefusal(
   if (!parsed || !rule || rule.toWrite === 'none') return 'only the controller writes it';
   for (const needed of ['operator', 'admin'] as const) {
     const check = needed === 'admin' ? 'needsAdmin' : 'needsOperator';
-    if (!rule[check] || hasRole(person, needed)) continue;
+    if (!rule[check] || hasRole(principal, needed)) continue;
     const [stored, written] = [before, after].map((value) => recordIn(clusterId, key, value));
     const what = written && rule[check](written, stored);
     if (what !== undefined) return `only an ${needed} ${what}`;
   }
   const authored = rule.authorRefusal && recordIn(clusterId, key, after);
-  const refusal = authored && rule.authorRefusal?.(person, authored);
+  const refusal = authored && rule.authorRefusal?.(principal, authored);
   if (refusal !== undefined) return refusal;
   // An invalid record may become valid in a later release.
   if (rule.authorRefusal && after && !authored) return 'it is invalid';
   const role = rule.toWrite ?? 'operator';
-  const lack = lackOf(person, role);
-  const stacks = stacksWith(person, role);
+  const lack = lackOf(principal, role);
+  const stacks = stacksWith(principal, role);
   if (lack === undefined || !rule.changeRefusal || stacks.length === 0) return lack;
   // The id of a policy for a caller of another stack can begin with that stack.
   const isFree = parsed.kind === 'policy' && before === undefined && after !== undefined;
-  const limited = { name: person.name, roles: stacks.map((stack) => ({ role, stack })) };
+  const limited = { name: principal.name, roles: stacks.map((stack) => ({ role, stack })) };
   if (!isFree && !mayRead(limited, { key, value: before }, facts))
     return `it is outside the stacks in which you are ${role}: ${stacks.join(', ')}`;
   if (after === '') return undefined;
   const [previous, next] = [before, after].map((value) => recordIn(clusterId, key, value));
   if (after !== undefined && !next) return 'it is invalid';
   if (before !== undefined && !previous && parsed.kind === 'policy') return 'the stored record is invalid';
-  return rule.changeRefusal(stackScopeOf(person, role, facts), next, previous);
+  return rule.changeRefusal(stackScopeOf(principal, role, facts), next, previous);
 }
 
-function agentRefusal(person: Person, call: AgentCall, facts: AccessFacts): string | undefined {
+function agentRefusal(principal: Principal, call: AgentCall, facts: AccessFacts): string | undefined {
   const { hasGrant = true, instance, isFiltered, service, volume } = call;
   if (call.refusesImages) return 'policy.deployers of the node lacks your stacks, so it accepts no image from you';
 
   const role = agentFunctions[call.function];
   const isOfStack = call.stack !== undefined;
-  if (isOfStack && (service === undefined || !hasRole(person, role, call.stack)))
-    return lackOf(person, role, call.stack);
-  const lack = lackOf(person, role);
+  if (isOfStack && (service === undefined || !hasRole(principal, role, call.stack)))
+    return lackOf(principal, role, call.stack);
+  const lack = lackOf(principal, role);
   if (lack === undefined) return undefined;
   const own =
-    service === undefined || (role === 'operator' && hasGrant) ? undefined : limitingStackOf(person, service, facts);
-  if (own !== undefined && !hasRole(person, role, own)) return lackOf(person, role, own);
-  if (stacksWith(person, role).length === 0) return lack;
-  const scope = stackScopeOf(person, role, facts);
+    service === undefined || (role === 'operator' && hasGrant) ? undefined : limitingStackOf(principal, service, facts);
+  if (own !== undefined && !hasRole(principal, role, own)) return lackOf(principal, role, own);
+  if (stacksWith(principal, role).length === 0) return lack;
+  const scope = stackScopeOf(principal, role, facts);
   if (volume !== undefined)
     return scope.hasVolume(volume) ? undefined : `the volume ${volume} is outside the stacks in which you are ${role}`;
   if (service === undefined) return isFiltered ? undefined : lack;

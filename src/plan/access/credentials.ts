@@ -5,12 +5,12 @@ import type { ClientCertificate, Credential, OidcSettings, RevokedCertificate, U
 import { parseTimestamp } from '#model/core/time.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
-import { hasRole, personRoles, type RoleBinding } from './person.ts';
+import { hasRole, userRoles, type RoleBinding } from './principal.ts';
 
 export type CredentialType = Credential['type'];
 
 /**
- * A person that has logged in: what a credential that the person creates inherits. `sources` ends with the credential
+ * A user that has logged in: what a credential that the user creates inherits. `sources` ends with the credential
  * in use.
  */
 export type Holder = Pick<Credential, 'user' | 'roles' | 'sources' | 'groups' | 'oidc_subject' | 'root_expires_at'>;
@@ -22,13 +22,13 @@ const hourMs = 3_600_000;
 
 /** `lifetimeMs`: the longest. `most`: in the cluster. */
 export const credentialRules = {
-  token: { lifetimeMs: 365 * 24 * hourMs, most: 1000, mostOfPerson: 32 },
-  session: { lifetimeMs: 12 * hourMs, most: 2000, mostOfPerson: 32 },
-  link: { lifetimeMs: hourMs / 4, most: 1000, mostOfPerson: 32 },
-  passkey: { lifetimeMs: Infinity, most: 4000, mostOfPerson: 16 },
+  token: { lifetimeMs: 365 * 24 * hourMs, most: 1000, maxOfUser: 32 },
+  session: { lifetimeMs: 12 * hourMs, most: 2000, maxOfUser: 32 },
+  link: { lifetimeMs: hourMs / 4, most: 1000, maxOfUser: 32 },
+  passkey: { lifetimeMs: Infinity, most: 4000, maxOfUser: 16 },
   // A user has at most one of these, so the limit of users bounds them.
-  invitation: { lifetimeMs: 7 * 24 * hourMs, most: Infinity, mostOfPerson: Infinity },
-  password: { lifetimeMs: Infinity, most: Infinity, mostOfPerson: Infinity },
+  invitation: { lifetimeMs: 7 * 24 * hourMs, most: Infinity, maxOfUser: Infinity },
+  password: { lifetimeMs: Infinity, most: Infinity, maxOfUser: Infinity },
 } as const satisfies Record<CredentialType, object>;
 
 /** The part of each limit that users below `admin` can fill, so that an admin can always log in. */
@@ -63,7 +63,7 @@ function commonRoles(asked: readonly RoleBinding[], own: readonly RoleBinding[])
   return asked.flatMap((binding) => {
     if (includesRoles(own, [binding])) return [binding];
     return own.flatMap(({ role, stack = binding.stack }) => {
-      const lower = personRoles.find((each) => each === role || each === binding.role) ?? role;
+      const lower = userRoles.find((each) => each === role || each === binding.role) ?? role;
       return (binding.stack ?? stack) === stack ? { role: lower, ...(stack !== undefined && { stack }) } : [];
     });
   });
@@ -307,14 +307,15 @@ export function isBackedBy(
  */
 export function makeRoom(existing: readonly Credential[], added: Credential, nowMs: number): Credential[] | string {
   const { type } = added;
-  const { most, mostOfPerson } = credentialRules[type];
-  const valid = type === 'token' ? liveTokens(existing, nowMs) : existing.filter((credential) => !isExpired(credential, nowMs));
+  const { most, maxOfUser } = credentialRules[type];
+  const valid =
+    type === 'token' ? liveTokens(existing, nowMs) : existing.filter((credential) => !isExpired(credential, nowMs));
   const expired = new Set(existing).difference(new Set(valid));
   const newestFirst = valid.toSorted((a, b) => b.created_at.localeCompare(a.created_at));
 
   const own = newestFirst.filter((record) => accountOf(record) === accountOf(added));
-  const displaced = own.filter((record) => isDirectLogin(record) === isDirectLogin(added)).slice(mostOfPerson - 1);
-  if (displaced.length > 0 && type !== 'session') return `you have ${mostOfPerson} ${type}s already`;
+  const displaced = own.filter((record) => isDirectLogin(record) === isDirectLogin(added)).slice(maxOfUser - 1);
+  if (displaced.length > 0 && type !== 'session') return `you have ${maxOfUser} ${type}s already`;
 
   const limit = isOfAdmin(added) ? most : most * shareBelowAdmin;
   if (displaced.length === 0 && valid.length >= limit) {

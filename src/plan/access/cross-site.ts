@@ -1,5 +1,5 @@
 // Recognizes the requests that a foreign page makes a browser send. Pure.
-// A browser adds cookies and client certificates to them, so such a request must not count as the person's.
+// A browser adds cookies and client certificates to them, so such a request must not count as the user's.
 
 export interface BrowserHeaders {
   origin?: string | undefined;

@@ -6,8 +6,8 @@ import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import type { NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { assignment, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
-import { packetFilterKey } from '#plan/network/firewall/updates.ts';
-import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import { firewallKey } from '#plan/network/firewall/updates.ts';
+import type { FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import { type AppliedState, laggingBehind } from './enforcement.ts';
 import { revocationIn } from './revocations.ts';
 
@@ -53,7 +53,7 @@ function applied(change: Partial<NodeSnapshot> = {}, more: Partial<AppliedState>
 test('a policy is enforced once the sidecars have it, and the firewall was written with it', () => {
   const current = { kind: 'policy', id: 'p', record: deny, isInSidecars: true } as const;
   const withTable = (value: object) => ({
-    packetFilter: { agentUid: 0, view: { known: true, value } } as PacketFilterSnapshot,
+    firewall: { agentUid: 0, view: { known: true, value } } as FirewallSnapshot,
   });
   const written = withTable({ table: 'current', written: { rules: {} } });
   assert.deepEqual(laggingBehind(applied(written), current), []);
@@ -62,8 +62,8 @@ test('a policy is enforced once the sidecars have it, and the firewall was writt
   assert.deepEqual(laggingBehind(applied(written), { ...current, record: undefined }), ['firewall']);
   assert.deepEqual(laggingBehind(applied({ trustLevel: 'waiting' }), current), ['store']);
   for (const state of [
-    applied(written, { plan: { actions: [{ key: packetFilterKey } as NodeAction] } }),
-    applied({ ...written, busy: new Set([packetFilterKey]) }),
+    applied(written, { plan: { actions: [{ key: firewallKey } as NodeAction] } }),
+    applied({ ...written, busy: new Set([firewallKey]) }),
     applied(withTable({ table: 'changed' })),
   ])
     assert.deepEqual(laggingBehind(state, current), ['firewall']);

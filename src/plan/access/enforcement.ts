@@ -16,7 +16,7 @@ import { type NodePlan, type NodeSnapshot, writtenRulesOf } from '#plan/core/nod
 import { runGap, workloadOfAssignment } from '#plan/grants/grants.ts';
 import { reservedBy } from '#plan/grants/reserved.ts';
 import type { CallRules } from '#plan/network/firewall/local-targets.ts';
-import { filterFailureOf, packetFilterKey } from '#plan/network/firewall/updates.ts';
+import { filterFailureOf, firewallKey } from '#plan/network/firewall/updates.ts';
 import { meshAccessOf } from '#plan/network/policies/access-policy.ts';
 
 /** What each part of a node does while it lags behind, for messages. */
@@ -102,8 +102,8 @@ function isInRules(
 
 function isFirewallWritten({ plan, snapshot }: AppliedState): boolean {
   if (filterFailureOf(snapshot) !== undefined) return false;
-  if (!snapshot.packetFilter?.view.known) return true;
-  const isDue = snapshot.busy.has(packetFilterKey) || plan.actions.some(({ key }) => key === packetFilterKey);
+  if (!snapshot.firewall?.view.known) return true;
+  const isDue = snapshot.busy.has(firewallKey) || plan.actions.some(({ key }) => key === firewallKey);
   // Without rules of this run of the agent, the table of a previous one may be in effect.
-  return !isDue && (writtenRulesOf(snapshot) !== undefined || snapshot.packetFilter.view.value.table === 'absent');
+  return !isDue && (writtenRulesOf(snapshot) !== undefined || snapshot.firewall.view.value.table === 'absent');
 }

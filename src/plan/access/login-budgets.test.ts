@@ -11,7 +11,7 @@ test('an attempt counts against its address and its name, or only against a know
 
 test('a used budget refills, and one that a wrong clock has written locks no user out', () => {
   const budget = { id: 'source-aaa', burst: 3, refillMs: 1000 };
-const nowMs = 1_800_000_000_000;
+  const nowMs = 1_800_000_000_000;
   let stored: string | undefined;
   for (let count = 0; count < 3; count++) stored = spend(budget, stored, nowMs) as string;
   const isAllowedAt = (atMs: number) => typeof spend(budget, stored, atMs) === 'string';

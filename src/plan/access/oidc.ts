@@ -1,5 +1,5 @@
-// Turns the claims of an OpenID Connect provider into a person with roles. Pure.
-// Guarantees: a person without a listed group gets nothing. The name equals that of no user, certificate or token, and
+// Turns the claims of an OpenID Connect provider into a user with roles. Pure.
+// Guarantees: a user without a listed group gets nothing. The name equals that of no user, certificate or token, and
 // only a verified address gives a name with `@`. The issuer and `sub` identify the user, whatever the name is.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { OidcSettings } from '#model/core/generated.ts';
@@ -26,10 +26,10 @@ export function admitClaims(
   info: Claims,
 ): Holder | RefusedClaims {
   const settings = provider.record;
-  // At some providers people choose their own address.
-  const email = [signed, info].find((claims) => claims['email_verified'] === true && typeof claims['email'] === 'string')?.[
-    'email'
-  ];
+  // At some providers users choose their own address.
+  const email = [signed, info].find(
+    (claims) => claims['email_verified'] === true && typeof claims['email'] === 'string',
+  )?.['email'];
   const user = `oidc/${typeof email === 'string' && email.includes('@') ? email : signed.sub.replaceAll(/[%@]/g, encodeURIComponent)}`;
   const claim = groupsClaimOf(settings);
   const stated = signed[claim] ?? info[claim];

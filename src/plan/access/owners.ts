@@ -64,7 +64,7 @@ export class Owners {
     this.services.delete(name);
     this.#byStack.get(service.stack)?.delete(service);
     this.claimants.delete(service);
-    if (service.stack !== this.#longestStack(name, [])) this.#previous.set(name, service.stack);
+    if (service.stack !== this.#maxStackLength(name, [])) this.#previous.set(name, service.stack);
   }
 
   /**
@@ -77,7 +77,7 @@ export class Owners {
       ...(this.#withBackups.get(name)?.values() ?? []),
       ...(this.#previous.has(name) ? [this.#previous.get(name)] : []),
     ];
-    const stack = known.length > 0 ? known[0] : this.#longestStack(name, stacks);
+    const stack = known.length > 0 ? known[0] : this.#maxStackLength(name, stacks);
     if (stack !== undefined && stacks.includes(stack)) this.guesses++;
     return stack;
   }
@@ -100,7 +100,7 @@ export class Owners {
     if (stack !== undefined) this.#stacks.add(stack);
   }
 
-  #longestStack(name: string, stacks: readonly string[]): string | undefined {
+  #maxStackLength(name: string, stacks: readonly string[]): string | undefined {
     for (let end = name.lastIndexOf('-'); end > 0; end = name.lastIndexOf('-', end - 1)) {
       const stack = name.slice(0, end);
       if (this.#stacks.has(stack) || stacks.includes(stack)) return stack;

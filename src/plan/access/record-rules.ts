@@ -8,7 +8,7 @@ import { reservedService } from '#model/network/rules.ts';
 import { claimsContainerName } from '#plan/grants/container-names.ts';
 import { servicesOfStep } from '#plan/volumes/rebalance-step.ts';
 import { loginIn } from '#plan/secrets/registry-logins.ts';
-import { hasRole, type Person, type PersonRole } from './person.ts';
+import { hasRole, type Principal, type UserRole } from './principal.ts';
 import type { StackScope } from './stack-scope.ts';
 
 /** A stored value, which may be invalid. */
@@ -23,15 +23,15 @@ export interface RecordRule<R> {
    * Below the prefix of secrets: the role for the cluster that reads it; by default none does. Elsewhere every such
    * role reads.
    */
-  toRead?: PersonRole;
+  toRead?: UserRole;
   /** The role that writes it; by default `operator`. `none`: only the controller. */
-  toWrite?: PersonRole | 'none';
+  toWrite?: UserRole | 'none';
   /** What this change does that needs the role `operator` for the cluster; undefined if `toWrite` is enough. */
   needsOperator?(after: R, before: R | undefined): string | undefined;
   /** The same for the role `admin`. */
   needsAdmin?(after: R, before: R | undefined): string | undefined;
   /** Why this user may not write this record, whatever the role is; undefined if the user may. */
-  authorRefusal?(person: Person, after: R): string | undefined;
+  authorRefusal?(principal: Principal, after: R): string | undefined;
   /** Whether a role for these stacks reads the record. */
   isSeen?(scope: StackScope, record: Shown): boolean;
   /** The record without what it says about other stacks. */
@@ -129,7 +129,9 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   'volume-order': {
     isSeen: (scope, shown) => {
       const volumes: unknown = shown.fields()?.['volumes'];
-      return Array.isArray(volumes) && volumes.length > 0 && volumes.every((volume) => scope.hasService(volume?.service));
+      return (
+        Array.isArray(volumes) && volumes.length > 0 && volumes.every((volume) => scope.hasService(volume?.service))
+      );
     },
   },
   move: { ...ofService, redact: redactMove },
@@ -236,16 +238,18 @@ function isAbout(scope: StackScope, subject: unknown): boolean {
 }
 
 /** The controller writes the records of a deployment in the name and with the roles that it has. */
-function deploymentRefusal(person: Person, { created_by: author, roles }: t.Deployment): string | undefined {
-  if (author !== person.name) return 'it names another user as its author';
+function deploymentRefusal(principal: Principal, { created_by: author, roles }: t.Deployment): string | undefined {
+  if (author !== principal.name) return 'it names another user as its author';
   if (roles.length === 0) return 'it has no role';
-  return roles.every(({ role, stack }) => hasRole(person, role, stack)) ? undefined : 'it has a role that you lack';
+  return roles.every(({ role, stack }) => hasRole(principal, role, stack)) ? undefined : 'it has a role that you lack';
 }
 
 /** Returns whether the stacks include those of a server and of the rotated databases. The record may be invalid. */
 function hasStacksOf(scope: StackScope, { rotation, stack }: { stack?: unknown; rotation?: unknown }): boolean {
   const databases = isObject(rotation) && Array.isArray(rotation['databases']) ? rotation['databases'] : [];
-  return scope.hasStack(stack) && databases.every((database) => isObject(database) && scope.hasStack(database['stack']));
+  return (
+    scope.hasStack(stack) && databases.every((database) => isObject(database) && scope.hasStack(database['stack']))
+  );
 }
 
 function hasHost(scope: StackScope): (route: { host: string }) => boolean {

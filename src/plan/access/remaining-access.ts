@@ -3,7 +3,7 @@
 import type { ClientCertificate, Credential, User } from '#model/core/generated.ts';
 import { storeUser } from './access-roles.ts';
 import { includesRoles, isOfUser } from './credentials.ts';
-import type { RoleBinding } from './person.ts';
+import type { RoleBinding } from './principal.ts';
 import { certificateNameOf, stateOf } from './users.ts';
 
 /** A user with the roles that it keeps, or the id of a revoked token. */
@@ -55,7 +55,9 @@ export function remainsOf(
       ? tokens?.includes(withdrawn.token) === true
       : (creator === name || creator === inStore) && !includesRoles(withdrawn.kept, [{ role: 'operator' }, ...roles]);
   const isItsToken = (credential: Credential): boolean =>
-    credential.type === 'token' && !isOfUser(credential) && isFromIt(firstCreatorOf(credential), credential.created_with, credential.roles);
+    credential.type === 'token' &&
+    !isOfUser(credential) &&
+    isFromIt(firstCreatorOf(credential), credential.created_with, credential.roles);
   const invited = users.filter(
     (user) => user.name !== name && isFromIt(user.invited_by, user.invited_with, [{ role: 'admin' }]),
   );

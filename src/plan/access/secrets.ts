@@ -8,10 +8,10 @@ import {
   type SecretId,
 } from '#model/secrets/secrets.ts';
 import { loginIn } from '#plan/secrets/registry-logins.ts';
-import type { PersonRole } from '#plan/access/person.ts';
+import type { UserRole } from '#plan/access/principal.ts';
 
 /** Returns why the user may not read, compare or change a secret; undefined if that is allowed. */
-export function secretRefusal(role: PersonRole, { name, scope }: SecretId, isChange: boolean): string | undefined {
+export function secretRefusal(role: UserRole, { name, scope }: SecretId, isChange: boolean): string | undefined {
   if (isOidcSecret({ name, scope }))
     return role === 'admin'
       ? undefined

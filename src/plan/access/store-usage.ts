@@ -77,7 +77,7 @@ export class StoreUsage {
   /** Checks whether a change can add to the usage of a stack. */
   grows({ after, before, key }: RecordChange): boolean {
     const previous = this.#chargeOf(key, before);
-const next = this.#chargeOf(key, after);
+    const next = this.#chargeOf(key, after);
     if (!next || next.name !== previous?.name) return next !== undefined;
     return (
       totalOf(next) > totalOf(previous) ||

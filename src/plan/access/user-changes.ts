@@ -5,7 +5,7 @@
 import {
   nodeOfRole,
   type DirectRole,
-  personRoleOf,
+  userRoleOf,
   rolesFor,
   rootRole,
   type StoreClient,
@@ -62,7 +62,7 @@ export function stepsToGrant(clusterId: string, clients: readonly StoreClient[],
     const own = storeRoles(clusterId, client).map(({ name }) => name);
     steps.push(
       ...(client.kind === 'operator'
-        ? personSteps(clusterId, client, found)
+        ? operatorSteps(clusterId, client, found)
         : userSteps(storeUser(clusterId, client), own, found)),
     );
   }
@@ -73,14 +73,14 @@ export function stepsToGrant(clusterId: string, clients: readonly StoreClient[],
  * Plans the steps that give a user a role. The previous role is revoked first, so that an interruption leaves no excess
  * rights.
  */
-function personSteps(
+function operatorSteps(
   clusterId: string,
   client: Extract<StoreClient, { kind: 'operator' }>,
   found: StoreUsers,
 ): StoreUserStep[] {
   const user = storeUser(clusterId, client);
   const has = found.users.get(user) ?? [];
-  const role = client.role ?? personRoleOf(clusterId, has) ?? 'operator';
+  const role = client.role ?? userRoleOf(clusterId, has) ?? 'operator';
   const desired = storeRoles(clusterId, { kind: 'operator', role }).map(({ name }) => name);
   const excess = new Set(
     rolesFor(clusterId, client).flatMap(({ name }) => (has.includes(name) && !desired.includes(name) ? [name] : [])),
@@ -91,16 +91,16 @@ function personSteps(
   ];
 }
 
-/** A user of the store who is a person, with the role in this cluster. */
-export interface StorePerson {
+/** A user of the store who is a user, with the role in this cluster. */
+export interface StoreOperator {
   user: string;
   role: DirectRole;
 }
 
 /** Picks the users of this cluster, with their roles, from the users of etcd. */
-export function peopleIn(clusterId: string, users: StoreUsers['users']): StorePerson[] {
+export function usersIn(clusterId: string, users: StoreUsers['users']): StoreOperator[] {
   return [...users].flatMap(([user, roles]) => {
-    const role = personRoleOf(clusterId, roles);
+    const role = userRoleOf(clusterId, roles);
     return role ? [{ user, role }] : [];
   });
 }

@@ -2,14 +2,14 @@
 // Guarantees: a user's name is that of no other actor in the audit log. The cluster keeps an admin.
 import type { Credential, User } from '#model/core/generated.ts';
 import { sourceIdOf } from './credentials.ts';
-import { hasRole, type RoleBinding } from './person.ts';
+import { hasRole, type RoleBinding } from './principal.ts';
 
 /** `expired`: the invitation has expired or ended before it was accepted, or the last passkey was deleted. */
 export type UserState = 'active' | 'invited' | 'expired' | 'disabled';
 
 export type LoginMethod = 'password' | 'totp' | 'passkey';
 
-export const mostUsers = 1000;
+export const maxUsers = 1000;
 
 /**
  * Checks a name for a user or a token. All other actors have a `/` or an `@` in theirs, or one of the reserved names.

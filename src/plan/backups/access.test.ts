@@ -5,7 +5,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { whyForbidden, type Request } from '#plan/access/authorize.ts';
 import { Owners } from '#plan/access/owners.ts';
-import type { Person } from '#plan/access/person.ts';
+import type { Principal } from '#plan/access/principal.ts';
 
 const at = '2026-12-01T00:00:00Z';
 /** Its service is deleted, and its name also fits the stack `shop-db`. */
@@ -21,7 +21,7 @@ const backup = {
 };
 const stored = { key: keyOf('c', 'backup', backup.service, '0'), value: JSON.stringify(backup) };
 
-function isAllowed(roles: Person['roles'], request: Request): boolean {
+function isAllowed(roles: Principal['roles'], request: Request): boolean {
   const owners = new Owners();
   owners.put(parseEntry('c', { ...stored, createRevision: 1, modRevision: 1, lease: '0' }) ?? assert.fail());
   return whyForbidden({ name: 'anna', roles }, request, { clusterId: 'c', owners }) === undefined;
@@ -64,13 +64,13 @@ test('only an operator of the cluster chooses where a repository is, or gets its
     { type: 'secret', id: passwordSecret('r'), isChange: false },
   ];
   for (const request of requests) {
-    const people: Person['roles'][] = [
+    const principals: Principal['roles'][] = [
       [{ role: 'deployer' }],
       [{ role: 'operator', stack: 'shop' }],
       [{ role: 'operator' }],
     ];
     assert.deepEqual(
-      people.map((roles) => isAllowed(roles, request)),
+      principals.map((roles) => isAllowed(roles, request)),
       [false, false, true],
       JSON.stringify(request),
     );

@@ -68,7 +68,7 @@ export function windowsOf(archives: readonly Archive[], { backupTargets }: Targe
     .flatMap(intactBasesOf)
     .sort((a, b) => msOf(a.at) - msOf(b.at))) {
     const last = windows.at(-1);
-const until = hasFailed ? verified : wal[0]?.until;
+    const until = hasFailed ? verified : wal[0]?.until;
     if (until === undefined || !backupTargets.has(target)) continue;
     if (!last || msOf(at) > msOf(last.until)) windows.push({ from: at, until });
     else if (msOf(until) > msOf(last.until)) last.until = until;
@@ -97,7 +97,7 @@ export function pointOf(archives: readonly Archive[], { backupTargets }: Targets
   const points = archives.flatMap((archive) =>
     intactBasesOf(archive).flatMap((base) => {
       const wal = base.wal.findLast(({ until }) => msOf(until) >= msOf(at));
-const target = backupTargets.get(base.target)?.record;
+      const target = backupTargets.get(base.target)?.record;
       return wal && target && msOf(base.at) <= msOf(at) ? { archive, base, wal: wal.id, target, at } : [];
     }),
   );

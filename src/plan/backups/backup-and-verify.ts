@@ -114,12 +114,14 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   if (snapshot === undefined) return fail(attempt, 'the agent reported no backup');
   const { repository } = order.record;
   const forget = forgottenBy(entry.record, order.record, status);
-  const isKnown = entry.record.snapshots.some((candidate) => candidate.id === snapshot && candidate.target === repository?.target);
+  const isKnown = entry.record.snapshots.some(
+    (candidate) => candidate.id === snapshot && candidate.target === repository?.target,
+  );
   if (isKnown && running.snapshot === undefined)
     return fail(attempt, 'the agent reported an earlier backup as the new one');
   const saved = { saved_at: running.started_at, saved_sources: order.record.volumes.map(({ source }) => source) };
   const { nowMs } = context.snapshot;
-const target = repository?.target ?? '';
+  const target = repository?.target ?? '';
   const listed = { ...entry.record, ...saved, snapshots: snapshotsAfter(attempt, order.record, status) };
   const record = withRecheck(
     withInheritedListed(context.snapshot.tables.meta?.record, listed, target, nowMs),
@@ -156,7 +158,9 @@ const target = repository?.target ?? '';
 
 /** Returns the ids of the backups that are deleted after the one in `status`. */
 function forgottenBy({ snapshots }: Backup, { forget = [], repository }: VolumeOrder, status: OrderStatus): string[] {
-  const recorded = snapshots.filter((snapshot) => isOwnAt(snapshot, repository?.target) && snapshot.found_at === undefined);
+  const recorded = snapshots.filter(
+    (snapshot) => isOwnAt(snapshot, repository?.target) && snapshot.found_at === undefined,
+  );
   return status.snapshot ? sparingLastDumps(forget, [status.snapshot, ...recorded]) : forget;
 }
 
@@ -182,7 +186,7 @@ function hasMoved({ saved_sources: saved }: Backup, { repository }: VolumeOrder)
  */
 function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder, status: OrderStatus): Snapshot[] {
   const target = order.repository?.target ?? '';
-const { nowMs } = context.snapshot;
+  const { nowMs } = context.snapshot;
   const { snapshot: saved, snapshots: listed, total_bytes: bytes } = status;
   const isTrusted = !order.repository || !isRemote(order.repository);
   const forget = forgottenBy(entry.record, order, status);
@@ -207,7 +211,8 @@ const { nowMs } = context.snapshot;
     });
   }
   for (const other of listed ?? []) {
-    if (!hasRoomForFound(known) || known.some((snapshot) => snapshot.id === other.id && snapshot.target === target)) continue;
+    if (!hasRoomForFound(known) || known.some((snapshot) => snapshot.id === other.id && snapshot.target === target))
+      continue;
     const at = timestamp(Math.min(parseTimestamp(other.at) ?? 0, startedMs));
     known.push({ ...other, target, at, ...(!isTrusted && { found_at: timestamp(nowMs) }) });
   }

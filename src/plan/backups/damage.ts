@@ -17,8 +17,8 @@ export type Place = Pick<Work, 'node_id' | 'repository' | 'target'>;
 
 const afterIntactMs = 3_600_000;
 /** The limit of the schemas. */
-const mostWork = 32;
-const mostNamed = 5;
+const maxWork = 32;
+const maxNamed = 5;
 
 export const isAt = (place: Place, other: Place): boolean =>
   place.target === other.target && place.repository === other.repository;
@@ -40,7 +40,8 @@ export const isDamaged = ({ damaged = [] }: Catalog, { id, target }: { id: strin
   damaged.some((snapshot) => snapshot.id === id && snapshot.target === target);
 
 /** Checks whether a repair has found every backup of a record damaged. */
-export const areAllDamaged = (record: Backup): boolean => record.snapshots.every((snapshot) => isDamaged(record, snapshot));
+export const areAllDamaged = (record: Backup): boolean =>
+  record.snapshots.every((snapshot) => isDamaged(record, snapshot));
 
 /** Returns the ids of the snapshots in a repository that a repair has found damaged. */
 export const damagedAt = ({ damaged = [] }: Catalog, place: Place): string[] =>
@@ -71,7 +72,7 @@ export function withWork<R extends Catalog>(
   const { maintenance = [] } = record;
   const others = maintenance.filter((task) => task.work !== kind || !isAt(task, work));
   if (others.length < maintenance.length && !isDeletion(work)) return record;
-  return { ...record, maintenance: [...others, work].slice(-mostWork) };
+  return { ...record, maintenance: [...others, work].slice(-maxWork) };
 }
 
 /** Returns the record with a repair. Without a failure, damage is no news where a repair has left damaged backups. */
@@ -114,7 +115,9 @@ export function withCheck(
 ): Backup {
   return {
     ...record,
-    snapshots: record.snapshots.map((snapshot) => (snapshot.id === id ? { ...unchecked(snapshot), ...check } : snapshot)),
+    snapshots: record.snapshots.map((snapshot) =>
+      snapshot.id === id ? { ...unchecked(snapshot), ...check } : snapshot,
+    ),
   };
 }
 
@@ -141,7 +144,7 @@ export function damageFindings(record: Catalog): ExplainedReason[] {
   const isOwn = ({ repository }: Place): boolean => repository === record.repository;
   const problem = record.maintenance?.filter(isOwn).find((task) => task.work === 'repair' && task.problem)?.problem;
   const damaged = record.damaged?.filter(isOwn) ?? [];
-  const ids = damaged.slice(0, mostNamed).map(({ id }) => id);
+  const ids = damaged.slice(0, maxNamed).map(({ id }) => id);
   return [
     ...(problem === undefined ? [] : [explain('backups_not_repaired', { slot, problem })]),
     ...(damaged.length === 0 ? [] : [explain('backups_damaged', { slot, number: damaged.length, ids })]),

@@ -134,7 +134,7 @@ export function loadLimitMs({ isScratch, trusted }: LoadRights, bytes: number): 
   return isScratch && trusted ? (loadLimit.baseS + bytes / loadLimit.bytesPerS) * 1000 : undefined;
 }
 
-const mostStartTries = 3000;
+const maxStartTries = 3000;
 
 /**
  * Returns the load, which for a known kind runs beside a new server. An own dump has none by default, because its
@@ -157,7 +157,7 @@ export function loadOf(
       tries=0
       until { ${ready}; } </dev/null >/tmp/ready.log 2>&1; do
         kill -0 $! 2>/dev/null || { tail -n 3 /tmp/server.log >&2; exit 1; }
-        [ $((tries += 1)) -lt ${mostStartTries} ] || { cat /tmp/ready.log >&2; exit 1; }
+        [ $((tries += 1)) -lt ${maxStartTries} ] || { cat /tmp/ready.log >&2; exit 1; }
         sleep 0.2
       done
     }

@@ -31,8 +31,8 @@ export interface BackupAges {
 export function agesOf(backups: readonly Backup[]): BackupAges {
   const all = backups.flatMap(({ snapshots }) => snapshots).sort((a, b) => (a.at < b.at ? 1 : -1));
   const last = all[0];
-const readable = all.find((snapshot) => snapshot.readable_at !== undefined);
-const verified = all.find((snapshot) => snapshot.verified_at !== undefined);
+  const readable = all.find((snapshot) => snapshot.readable_at !== undefined);
+  const verified = all.find((snapshot) => snapshot.verified_at !== undefined);
   return {
     ...(last && { backup_at: last.at, backup_content: last.content ?? 'files' }),
     ...((last?.failed_at ?? last?.lacks) && { has_backup_failed: true }),
@@ -111,7 +111,7 @@ export function backupEvents({ action, tables }: { action: ClusterAction; tables
   const task = before?.running?.task;
   if (!after || !before || task === undefined || after[task] === before[task]) return [];
   const slot = `${after.service}/${after.slot}`;
-const problem = after[task]?.problem;
+  const problem = after[task]?.problem;
   const order = tables.orders.get(before.node_id)?.get(before.running?.order_id ?? '')?.record;
   const snapshot = before.running?.snapshot ?? order?.snapshot ?? order?.status?.snapshot?.id ?? '';
   const checked = order?.status?.opened ? 'data_verified' : 'data_readable';

@@ -45,7 +45,8 @@ export function inheritedPlacesOf(meta: ClusterMeta | undefined, record: Catalog
 
 /** Returns the record without anything that it has of a repository. */
 export function withoutPlace<R extends Catalog>(record: R, place: Place): R {
-  const isElsewhere = (candidate: Partial<Place> & Pick<Place, 'target'>): boolean => !isAt(placeOf(record, candidate), place);
+  const isElsewhere = (candidate: Partial<Place> & Pick<Place, 'target'>): boolean =>
+    !isAt(placeOf(record, candidate), place);
   const { damaged, maintenance } = record;
   return {
     ...record,

@@ -83,7 +83,7 @@ class Cluster extends RestoringCluster {
   restoreCluster(nonce: string, more: Partial<ClusterMeta['restore']> = {}): string {
     this.pass(60);
     const meta = this.tables.meta?.record ?? assert.fail();
-const now = timestamp(this.nowMs);
+    const now = timestamp(this.nowMs);
     const restore = { backup_at: now, restored_at: now, confirmed: true, ...foldersAfterRestore(meta, nonce) };
     this.put('cluster', { ...meta, restore: { ...restore, ...more } });
     this.settle();
@@ -107,7 +107,11 @@ test('a failed check shows as failed, the controller repairs, and a new backup r
 
   cluster.endMaintenance({ damaged: ['00000001', first] });
   assert.deepEqual(
-    [cluster.record.snapshots.map((snapshot) => [!!snapshot.failed_at, !!snapshot.readable_at]), cluster.findings, cluster.order.task],
+    [
+      cluster.record.snapshots.map((snapshot) => [!!snapshot.failed_at, !!snapshot.readable_at]),
+      cluster.findings,
+      cluster.order.task,
+    ],
     [
       [
         [true, false],

@@ -32,7 +32,7 @@ interface Turn {
 
 const owner = 'maintenance/repository';
 /** Found backups must not push recorded ones out of a record. */
-const mostListed = 200;
+const maxListed = 200;
 
 const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
 
@@ -193,7 +193,8 @@ function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number
   const snapshots = next.snapshots.flatMap((snapshot) => {
     if (!isAt(placeOf(next, snapshot), work)) return snapshot;
     if (deleted.includes(snapshot.id)) return [];
-    if (result.damaged.includes(snapshot.id)) return { ...unchecked(snapshot), failed_at: snapshot.failed_at ?? timestamp(nowMs) };
+    if (result.damaged.includes(snapshot.id))
+      return { ...unchecked(snapshot), failed_at: snapshot.failed_at ?? timestamp(nowMs) };
     return known.includes(snapshot.id) ? unchecked(snapshot) : snapshot;
   });
   return { ...next, snapshots };
@@ -214,7 +215,7 @@ function withFound(
   const latestMs = (parseTimestamp(record.saved_at ?? '') ?? nowMs) - 1;
   const found = listed
     .filter(({ id }) => !record.snapshots.some((snapshot) => snapshot.id === id))
-    .slice(0, Math.max(0, mostListed - record.snapshots.length))
+    .slice(0, Math.max(0, maxListed - record.snapshots.length))
     .map((snapshot) => {
       const at = timestamp(Math.min(parseTimestamp(snapshot.at) ?? 0, latestMs));
       return { ...snapshot, target, repository, at, found_at: timestamp(nowMs) };

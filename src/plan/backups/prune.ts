@@ -15,7 +15,7 @@ import { sightingIn } from './second-writer.ts';
 import { whyReadOnly } from './settings.ts';
 import { isMoving } from './slot-data.ts';
 
-export const longestPruneMs = 6 * 3_600_000;
+export const maxPruneMs = 6 * 3_600_000;
 
 export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>[]): void {
   const { memory, nowMs, tables } = context.snapshot;
@@ -28,7 +28,7 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
     const end = (reason: string, next: Backup): void =>
       planAction(context, 'backup_advance', entry.key, reason, [replace(entry, next)]);
     const target = tables.backupTargets.get(prune.target)?.record;
-    const isLate = nowMs - (parseTimestamp(prune.since) ?? 0) > longestPruneMs;
+    const isLate = nowMs - (parseTimestamp(prune.since) ?? 0) > maxPruneMs;
     const result: PruneResult | undefined =
       memory.pruned?.get(id) ?? (isLate ? { problem: 'timed out after 6 hours' } : undefined);
     if (prune.since < (tables.meta?.record.restore?.restored_at ?? ''))
@@ -62,7 +62,9 @@ function recordAfter(
     return warning ? { ...record, backup: { ended_at: since, ...record.backup, warning } } : record;
   };
   if ('problem' in result) return warned(`old backups were not deleted: ${result.problem}`);
-  const missing = record.snapshots.filter((snapshot) => isOwnAt(snapshot, target) && !result.staying.includes(snapshot.id));
+  const missing = record.snapshots.filter(
+    (snapshot) => isOwnAt(snapshot, target) && !result.staying.includes(snapshot.id),
+  );
   const snapshots = record.snapshots.filter((snapshot) => !missing.includes(snapshot));
   // The node may have concealed the loss.
   if (result.staying.includes(saved)) return { ...warned(lossWarning(missing, forget)), snapshots };

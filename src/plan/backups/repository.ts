@@ -1,12 +1,12 @@
 // Names the restic repository of a slot. Pure.
-// Guarantees: no person chooses its path, and no two clusters, stacks or slots write to the same one (ADR 52).
+// Guarantees: no user chooses its path, and no two clusters, stacks or slots write to the same one (ADR 52).
 import type { Backup, BackupRepository, BackupTarget, ClusterMeta } from '#model/core/generated.ts';
 import { secretScopeOf } from '#model/secrets/secrets.ts';
 
 type Slot = Pick<Backup, 'service' | 'slot' | 'stack'>;
 
 /** The limit of the schema. */
-const mostFolders = 32;
+const maxFolders = 32;
 
 const pathIn = (folder: string, { service, slot, stack }: Slot): string =>
   `${folder}/${secretScopeOf(stack)}/${service}/${slot}`;
@@ -37,7 +37,7 @@ export function originOf(folder: string): string {
 /** Returns the folders of a cluster that is restored from one with this record. `nonce`: random digits. */
 export function foldersAfterRestore(meta: ClusterMeta, nonce: string): { folder: string; previous_folders: string[] } {
   const previous = [folderOf(meta), ...(meta.restore?.previous_folders ?? [])];
-  return { folder: `${originOf(folderOf(meta))}_${nonce}`, previous_folders: previous.slice(0, mostFolders) };
+  return { folder: `${originOf(folderOf(meta))}_${nonce}`, previous_folders: previous.slice(0, maxFolders) };
 }
 
 /** Checks whether a repository is from before a restore of the cluster. Another cluster may still use it. */

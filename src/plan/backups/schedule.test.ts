@@ -130,7 +130,7 @@ test("an image's volume is listed as not backed up while it is empty, and is bac
     [[], [], 'its node has found no data in it yet'],
   );
   const now = timestamp(cluster.nowMs);
-const id = cluster.instances('db')[0]?.instance_id ?? '';
+  const id = cluster.instances('db')[0]?.instance_id ?? '';
   const written = { has_image_volumes: true, written_volumes: [source] };
   cluster.put(
     'instance-report',
@@ -425,7 +425,7 @@ test('a request is answered by a backup that starts after it, also without a sch
   const cluster = new Cluster({ backup: { enabled: false } });
   assert.deepEqual(cluster.tasks(), []);
   const first = cluster.request('a');
-const second = cluster.request('b');
+  const second = cluster.request('b');
   cluster.report();
   assert.deepEqual([first(), second()], [[{ slot: '0', snapshot: '00000001' }], undefined]);
   cluster.finish();
@@ -674,7 +674,7 @@ test('a service of another stack takes over neither the repository nor the backu
 test('the hooks of an order join only an instance that runs what the order names', () => {
   const cluster = new Cluster();
   const app = cluster.orders()[0]?.app ?? assert.fail();
-const assignment = cluster.assignments('db')[0] ?? assert.fail();
+  const assignment = cluster.assignments('db')[0] ?? assert.fail();
   assert.ok(isSameApp(app, assignment));
   assert.ok(!isSameApp(app, { ...assignment, run: { ...assignment.run, network: 'host' } }));
 });

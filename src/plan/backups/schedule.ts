@@ -249,7 +249,7 @@ function nextRun(
   const lastMs = parseTimestamp(last ?? '');
   if (!record || lastMs === undefined) return undefined;
   const known = nextRuns.get(record) ?? new Map<string, string>();
-const key = `${schedule.cron} ${schedule.time_zone} ${last}`;
+  const key = `${schedule.cron} ${schedule.time_zone} ${last}`;
   const next = known.get(key) ?? timestamp(snapshot.schedules.nextRun(schedule, lastMs) ?? lastMs + 86_400_000);
   nextRuns.set(record, known.set(key, next));
   return next;
@@ -324,7 +324,10 @@ function planStart(
   const volumes = sourcesOf(tables, subject, app).map((source) => ({ source, service }));
   const marked = withLastOf(record, volumes);
   const isOnlyCopy = (old: Snapshot): boolean =>
-    marked.some((snapshot) => snapshot.id === old.id && snapshot.last_of?.some((source) => subject.volume.sources.includes(source)));
+    marked.some(
+      (snapshot) =>
+        snapshot.id === old.id && snapshot.last_of?.some((source) => subject.volume.sources.includes(source)),
+    );
   const stays = (old: Snapshot): boolean =>
     isOnlyCopy(old) || precedesLoss(record, old) || isSpared(record, parseTimestamp(old.at) ?? 0, nowMs);
   const order: VolumeOrder = {

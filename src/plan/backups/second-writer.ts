@@ -14,7 +14,7 @@ import { hasRoomForFound } from './retention.ts';
 /** Much longer than the pause between two monthly backups. */
 export const secondWriterDays = 90;
 const reportedMs = 2 * dayMs;
-const longestUpload = { baseMs: dayMs, walMs: 3_600_000 };
+const maxUpload = { baseMs: dayMs, walMs: 3_600_000 };
 
 type Sighting = Pick<Catalog, 'second_writer_at'>;
 
@@ -84,8 +84,8 @@ export function surplusOfArchive(
   work: Sighting & { keep: readonly string[]; since: string },
 ): { surplus: string[]; hasSecondWriter: boolean } {
   const sinceMs = msOf(work.since);
-const kept = new Set(work.keep);
-const own = withAncestors(work.keep, all);
+  const kept = new Set(work.keep);
+  const own = withAncestors(work.keep, all);
   const unknown = new Set(all.flatMap(({ id }) => (own.has(id) ? [] : id)));
   // Retention takes no WAL of the last day out of the record.
   const unseenMs = Math.max(sinceMs - dayMs, msOf(work.second_writer_at));
@@ -97,7 +97,7 @@ const own = withAncestors(work.keep, all);
   // A recent unknown snapshot may be the first one of a second writer. It has the time of its start.
   const graceMs = ({ id, parent }: Linked): number => {
     if (!unknown.has(id)) return 0;
-    return parent === undefined ? longestUpload.baseMs : longestUpload.walMs;
+    return parent === undefined ? maxUpload.baseMs : maxUpload.walMs;
   };
   const isSurplus = (snapshot: Linked): boolean =>
     !kept.has(snapshot.id) && snapshot.atMs < sinceMs - graceMs(snapshot) && !isSpared(work, snapshot.atMs, sinceMs);

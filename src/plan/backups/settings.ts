@@ -48,7 +48,7 @@ export function backupSettingsOf(
   tables: SettingsTables,
 ): EffectiveBackup {
   const ofCluster = tables.meta?.record.backup;
-const own = ownSettingsOf(service, tables);
+  const own = ownSettingsOf(service, tables);
   const {
     enabled = true,
     dump = [],
@@ -101,8 +101,8 @@ export function coverageOf(
   tables: Pick<SettingsTables, 'meta' | 'stacks'>,
 ): 'included' | 'excluded' | 'undecided' {
   const { run, stack } = service;
-const { meta } = tables;
-const backup = ownSettingsOf(service, tables);
+  const { meta } = tables;
+  const backup = ownSettingsOf(service, tables);
   const name = source.replace(slotSuffix, '');
   const { origin } = dataVolumes(run).find((volume) => volume.source === name) ?? {};
   const isFullName = (entry: string): boolean => entry === source || entry === name;

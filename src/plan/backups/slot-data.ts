@@ -79,7 +79,10 @@ export function assignmentOf(
   { node_id: node, service, slot }: Omit<Volume, 'created_at'>,
 ): Assignment | undefined {
   const all = [...(snapshot.tables.assignments.get(service)?.values() ?? [])].map(({ record }) => record);
-  const own = all.filter((assignment) => assignment.managed && !assignment.job && assignment.node_id === node && assignment.slot === Number(slot));
+  const own = all.filter(
+    (assignment) =>
+      assignment.managed && !assignment.job && assignment.node_id === node && assignment.slot === Number(slot),
+  );
   return own.sort((a, b) => (a.instance_id < b.instance_id ? -1 : 1))[0];
 }
 
@@ -117,7 +120,7 @@ export function approachOf(
 ): Approach | Obstacle {
   const { service, settings, volume } = subject;
   const { node_id: node } = volume;
-const slot = Number(volume.slot);
+  const slot = Number(volume.slot);
   if (context.nodes.get(node).health !== 'alive')
     return { problem: `the node ${node}, which has the data, is not alive` };
   if (!ignoresMoves && isMoving(context, volume))
@@ -157,12 +160,12 @@ export function withoutInstance(
 ): Approach | Obstacle {
   const { revisions, statuses } = context.snapshot.tables;
   const { name, stack } = service;
-const slot = Number(volume.slot);
+  const slot = Number(volume.slot);
   const known = revisions.get(name)?.get(statuses.get(name)?.record.revision ?? '')?.record;
   const isDesired = !service.stopped && !isGlobal(service) && slot < replicasOf(service);
   if (!known || (isDesired && task === 'backup')) return { problem: 'it has no instance yet', isPassing: true };
   const { revision, spec } = known;
-const imageDigest = imageToRun(known);
+  const imageDigest = imageToRun(known);
   const wait = startWait(context, { service, revision, spec, imageDigest });
   if (wait) return { problem: wait.message, ...(wait.reason === 'image_building' && { isPassing: true }) };
   const app = orderAppOf({

@@ -44,7 +44,7 @@ const reported = (...args: Parameters<typeof unsavedData>): string[] =>
 /** What the backups of one service contain, and what is reported. */
 function outcome(backup?: BackupSettings, tables = tablesOf()): [string[], string[]] {
   const service = appOf('web', backup && { backup });
-const volume = recordOf('web');
+  const volume = recordOf('web');
   return [sourcesOf(tables, { service, volume }), reported([service], [volume], tables)];
 }
 
@@ -104,7 +104,7 @@ test('the data that only a job writes is reported', () => {
 test('a single file is reported, even if a list includes it', () => {
   const file = { source: '/opt/shop/data', target: '/data', origin: 'shop:./data', file: true };
   const service = appOf('web', { run: { image: 'app:1', volumes: [file] }, backup: { include: ['./data'] } });
-const volume = recordOf('web');
+  const volume = recordOf('web');
   assert.deepEqual(sourcesOf(tablesOf(), { service, volume }), []);
   assert.equal(unsavedData([service], [volume], tablesOf()).get('web')?.[0]?.reason, 'file_no_backup');
 });

@@ -140,7 +140,9 @@ function recoverBlocks(
       services
         .map((service) => ({ service, records: records.get(service.name) ?? [] }))
         .filter((consumer) =>
-          consumer.records.some((it) => it.node_id === volume.node_id && usedSourcesOf(it, consumer.service).includes(source)),
+          consumer.records.some(
+            (it) => it.node_id === volume.node_id && usedSourcesOf(it, consumer.service).includes(source),
+          ),
         );
     const sources = usedSourcesOf(volume, own).filter((source) => !isMachineFile(source));
     const unsaved = sources.filter(

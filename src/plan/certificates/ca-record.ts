@@ -49,7 +49,7 @@ export function withGeneration(
 export interface CaAuditEntry {
   action: 'ca_created' | 'ca_published' | 'ca_signing' | 'ca_retired';
   subject: string;
-  /** A sentence for people. */
+  /** A sentence for users. */
   reason: string;
 }
 

@@ -110,6 +110,7 @@ export function previousCertificates(
   const valid = [{ fingerprint_sha256, expires_at, ca_id }, ...previous].filter(
     (certificate) => (parseTimestamp(certificate.expires_at) ?? 0) > nowMs,
   );
-  const kept = (certificate: NamedCertificate, at: number): boolean => at < maxValid - 1 || certificate.fingerprint_sha256 === inUse;
+  const kept = (certificate: NamedCertificate, at: number): boolean =>
+    at < maxValid - 1 || certificate.fingerprint_sha256 === inUse;
   return { previous: valid.filter(kept), tooMany: valid.filter((certificate, at) => !kept(certificate, at)) };
 }

@@ -7,7 +7,7 @@ import type { CertificateView, IssuerView, RevokedView, SupersededView } from '#
 
 /** Per revoked certificate. Controllers sign faster than this. */
 const spreadMs = 5;
-const longestMs = 60_000;
+const maxMs = 60_000;
 
 /**
  * Returns a revocation with the time at which the agent replaces the certificate. `seenMs`: when the agent learned of
@@ -17,7 +17,7 @@ export function revokedView(
   { reason, reissue }: RevokedCertificate,
   { seenMs, together, chance }: { seenMs: number; together: number; chance: number },
 ): RevokedView {
-  const waitMs = chance * Math.min(longestMs, (together - 1) * spreadMs);
+  const waitMs = chance * Math.min(maxMs, (together - 1) * spreadMs);
   return { reason, reissue: reissue !== false, replaceAtMs: seenMs + waitMs };
 }
 

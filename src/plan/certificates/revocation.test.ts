@@ -36,7 +36,12 @@ test('all valid certificates of a holder are revoked, replaced ones too, but no 
     { reason: 'the machine was stolen', by: 'anna@ops-1', atMs, reissue: false },
   );
   assert.deepEqual(
-    revoked.map((certificate) => [certificate.fingerprint_sha256[0], certificate.subject, certificate.node_id, certificate.until]),
+    revoked.map((certificate) => [
+      certificate.fingerprint_sha256[0],
+      certificate.subject,
+      certificate.node_id,
+      certificate.until,
+    ]),
     [
       ['1', binding.subject, 'node-1.rack-2', ahead],
       ['2', binding.subject, 'node-1.rack-2', ahead],
@@ -45,7 +50,9 @@ test('all valid certificates of a holder are revoked, replaced ones too, but no 
   );
   assert.ok(
     revoked.every(
-      (certificate) => validateRecord('revoked-certificate', certificate, { unknownFields: 'refuse' }).ok && certificate.reissue === false,
+      (certificate) =>
+        validateRecord('revoked-certificate', certificate, { unknownFields: 'refuse' }).ok &&
+        certificate.reissue === false,
     ),
   );
 });

@@ -117,7 +117,7 @@ test('the certificates of a deleted node are revoked; a node with a broken recor
 test('on a deleted node a revoked certificate needs no change, and a planned revocation takes effect at once', () => {
   const cluster = withWeb('b');
   const now = timestamp(cluster.nowMs);
-const later = timestamp(cluster.nowMs + dayMs);
+  const later = timestamp(cluster.nowMs + dayMs);
   cluster.certify('b');
   for (const [name, revoked_at] of [
     ['@b', now],

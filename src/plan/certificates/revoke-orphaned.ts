@@ -23,7 +23,7 @@ const expiredMs = 3_600_000;
 const deletedMs = 60_000;
 /** A service that has not been on a node for this long has moved. */
 const movedMs = 600_000;
-const mostAtOnce = 100;
+const maxAtOnce = 100;
 
 /** Since when the owner of a certificate is missing (monotonic ms), by the key of the certificate's record. */
 export type OwnerlessSince = ReadonlyMap<string, number>;
@@ -77,7 +77,7 @@ export function planCertificates(
   for (const entry of tables.revoked.values())
     if (isPast(look, entry.record.until)) forget(look, entry, 'it has expired');
   const inOrder = (actions: ClusterAction[]): ClusterAction[] => actions.sort((a, b) => (a.key < b.key ? -1 : 1));
-  return { actions: [...inOrder(look.revoked), ...inOrder(look.forgotten)].slice(0, mostAtOnce), since: look.since };
+  return { actions: [...inOrder(look.revoked), ...inOrder(look.forgotten)].slice(0, maxAtOnce), since: look.since };
 }
 
 /** Returns the nodes that a service is assigned to, including those of unreadable assignments. */
@@ -91,7 +91,9 @@ export function assignedNodesOf({ assignments, invalid }: ClusterTables, service
 /** Returns when the last certificate in the record expires. There are thousands of records, and few are due. */
 const endOf = oncePer(
   ({ record: { expires_at, previous = [] } }: Entry<CertificateBinding> | Entry<IssuedCertificate>) =>
-    Math.max(...[expires_at, ...previous.map((certificate) => certificate.expires_at)].map((at) => parseTimestamp(at) ?? 0)),
+    Math.max(
+      ...[expires_at, ...previous.map((certificate) => certificate.expires_at)].map((at) => parseTimestamp(at) ?? 0),
+    ),
 );
 
 interface Ownerless {

@@ -54,7 +54,7 @@ function node(bundle: string[], served: ServedView, change: Partial<NodeSnapshot
 
 test('a root counts as trusted if the bundle has it and every sidecar has read it; unknown trust is not reported', () => {
   const a = 'fingerprint-a';
-const b = 'fingerprint-b';
+  const b = 'fingerprint-b';
   assert.deepEqual(trustedHere(node([a, b], serves(a, b))), ['root-a', 'root-b']);
   assert.deepEqual(trustedHere(node([a, b], serves(a))), ['root-a']);
   assert.deepEqual(trustedHere(node([a], serves(a, b))), ['root-a']);

@@ -70,7 +70,7 @@ export function isTransientFailure(failure: { code: string; failures: number }):
   return failure.code === 'port_taken' && failure.failures < portTakenAfter;
 }
 
-/** After this many attempts, a start needs a person: 15 to 35 seconds after the first failure. */
+/** After this many attempts, a start needs a user: 15 to 35 seconds after the first failure. */
 const lastingAfter: Readonly<Record<string, number>> = { files_missing: 7, image_missing: 4, process_failed: 7 };
 
 /**

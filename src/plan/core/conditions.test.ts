@@ -64,7 +64,7 @@ test('several writers of one record reach a stable state, in any order of their 
 
 test('a condition is reported only after it has lasted long enough; a recorded one stays while it holds', () => {
   const a = { type: 'caddy_unreachable', reason: 'caddy_unreachable' };
-const b = { type: 'disk_full', reason: 'disk_full' };
+  const b = { type: 'disk_full', reason: 'disk_full' };
   const recorded = [{ ...b, message: 'm', since: '2026-12-01T00:00:00Z' }];
   const at = (nowMs: number) => ({ nowMs, afterMs: 5000 });
   const first = steadyConditions([a, b], recorded, new Map(), at(1000));

@@ -5,7 +5,7 @@ import type { Condition } from '#model/core/generated.ts';
 
 export type ConditionView = Omit<Condition, 'since'>;
 
-const mostConditions = 64;
+const maxConditions = 64;
 
 /** Replaces the conditions of one writer with `mine`. Only new conditions use the `since` of `mine`. */
 export function mergeConditions(
@@ -31,7 +31,7 @@ export function mergeConditions(
     const now = successors.get(was);
     return now ? [{ ...now, since: was.since }] : [];
   });
-  return [...merged, ...left.slice(0, Math.max(0, mostConditions - merged.length))];
+  return [...merged, ...left.slice(0, Math.max(0, maxConditions - merged.length))];
 }
 
 /** Since when a condition has held, and since when it has been gone. */

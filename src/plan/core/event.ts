@@ -47,7 +47,7 @@ export function conditionEvents(
   isReported: (type: string) => boolean,
 ): EventNote[] {
   const was = firstOfEachType(before);
-const now = firstOfEachType(after);
+  const now = firstOfEachType(after);
   const begun = [...now].filter(([type]) => !was.has(type) && isReported(type));
   const ended = [...was].filter(([type]) => !now.has(type) && isReported(type));
   return [

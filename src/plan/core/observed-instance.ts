@@ -58,7 +58,7 @@ export function observedPart(record: ServiceInstance | InstanceReport): Observed
   return observed as ObservedInstance;
 }
 
-const mostListeningPorts = 64;
+const maxListeningPorts = 64;
 
 /**
  * Returns the known ports of an instance, followed by new ones. The list only grows, up to its limit: each change makes
@@ -68,6 +68,6 @@ export function withListeningPorts(
   { listening_ports: known = [] }: Pick<ObservedInstance, 'listening_ports'>,
   seen: readonly number[] = [],
 ): Pick<ObservedInstance, 'listening_ports'> {
-  const ports = [...new Set([...known, ...seen])].slice(0, mostListeningPorts);
+  const ports = [...new Set([...known, ...seen])].slice(0, maxListeningPorts);
   return ports.length === 0 ? {} : { listening_ports: ports };
 }

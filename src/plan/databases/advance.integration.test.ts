@@ -475,7 +475,7 @@ test('a failed rollout or a cancellation ends a rotation while the server accept
 test('if an app is written with the previous URL, the rotation fails while the server accepts both passwords', () => {
   const cluster = clusterWithApps([serviceOf('web')]);
   const record = serviceIn(cluster, 'web');
-const previous = cluster.instances('web')[0]?.instance_id;
+  const previous = cluster.instances('web')[0]?.instance_id;
   cluster.becomesReady = ({ instance_id: id, service }) => service !== 'web' || id === previous;
   requestRotation(cluster);
   cluster.settle();

@@ -16,7 +16,7 @@ import { nextOfRestore } from './restore-steps.ts';
 import { nextOfRotation } from './rotation-steps.ts';
 import { jobsOfUpgrades, nextOfUpgrade } from './upgrade-steps.ts';
 
-const longestText = 1024;
+const maxTextLength = 1024;
 
 /** Adds the next step of each open change to the plan, and deletes the records of deleted servers. */
 export function advanceDatabaseChanges(context: PlanContext): void {
@@ -44,7 +44,7 @@ function advance(context: PlanContext, entry: Entry<DatabaseChange>): void {
   const next = { ...change };
   if (next.phase !== before.phase || next.outcome !== undefined) next.since = timestamp(context.snapshot.nowMs);
   for (const field of ['message', 'problem'] as const)
-    if (next[field] !== undefined) next[field] = next[field].slice(0, longestText);
+    if (next[field] !== undefined) next[field] = next[field].slice(0, maxTextLength);
   if (writes.length === 0 && sameJson(next, before)) return;
   planAction(context, 'database_advance', key, next.outcome ?? next.message ?? 'it continues', [
     replace(entry, next),

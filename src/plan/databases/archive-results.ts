@@ -8,7 +8,7 @@ import { type ArchiveWork, type Base, msOf } from '#plan/backups/archives.ts';
 import { isOwnAt } from '#plan/backups/inherited.ts';
 
 /** The limit of the schema, for base backups and for the WAL of each. */
-const mostListed = 200;
+const maxListed = 200;
 const hourMs = 3_600_000;
 
 export const isOpen = ({ segment }: Base): boolean => segment !== undefined;
@@ -40,7 +40,7 @@ function withWal(base: Base, { id, until }: Base['wal'][number], nowMs: number):
   if (untilMs <= msOf(base.wal[0]?.until ?? base.at)) return base;
   const hourOf = (at: number): number => Math.floor(msOf(base.wal[at]?.until) / hourMs);
   const firsts = base.wal.filter((_one, at) => hourOf(at) !== hourOf(at + 1));
-  return { ...base, wal: [{ id, until: timestamp(untilMs) }, ...firsts].slice(0, mostListed) };
+  return { ...base, wal: [{ id, until: timestamp(untilMs) }, ...firsts].slice(0, maxListed) };
 }
 
 /**
@@ -56,9 +56,11 @@ export function retained(record: Archive, target: string, days: number): Archive
     (base) => !own.includes(base) || isOpen(base) || base === verified || msOf(base.wal[0]?.until) >= firstMs,
   );
   const dayOf = (at: number): number => Math.floor(msOf(needed[at]?.at) / dayMs);
-  const later = needed.filter((snapshot, at) => !isOpen(snapshot) && snapshot !== verified && dayOf(at) === dayOf(at + 1));
-  const surplus = later.toReversed().slice(0, Math.max(0, needed.length - mostListed));
-  return { ...record, bases: needed.filter((snapshot) => !surplus.includes(snapshot)).slice(0, mostListed) };
+  const later = needed.filter(
+    (snapshot, at) => !isOpen(snapshot) && snapshot !== verified && dayOf(at) === dayOf(at + 1),
+  );
+  const surplus = later.toReversed().slice(0, Math.max(0, needed.length - maxListed));
+  return { ...record, bases: needed.filter((snapshot) => !surplus.includes(snapshot)).slice(0, maxListed) };
 }
 
 interface PruneFindings {
@@ -121,7 +123,7 @@ function afterFind({ base: _failure, ...record }: Archive, { all, epoch, nowMs, 
 // another.
 function afterBase({ prune: _due, ...record }: Archive, { nowMs, order, status, work }: Done): Archive {
   const id = status.snapshot?.id;
-const segment = status.archive?.segment;
+  const segment = status.archive?.segment;
   if (id === undefined || segment === undefined || record.bases.some((base) => base.id === id))
     return failed(record, 'base', 'the agent reported no new backup', nowMs);
   const bases = [{ ...newBase(order, id, nowMs), segment }, ...record.bases];
@@ -133,10 +135,10 @@ const segment = status.archive?.segment;
 function afterWal({ is_large: _wasLarge, ...before }: Archive, { nowMs, order, status, work }: Done): Archive {
   const record = { ...before, wal: { at: work.since } };
   const id = status.snapshot?.id;
-const { is_large: isLarge, until } = status.archive ?? {};
+  const { is_large: isLarge, until } = status.archive ?? {};
   if (id === undefined || until === undefined) {
     const { problem } = status;
-const { last_order: _last, ...ended } = closed(record);
+    const { last_order: _last, ...ended } = closed(record);
     if (problem === undefined) return ended;
     const hasWal = record.bases.some((base) => isOpen(base) && base.wal.length > 0);
     return hasWal ? { ...ended, gap: { at: timestamp(nowMs), problem } } : failed(ended, 'base', problem, nowMs);
@@ -149,7 +151,10 @@ const { last_order: _last, ...ended } = closed(record);
   const next = { ...record, bases, last_order: order.order_id };
   // The spool shrinks only in the next round.
   if (isFirst)
-    return closed({ ...next, base: { at: current.at } }, (snapshot) => snapshot !== current && msOf(snapshot.at) <= msOf(current.at));
+    return closed(
+      { ...next, base: { at: current.at } },
+      (snapshot) => snapshot !== current && msOf(snapshot.at) <= msOf(current.at),
+    );
   return { ...next, ...(isLarge && { is_large: true }) };
 }
 

@@ -627,7 +627,7 @@ test('while the machine of slot 0 is lost, another member gets the restored data
 test('after the loss of the other machines, one node searches the archives of all members', () => {
   const cluster = new Members();
   const own = cluster.nodeOf(0);
-const lost = [cluster.nodeOf(1), cluster.nodeOf(2)];
+  const lost = [cluster.nodeOf(1), cluster.nodeOf(2)];
   for (const id of lost) cluster.die(id);
   cluster.put('cluster', { ...(cluster.tables.meta?.record ?? assert.fail()), epoch: 1 });
   for (const { key, record } of lossWrites(cluster.tables, new Set(lost), { nodeId: own, isIngress: false }))
@@ -763,9 +763,9 @@ test('after a replay, the job of each database sets the password that its apps h
 test('a restored cluster searches the inherited archive, restores its times, and continues in one of its own', () => {
   const cluster = new Cluster();
   const { repository: inherited } = cluster.record;
-const [window = assert.fail()] = cluster.windows;
+  const [window = assert.fail()] = cluster.windows;
   const meta = cluster.tables.meta?.record ?? assert.fail();
-const now = timestamp(cluster.nowMs);
+  const now = timestamp(cluster.nowMs);
   const restore = { backup_at: now, restored_at: now, confirmed: true, ...foldersAfterRestore(meta, 'aaaaaaaa') };
   cluster.put('cluster', { ...meta, epoch: 1, restore });
   const pruned = cluster.pruned.size;
@@ -781,7 +781,7 @@ const now = timestamp(cluster.nowMs);
 test('a damaged archive is repaired while it gets no WAL; a damaged base backup restores no time, and is replaced', () => {
   const cluster = new Cluster();
   const { id } = cluster.record.bases[0] ?? assert.fail();
-const window = cluster.windows[0] ?? assert.fail();
+  const window = cluster.windows[0] ?? assert.fail();
   cluster.answers['wal'] = { state: 'failed', problem: 'it is damaged', is_damaged: true };
   cluster.wait(30);
   cluster.answers = {};

@@ -36,7 +36,7 @@ import {
   withReportedDamage,
 } from '#plan/backups/damage.ts';
 import { isOwnAt } from '#plan/backups/inherited.ts';
-import { longestPruneMs } from '#plan/backups/prune.ts';
+import { maxPruneMs } from '#plan/backups/prune.ts';
 import { isInherited, isRemote, previousPathsOf, repositoryOf, repositoryPathOf } from '#plan/backups/repository.ts';
 import { openRequests, type RequestResult, resultWrites } from '#plan/backups/requests.ts';
 import { minRetentionDaysOf } from '#plan/backups/retention.ts';
@@ -66,7 +66,7 @@ const hourMs = 3_600_000;
 /** Half of the minute that the archive may be behind; the other half is for the upload. */
 const walEveryMs = 30_000;
 const firstRetryMs = 5000;
-const mostDays = 45;
+const maxDays = 45;
 const oldestVersion = 15;
 
 /** A slot of a server, and the volume with its data. */
@@ -79,7 +79,7 @@ export interface ArchivedSlot extends Subject {
 export function whyNoArchive(server: Server, tables: ClusterTables): string | undefined {
   const { engine, service, version } = server;
   const { archives, schedule, target } = backupSettingsOf(service, tables);
-const data = dataVolumeOf(server);
+  const data = dataVolumeOf(server);
   if (engine.dumps !== 'postgres' || (version[0] ?? 0) < oldestVersion)
     return `only PostgreSQL ${oldestVersion} and newer has an archive`;
   if (!target) return 'it has no backup target';
@@ -141,7 +141,7 @@ export function planArchives(context: PlanContext): void {
     const server = serverOf(tables.services.get(name)?.record);
     for (const volume of server ? archivedVolumesOf(context, server) : []) {
       const id = volume.slot;
-const slot = server && archivedSlotOf(tables, server, volume);
+      const slot = server && archivedSlotOf(tables, server, volume);
       if (!slot || (whyNoArchive(slot.server, tables) !== undefined && !tables.archives.get(name)?.has(id))) continue;
       owners.add(ownerOf(slot.volume));
       if (!tables.invalid.has(context.key('archive', name, id)) && !hasInvalidStack(context, slot.service))
@@ -166,17 +166,18 @@ const slot = server && archivedSlotOf(tables, server, volume);
  */
 function archivedVolumesOf({ nodes, snapshot: { tables } }: PlanContext, server: Server): Volume[] {
   const { service } = server;
-const epoch = tables.meta?.record.epoch;
+  const epoch = tables.meta?.record.epoch;
   const own = recordsIn(tables.volumes.get(service.name)).sort((a, b) => (a.slot < b.slot ? -1 : 1));
   const [first] = own;
-const searching = searchingMoveOf(tables, service.name);
+  const searching = searchingMoveOf(tables, service.name);
   if (first && searching)
     return unsearchedArchivesOf(tables, service.name).map(({ slot }) => ({ ...first, slot, node_id: searching.to }));
   const host = own.find(({ node_id: id }) => nodes.get(id).health === 'alive');
   if (!epoch || !host || !replicatedVolumeOf(service.run) || whyNoArchive(server, tables) !== undefined) return own;
   const unsearched = Array.from({ length: replicasOf(service) }, (_, slot) => String(slot)).filter(
     (slot) =>
-      !own.some((volume) => volume.slot === slot) && tables.archives.get(service.name)?.get(slot)?.record.epoch !== epoch,
+      !own.some((volume) => volume.slot === slot) &&
+      tables.archives.get(service.name)?.get(slot)?.record.epoch !== epoch,
   );
   return [...own, ...unsearched.map((slot) => ({ ...host, slot }))];
 }
@@ -205,7 +206,7 @@ function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<
   const { server, service, settings, volume } = slot;
   if (hasInvalidChange(tables, service.name)) return;
   const key = context.key('archive', service.name, volume.slot);
-const entry = tables.archives.get(service.name)?.get(volume.slot);
+  const entry = tables.archives.get(service.name)?.get(volume.slot);
   const ids = {
     service: service.name,
     slot: volume.slot,
@@ -234,13 +235,15 @@ const entry = tables.archives.get(service.name)?.get(volume.slot);
     else if (order.record.repository?.path === record.repository) turn.orders.push(order.record);
   turn.record = closed(
     turn.record,
-    (snapshot) => isDamaged(record, snapshot) || (target ? snapshot.target !== target.name : !tables.backupTargets.has(snapshot.target)),
+    (snapshot) =>
+      isDamaged(record, snapshot) ||
+      (target ? snapshot.target !== target.name : !tables.backupTargets.has(snapshot.target)),
   );
   if (target)
     turn.record = retained(
       turn.record,
       target.name,
-      Math.min(mostDays, Math.max(1, settings.keep.daily ?? 0, minRetentionDaysOf(target))),
+      Math.min(maxDays, Math.max(1, settings.keep.daily ?? 0, minRetentionDaysOf(target))),
     );
   // An order ends in a transaction of its own, so that its repository is known to be free.
   if (turn.writes.length === 0) startWork(turn, target);
@@ -293,7 +296,7 @@ function advance(turn: Turn, entry: Entry<VolumeOrder>): void {
       base.id === order.snapshot && status?.state === 'failed' && !status.inconclusive;
     const bases = record.bases.map((base) => (isRefuted(base) ? { ...base, has_failed: true } : base));
     next = failed({ ...record, bases }, work.work, problem, nowMs);
-result = { problem };
+    result = { problem };
   }
   const answers = result
     ? resultWrites(context, { ...record, slot: record.slot + archiveSuffix }, work.requests ?? [], result)
@@ -360,7 +363,7 @@ function startWork(turn: Turn, target: BackupTarget | undefined): void {
   const { context, slot } = turn;
   const { backupTargets, meta } = context.snapshot.tables;
   const reading = approachOf(context, slot, 'verify', true);
-const isDrill = whyReadOnly(meta?.record) !== undefined;
+  const isDrill = whyReadOnly(meta?.record) !== undefined;
   const found = approachOf(context, slot, 'backup', true);
   const beside = 'problem' in found || found.revision !== undefined ? found : { problem: 'it has no instance' };
   if ('problem' in beside && turn.record.active_since !== undefined)
@@ -405,8 +408,8 @@ function save(turn: Turn, target: BackupTarget, approach: Approach): void {
   const { record, slot } = turn;
   const open = record.bases.filter(isOpen);
   const [newest] = open;
-const oldest = open.at(-1);
-const after = record.last_order ?? '';
+  const oldest = open.at(-1);
+  const after = record.last_order ?? '';
   if (!newest || !oldest?.segment) {
     if (!runs(turn, 'wal') && isDue(turn, 'base', 0, record.base))
       give(turn, approach, target, { archive: { work: 'base' } });
@@ -444,7 +447,7 @@ function verify(turn: Turn, approach: Approach | Obstacle): void {
   const own = intactBasesOf(record).filter(({ repository }) => repository === undefined);
   const points = own.flatMap((base): Point[] => {
     const [wal] = base.wal;
-const target = tables.backupTargets.get(base.target)?.record;
+    const target = tables.backupTargets.get(base.target)?.record;
     const isReplayable =
       wal && target && !('problem' in approach) && whyNotReplayed(context, approach, base) === undefined;
     return isReplayable ? [{ archive: record, base, wal: wal.id, target, at: wal.until }] : [];
@@ -485,11 +488,10 @@ function prune(turn: Turn, target: BackupTarget, approach: Approach | Obstacle):
   const uploadedMs = record.wal?.problem === undefined ? msOf(record.wal?.at) : 0;
   if (since === undefined && uploadedMs - msOf(record.prune?.at) < hourMs) return false;
   const began = since ?? timestamp(nowMs);
-const keep = [...new Set(own.flatMap(({ id, wal }) => [id, ...wal.map((snapshot) => snapshot.id)]))];
+  const keep = [...new Set(own.flatMap(({ id, wal }) => [id, ...wal.map((snapshot) => snapshot.id)]))];
   const id = `${key} ${began}`;
   const result: PruneResult | undefined =
-    memory.pruned?.get(id) ??
-    (nowMs - msOf(began) > longestPruneMs ? { problem: 'timed out after 6 hours' } : undefined);
+    memory.pruned?.get(id) ?? (nowMs - msOf(began) > maxPruneMs ? { problem: 'timed out after 6 hours' } : undefined);
   if (result) {
     const missing = 'staying' in result ? keep.filter((id) => !result.staying.includes(id)) : [];
     const next =

@@ -46,7 +46,7 @@ export function startRun(context: PlanContext, job: string): RecordWrite {
 }
 
 /**
- * Returns the failure of a service or a job that waits for a grant or a login, which only a person can add, or whose
+ * Returns the failure of a service or a job that waits for a grant or a login, which only a user can add, or whose
  * build or pull fails.
  */
 export function obstacleOf({ services, statuses }: ClusterTables, name: string): Progress | undefined {
@@ -75,7 +75,7 @@ export function progressOfService(
 ): Progress {
   const { name } = record;
   const status = tables.statuses.get(name)?.record;
-const instances = recordsIn(tables.instances.get(name));
+  const instances = recordsIn(tables.instances.get(name));
   const replicas = requestedReplicas(record);
   const unreadable = invalid.partsOf.get(name)?.length ?? 0;
   const observed = { service: modRevision, ...(replicas !== undefined && { replicas }), status, instances, unreadable };
@@ -117,7 +117,7 @@ const ageMs = ({ since }: DatabaseChange, nowMs: number): number => Math.max(0, 
 /** Describes a change that is under way, or that has succeeded within the last day. */
 export function describeChange(change: DatabaseChange, nowMs: number): string | undefined {
   const { message } = explainChange(change);
-const ms = ageMs(change, nowMs);
+  const ms = ageMs(change, nowMs);
   if (change.outcome === undefined) return message;
   return change.outcome === 'done' && ms < outcomeShownMs ? `${message}, ${age(ms)} ago` : undefined;
 }

@@ -19,12 +19,12 @@ export interface Objection {
 export const isServer = ({ kind, metadata }: Service): boolean => kind !== 'job' && metadata?.[marker] === 'server';
 
 /** Returns how many instances a service can have. Ignores `stopped`, because a start is not checked again. */
-const mostInstances = (service: Service | undefined): number =>
+const maxInstances = (service: Service | undefined): number =>
   service?.mode === 'global' ? Infinity : (service?.replicas ?? 1);
 
 /** Checks whether the change adds instances beyond the first. */
 export function scalesOut(before: Service | undefined, after: Service): boolean {
-  return after.kind !== 'job' && mostInstances(after) > Math.max(1, mostInstances(before));
+  return after.kind !== 'job' && maxInstances(after) > Math.max(1, maxInstances(before));
 }
 
 /** Checks whether the change adds instances to a server of `db create`. */
@@ -35,17 +35,17 @@ export function scalesServer(before: Service | undefined, after: Service): boole
 }
 
 const isUndoneInPart = (before: Service | undefined, after: Service): boolean =>
-  !!replicatedVolumeOf(before?.run) && mostInstances(after) > 1;
+  !!replicatedVolumeOf(before?.run) && maxInstances(after) > 1;
 
 /**
  * Returns the refusal of a change that would break the etcd of a server's members. `hasBegun`: one of them may have
  * started.
  */
 export function membersRefusal(before: Service | undefined, after: Service, hasBegun: boolean): Objection | undefined {
-  if (!before || !isServer(before) || !replicatedVolumeOf(before.run) || (!hasBegun && mostInstances(after) === 1))
+  if (!before || !isServer(before) || !replicatedVolumeOf(before.run) || (!hasBegun && maxInstances(after) === 1))
     return undefined;
-  const had = mostInstances(before);
-const has = mostInstances(after);
+  const had = maxInstances(before);
+  const has = maxInstances(after);
   if (replicatedVolumeOf(after.run) && (has === had || (has > had && memberCounts.includes(has)))) return undefined;
   return {
     service: after.name,
@@ -64,7 +64,7 @@ export function returnRefusal(server: Service, left: readonly Volume[]): Objecti
     own.some((source) => sources.includes(volumeOfSlot(source, Number(slot)))) ? Number(slot) : [],
   );
   const last = Math.max(0, ...slots);
-  if (last === 0 || last < mostInstances(server)) return undefined;
+  if (last === 0 || last < maxInstances(server)) return undefined;
   return {
     service: server.name,
     message: 'could not create the database server: a deleted server of this name had more members',
@@ -129,7 +129,9 @@ export function scaleWarning({ name, run, subsets }: Service, backups: readonly 
 }
 
 const asksFor = (app: Service, { name, server, stack }: Database): boolean =>
-  requestedDatabasesOf(app).some((database) => database.server === server && database.stack === stack && database.name === name);
+  requestedDatabasesOf(app).some(
+    (database) => database.server === server && database.stack === stack && database.name === name,
+  );
 
 /** Returns the databases whose name follows that of the service. */
 const unnamedOf = (app: Service): Database[] =>
@@ -152,7 +154,8 @@ export function checkRenames(
       if (existing.some(({ name }) => name === request.name)) continue;
       const left = existing.filter((database) => isLeft(database, stored, desired));
       const unused = existing.filter(
-        (database) => consumersOfDatabase(database, stored).length === 0 && !desired.some((other) => asksFor(other, database)),
+        (database) =>
+          consumersOfDatabase(database, stored).length === 0 && !desired.some((other) => asksFor(other, database)),
       );
       const previous = left.length > 0 ? left : unused;
       if (previous.length === 0) continue;
@@ -172,7 +175,7 @@ function isLeft(database: Database, stored: readonly Service[], desired: readonl
   const consumers = (services: readonly Service[]): string[] =>
     services.filter((service) => asksFor(service, database)).map(({ name }) => name);
   const before = consumers(stored);
-const after = consumers(desired);
+  const after = consumers(desired);
   if (after.length === 0) return before.length > 0;
   const namesake = `${database.stack}-${database.name}`;
   return before.includes(namesake) && !after.includes(namesake) && after.every((name) => before.includes(name));

@@ -45,6 +45,6 @@ export function withKeptImage(service: Service, revisions: readonly ServiceRevis
  */
 export function hasUnversionedTag(service: Service): boolean {
   const { run = {} } = service;
-const image = registryTagOf(service);
+  const image = registryTagOf(service);
   return image !== undefined && runsDatabase(run) && !/^(pg)?\d/.test(referenceOf(image).tag);
 }

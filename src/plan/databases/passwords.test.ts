@@ -24,7 +24,7 @@ test('a new password of a database with data gets a warning, however the server 
       (version) => ({ env: { [`${name}_FILE`]: '/run/secrets/password' }, secrets: [{ name: 'password', version }] }),
     ] satisfies ((value: string) => Run)[]) {
       const before = server(image, runOf('a'));
-const after = server(image, runOf('b'));
+      const after = server(image, runOf('b'));
       assert.match(
         passwordWarnings(before, after).join(),
         new RegExp(`${name}, so the old password stays valid.* exec db .*${client} -`),

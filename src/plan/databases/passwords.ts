@@ -33,7 +33,7 @@ function fingerprintOf({ env = {}, secrets = [] }: Run, name: string): string | 
     secrets.flatMap((use) => (use.env === variable ? use.version : use.variables?.[variable]) ?? [])[0];
   if (valueOf(`${name}_FILE`) === undefined) return valueOf(name);
   const path = env[`${name}_FILE`];
-const files = secrets.filter((use) => secretPathOf(use) !== undefined);
+  const files = secrets.filter((use) => secretPathOf(use) !== undefined);
   if (path !== undefined) return files.find((use) => secretPathOf(use) === normalizePath(path))?.version ?? '';
   // The path is encrypted, as in each compose file, so it may be that of any file.
   const likely = files.filter((use) => /pass|pw|root/i.test(`${use.name} ${use.target}`));
@@ -43,7 +43,7 @@ const files = secrets.filter((use) => secretPathOf(use) !== undefined);
 /** Returns a warning for each password that the change gives a database server whose data keeps the old one. */
 export function passwordWarnings(before: Service | undefined, after: Service): string[] {
   const had = before?.run;
-const has = after.run;
+  const has = after.run;
   if (!had || !has || !holdsDatabase(after) || isOfDatabase(after)) return [];
   const [old, next] = [had, has].map((run) => dataVolumes(run).map(({ source }) => source)) as [string[], string[]];
   if (next.length > 0 ? !next.some((source) => old.includes(source)) : old.length > 0) return [];

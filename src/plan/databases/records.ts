@@ -38,7 +38,7 @@ export const dataVolumeOf = ({ engine, service, version }: Server) =>
 const stacksField = `${marker}.stacks`;
 
 /** Each database is a job and a secret in the server's stack, so another stack gets only so many. */
-export const mostDatabasesOfStack = 20;
+export const maxDatabasesOfStack = 20;
 
 /**
  * Returns the stacks whose deployers may create databases on a server that they do not manage. Empty if the service is
@@ -50,7 +50,10 @@ export function allowedStacksOf(service: Service | undefined): string[] {
 
 /** Returns the server with the stack added to `allowedStacksOf`, or removed from it. */
 export function withAllowedStack(server: Service, stack: string, isAllowed: boolean): Service {
-  const stacks = [...allowedStacksOf(server).filter((candidate) => candidate !== stack), ...(isAllowed ? [stack] : [])].toSorted();
+  const stacks = [
+    ...allowedStacksOf(server).filter((candidate) => candidate !== stack),
+    ...(isAllowed ? [stack] : []),
+  ].toSorted();
   const { [stacksField]: _previous, ...others } = server.metadata ?? {};
   return { ...server, metadata: { ...others, ...(stacks.length > 0 && { [stacksField]: stacks.join(',') }) } };
 }
@@ -84,7 +87,7 @@ export function jobNameOf(database: Database): string {
 }
 
 /** So that the names of its jobs begin with it. */
-export const longestServerName = 40;
+export const maxServerNameLength = 40;
 
 export function adminSecretOf({ name, stack }: Pick<Service, 'name' | 'stack'>): SecretId {
   return { scope: secretScopeOf(stack), name: `database.${name}.admin` };
@@ -101,7 +104,9 @@ export function loginsSecretOf({ engine, service }: Pick<Server, 'engine' | 'ser
 
 /** Returns the services and jobs that get the URL of a database. */
 export function consumersOfDatabase(database: Database, services: readonly Service[]): Service[] {
-  return services.filter((service) => secretsOf(service).some((used) => secretKey(used) === secretKey(urlSecretOf(database))));
+  return services.filter((service) =>
+    secretsOf(service).some((used) => secretKey(used) === secretKey(urlSecretOf(database))),
+  );
 }
 
 /** Returns a new line for `loginsFile`. `current`: the line that it replaces. */
@@ -194,7 +199,9 @@ export function withDatabases(app: Service): Service {
   const requests = requestedDatabasesOf(app);
   if (requests.length === 0 || !app.run) return app;
   // A rollback must keep the current password, so its version is not part of the revision.
-  const uses = requests.map((request): SecretUse => ({ name: urlSecretOf(request).name, env: request.env, on_change: 'none' }));
+  const uses = requests.map(
+    (request): SecretUse => ({ name: urlSecretOf(request).name, env: request.env, on_change: 'none' }),
+  );
   const others = (app.run.secrets ?? []).filter(
     (use) => !uses.some(({ env, name }) => use.name === name && use.env === env),
   );

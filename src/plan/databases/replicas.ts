@@ -100,7 +100,9 @@ wait $!`;
         PATRONICTL_CONFIG_FILE: memberFiles.patroni,
       },
       files,
-      volumes: volumes.map((volume) => (volume.target === target ? { ...volume, per_slot: true, replicated: true } : volume)),
+      volumes: volumes.map((volume) =>
+        volume.target === target ? { ...volume, per_slot: true, replicated: true } : volume,
+      ),
       // A switchover comes first.
       stop_timeout_s: Math.max(90, stopS),
     },

@@ -164,13 +164,13 @@ function followOrder(context: PlanContext, at: Restoring, database: string): Ste
   const { change, restore, server } = at;
   const { tables } = context.snapshot;
   const owner = `database-change/${change.service}`;
-const id = `restore-${change.request_id}`;
+  const id = `restore-${change.request_id}`;
   const kept = keptNameOf(change.request_id, database);
   const order = entriesOf(tables.orders).find(({ record }) => record.owner === owner && record.order_id === id);
   if (order) {
     const { node_id: node, status } = order.record;
     const problem = orderProblemOf(order.record);
-const writes = [remove(order)];
+    const writes = [remove(order)];
     const backup = tables.backups.get(change.service)?.get('0');
     if (status?.state === 'done' && backup?.record.missing)
       writes.push(replace(backup, afterRestoreOf(backup.record, database, restore.at)));

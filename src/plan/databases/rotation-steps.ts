@@ -59,7 +59,7 @@ export function nextOfRotation(context: PlanContext, change: DatabaseChange, rot
   if (!current) return ending(change);
   const database = { server: change.service, stack: current.stack, name: current.name };
   const job = jobNameOf(database);
-const title = sqlNameOf(database);
+  const title = sqlNameOf(database);
   const fail = (why: string): Step =>
     ending(change, `could not replace the password of ${title}: ${why.slice(0, 800)}. Its apps can still log in`);
   if (change.cancelled) return fail('it was cancelled');

@@ -21,7 +21,7 @@ test('the environment variable that a database replaces is internal, but no othe
 
 test('a stopped service does not restart for a database, and a detached database stays', () => {
   const plain = appOf({});
-const attached = appOf({}, { databases });
+  const attached = appOf({}, { databases });
   assert.match(describeDatabases(plain, { ...attached, stopped: true }).join(), /^it gets URL, /);
   assert.match(
     describeDatabases(attached, plain).join(),

@@ -15,20 +15,24 @@ export function databaseTitleOf({ metadata, run }: Service): string {
 
 function hasVariable(service: Service | undefined, name: string): boolean {
   const { env, secrets = [] } = service?.run ?? {};
-  return [env, ...secrets.map(({ variables }) => variables)].some((variables) => variables && Object.hasOwn(variables, name));
+  return [env, ...secrets.map(({ variables }) => variables)].some(
+    (variables) => variables && Object.hasOwn(variables, name),
+  );
 }
 
 /** Returns a sentence for each database that a service gets or loses. Without `before`, the service is new. */
 export function describeDatabases(before: Service | undefined, after: Service): string[] {
   const had = before ? requestedDatabasesOf(before) : [];
-const has = requestedDatabasesOf(after);
+  const has = requestedDatabasesOf(after);
   const missingIn = (others: typeof has, from: typeof has) =>
     from.filter((database) => !others.some((other) => sameJson(database, other)));
   const restarts = before !== undefined && restartsForPassword(after) && !updateSettingsOf(after).paused;
-  const named = (database: (typeof has)[number]): string => `the database ${sqlNameOf(database)} on the server ${database.server}`;
+  const named = (database: (typeof has)[number]): string =>
+    `the database ${sqlNameOf(database)} on the server ${database.server}`;
   return [
     ...missingIn(has, had).map(
-      (database) => `it ${restarts ? 'restarts without' : 'loses'} ${database.env}; ${named(database)} stays, with its data`,
+      (database) =>
+        `it ${restarts ? 'restarts without' : 'loses'} ${database.env}; ${named(database)} stays, with its data`,
     ),
     ...missingIn(had, has).map(
       (database) =>
@@ -51,7 +55,9 @@ export function followsFromDatabases(before: Service | undefined, after: Service
   const sides = [before, after].map((service) => {
     const requests = service ? requestedDatabasesOf(service) : [];
     const uses = service?.run?.secrets ?? [];
-    const isUrl = uses.map((use) => requests.some((request) => request.env === use.env && urlSecretOf(request).name === use.name));
+    const isUrl = uses.map((use) =>
+      requests.some((request) => request.env === use.env && urlSecretOf(request).name === use.name),
+    );
     const jobs = requests.map(jobNameOf);
     return {
       isUrl,

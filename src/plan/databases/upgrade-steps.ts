@@ -72,10 +72,12 @@ function isReachable({ run }: Assignment, instance: ServiceInstance | undefined)
 function mayHaveTakenWrites({ nodes, snapshot }: PlanContext, change: DatabaseChange, begun: Upgrade): boolean {
   const { memory, monotonicMs, nowMs, tables } = snapshot;
   const assigned = newAssignments(tables, begun);
-const instances = tables.instances.get(begun.server.name);
+  const instances = tables.instances.get(begun.server.name);
   if (
     assigned.some(
-      (assignment) => isReachable(assignment, instances?.get(assignment.instance_id)?.record) || nodes.get(assignment.node_id).health !== 'alive',
+      (assignment) =>
+        isReachable(assignment, instances?.get(assignment.instance_id)?.record) ||
+        nodes.get(assignment.node_id).health !== 'alive',
     )
   )
     return true;

@@ -150,7 +150,9 @@ export function afterUpgrade({ dump, load, server }: Upgrade, hasFailed: boolean
   const own = constraints.filter((_one, at) => at !== added);
   const placement = { ...placed, ...(own.length > 0 && { constraints: own }) };
   const [previous, next] = dump.run?.volumes ?? [];
-  const volumes = (server.run?.volumes ?? []).map((volume) => (previous && volume.source === next?.source ? previous : volume));
+  const volumes = (server.run?.volumes ?? []).map((volume) =>
+    previous && volume.source === next?.source ? previous : volume,
+  );
   return {
     ...rest,
     ...(others.length > 0 && { after: others }),

@@ -126,7 +126,7 @@ export function diffProblems<O extends Pick<ProblemEntry, 'key'> & Pick<ClusterP
   open: readonly O[],
 ): { changed: { key: string; problem: ClusterProblem }[]; ended: O[] } {
   const causes = Map.groupBy(problems, causeKeyOf);
-const known = new Map(open.map((problem) => [problem.key, problem]));
+  const known = new Map(open.map((problem) => [problem.key, problem]));
   const changed = [...causes].flatMap(([key, [problem]]) => {
     const before = known.get(key);
     return problem && (!before || bySeverity(problem, before) < 0) ? { key, problem } : [];

@@ -236,7 +236,7 @@ const join = { service: 'pod-main', pid: true };
 
 test('a joiner stops when its target gets a grant, and runs again if both have one for the join', () => {
   const main = inPod('pod-main', { privileged: true });
-const spy = inPod('pod-spy', { join });
+  const spy = inPod('pod-spy', { join });
   const cluster = clusterOf(inPod('pod-main'), spy);
   assert.deepEqual(stateOf(cluster, 'pod-spy'), [1]);
   grant(cluster, main);

@@ -11,7 +11,7 @@ const previous = new WeakMap<ClusterTables['grants'], Reserved>();
  */
 export function reservedIn({ grants }: ClusterTables): Reserved {
   const before = previous.get(grants);
-const reserved = reservedBy([...grants.values()].map(({ record }) => record));
+  const reserved = reservedBy([...grants.values()].map(({ record }) => record));
   if (before && sameJson(before, reserved)) return before;
   previous.set(grants, reserved);
   return reserved;

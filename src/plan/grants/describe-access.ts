@@ -185,13 +185,13 @@ export function describeHostAccess(access: string): string {
  * command.
  */
 export function describeSecret({
-  created_by: person = 'an unknown user',
+  created_by: principal = 'an unknown user',
   is_new: isNew,
   name,
   version,
 }: OthersSecret): string {
   return escapeInvisible(
-    `The secret ${name} ${isNew ? 'changes to' : 'has'} version ${version}, which ${person} has set.`,
+    `The secret ${name} ${isNew ? 'changes to' : 'has'} version ${version}, which ${principal} has set.`,
   );
 }
 

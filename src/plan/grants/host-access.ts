@@ -96,7 +96,9 @@ export function unitAccessOf({ extra_ports: extra = [], run }: PortsSpec): strin
  * not the paths below it.
  */
 export function accessBeyond(granted: readonly string[], needed: readonly string[]): string[] {
-  return needed.filter((access) => !granted.includes(access) && !granted.includes(access.replace(/^(read|relabel):/, 'write:')));
+  return needed.filter(
+    (access) => !granted.includes(access) && !granted.includes(access.replace(/^(read|relabel):/, 'write:')),
+  );
 }
 
 /**

@@ -39,7 +39,7 @@ interface Placed<Mount> extends Route {
   mount: Mount;
 }
 
-const mostLinks = 40;
+const maxLinks = 40;
 
 export const userFiles = ['/etc/passwd', '/etc/group'];
 
@@ -151,7 +151,7 @@ async function follow<Mount extends TargetMount>(
   if (names.includes('..')) return 'has .. in its path';
   const way: string[] = [];
   let place = '/';
-let links = 0;
+  let links = 0;
   const isAllowed = (path: string): boolean => (mount.isGranted && links === 0) || !isRuntimePath(path);
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
     const path = normalizePath(`${place}/${name}`);
@@ -167,7 +167,7 @@ let links = 0;
     const link = isEntry ? await files.linkAt(outer?.mount, inside) : undefined;
     way.push(path);
     if (link === undefined) place = path;
-    else if (++links > mostLinks) return 'has too many symlinks';
+    else if (++links > maxLinks) return 'has too many symlinks';
     else {
       names.unshift(...link.split('/'));
       if (link.startsWith('/')) place = '/';

@@ -113,7 +113,7 @@ for (const [name, policy, run, refused] of cases) {
 
 test('the registry of a recorded digest is checked too; an image id has none', () => {
   const policy = { registries: ['docker.io'] };
-const run = { image: 'app:1' };
+  const run = { image: 'app:1' };
   assert.equal(
     policyRefusal(policy, { run, image_digest: `evil.example/app@sha256:${'0'.repeat(64)}` })?.value,
     'evil.example',

@@ -131,7 +131,7 @@ export function beyondCeiling(ceiling: readonly string[], needed: readonly strin
 
 function covers(entry: string, access: string): boolean {
   const allowed = parseAccess(entry);
-const needed = parseAccess(access);
+  const needed = parseAccess(access);
   if (allowed.kind !== needed.kind && !(allowed.kind === 'write' && needed.kind === 'read')) return false;
   if (allowed.value === '') return true;
   return pathKinds.includes(allowed.kind)

@@ -44,8 +44,8 @@ export function reservedBy(grants: readonly Holder[]): Reserved {
   if (grants.length === 0) return nothingReserved;
   const open = new Set(grants.map(claimOf));
   const volumes = new Set<string>();
-const callers = new Set<string>();
-const joined = new Set<string>();
+  const callers = new Set<string>();
+  const joined = new Set<string>();
   const names: [string, string[]][] = [];
   // Two services can be in the same stack only if their names begin with the same word.
   const mayBeCalled = (service: string): boolean =>
@@ -55,7 +55,9 @@ const joined = new Set<string>();
     for (const claim of open) {
       const isTrusted =
         claim.volumes.some((volume) => volumes.has(volume)) || (claim.names.length > 0 && mayBeCalled(claim.service));
-      const isJoined = claim.namespaces.some((namespace) => joined.has(namespace) || (namespace !== claim.service && callers.has(namespace)));
+      const isJoined = claim.namespaces.some(
+        (namespace) => joined.has(namespace) || (namespace !== claim.service && callers.has(namespace)),
+      );
       if (!claim.hasHostAccess && !isTrusted && !isJoined) continue;
       open.delete(claim);
       if (claim.names.length > 0) names.push([claim.service, claim.names]);

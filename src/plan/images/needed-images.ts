@@ -1,13 +1,13 @@
 // Decides which images nodes must keep. Pure.
 import type { Kind } from '#model/core/kinds.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { mostPushedImages } from './pushes.ts';
+import { maxPushedImages } from './pushes.ts';
 import { fullReference } from './reference.ts';
 
 /** Records that name images. */
 const naming: ReadonlySet<Kind> = new Set(['service', 'revision', 'assignment', 'stack', 'deployment']);
 /** Of the images of kept deployments in the whole cluster: they must leave a node room for new ones. */
-const mostForRollbacks = mostPushedImages / 4;
+const maxForRollbacks = maxPushedImages / 4;
 
 /**
  * Returns the images of all services, kept revisions and instances, and the newest built ones of each stack, as full
@@ -37,8 +37,8 @@ export function neededImages({
   ];
   const built = histories.flatMap((history) => {
     const ids = history.toSorted((a, b) => b.number - a.number).flatMap(({ built_images: own = [] }) => own);
-    return [...[...new Set(ids)].slice(0, mostForRollbacks).entries()];
+    return [...[...new Set(ids)].slice(0, maxForRollbacks).entries()];
   });
-  for (const [, id] of built.sort(([a], [b]) => a - b).slice(0, mostForRollbacks)) add(id);
+  for (const [, id] of built.sort(([a], [b]) => a - b).slice(0, maxForRollbacks)) add(id);
   return needed;
 }

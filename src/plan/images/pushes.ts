@@ -1,16 +1,16 @@
-// Decides whether a node takes an image that a person sends. Pure.
+// Decides whether a node takes an image that a user sends. Pure.
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DiskSpace } from '#plan/core/node/snapshot.ts';
 
 /** As many as the node's record can list. */
-export const mostPushedImages = 256;
+export const maxPushedImages = 256;
 /** Of those, built for one stack. */
-export const mostOfStack = mostPushedImages / 2;
+export const maxOfStack = maxPushedImages / 2;
 /** Docker runs no image with more. */
-const mostLayers = 127;
-const largestConfig = 4 * 1024 ** 2;
-const largestImage = 32 * 1024 ** 3;
+const maxLayers = 127;
+const maxConfigBytes = 4 * 1024 ** 2;
+const maxImageBytes = 32 * 1024 ** 3;
 const keptFree = 1024 ** 3;
 /** What fetches, builds and built images leave for apps: bytes, and a share of the inodes. */
 export const reservedSpace = { bytes: 2 * 1024 ** 3, inodes: 0.05 };
@@ -42,19 +42,19 @@ export function sumOf(sizes: readonly number[]): number {
 export function pushProblem({ arriving, disk, ofStack, present, sizes }: PushFacts): PhotonError | undefined {
   const [config = 0, ...layers] = sizes;
   const bytes = sumOf(sizes);
-  if (config > largestConfig || layers.length > mostLayers || bytes > largestImage) {
-    const limits = `${bytesText(largestImage)}, ${mostLayers} layers and a configuration of ${bytesText(largestConfig)}`;
+  if (config > maxConfigBytes || layers.length > maxLayers || bytes > maxImageBytes) {
+    const limits = `${bytesText(maxImageBytes)}, ${maxLayers} layers and a configuration of ${bytesText(maxConfigBytes)}`;
     return new PhotonError('policy_refused', `the image is too large: the limits are ${limits}. Use a registry`);
   }
-  if (present + arriving.length >= mostPushedImages)
+  if (present + arriving.length >= maxPushedImages)
     return new PhotonError(
       'conflict',
-      `this node has ${mostPushedImages} pushed images. Wait until it has removed unused ones`,
+      `this node has ${maxPushedImages} pushed images. Wait until it has removed unused ones`,
     );
-  if (ofStack !== undefined && ofStack >= mostOfStack)
+  if (ofStack !== undefined && ofStack >= maxOfStack)
     return new PhotonError(
       'conflict',
-      `this node has ${mostOfStack} built images of the stack. Wait until it has removed unused ones`,
+      `this node has ${maxOfStack} built images of the stack. Wait until it has removed unused ones`,
     );
   const problem =
     disk && roomProblem(bytes + sumOf(arriving), disk, ofStack === undefined ? keptFree : reservedSpace.bytes);

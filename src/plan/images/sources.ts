@@ -22,7 +22,9 @@ export function sendersOf(tables: ClusterTables, image = ''): Node[] {
   // A takeover keeps the id of the engine. With containerd's image store, no receiver could check the content against
   // it.
   const isTakenOver = (): boolean =>
-    [...tables.takeovers.values()].some(({ record }) => record.containers.some((container) => container.image === image));
+    [...tables.takeovers.values()].some(({ record }) =>
+      record.containers.some((container) => container.image === image),
+    );
   return senders.length > 0 && isTakenOver() ? [] : senders;
 }
 
@@ -69,7 +71,8 @@ export function imageSourcesFor(tables: ClusterTables, image: string, receiver: 
     ...[...(tables.orders.get(receiver)?.values() ?? [])].flatMap(({ record }) => imagesOfOrder(record)),
   ];
   const isNeeded = named.some(
-    (assignment) => (assignment.image_digest ?? assignment.image) === image && !isForeign(tables, image, assignment.service),
+    (assignment) =>
+      (assignment.image_digest ?? assignment.image) === image && !isForeign(tables, image, assignment.service),
   );
   const senders = isNeeded ? sendersOf(tables, image) : [];
   return senders.flatMap(({ api_port = 0, ip, node_id }) => (node_id === receiver ? [] : { node_id, ip, api_port }));

@@ -91,7 +91,7 @@ test('a build gets half of its machine, and its log says which limit the machine
 
 test('a build leaves space and inodes for apps, and the least recently used caches go first', () => {
   const free = { bytes: 2.5 * gibibyte, inodes: 0.5 };
-const running = { firstBytes: 4 * gibibyte, limitBytes: 20 * gibibyte };
+  const running = { firstBytes: 4 * gibibyte, limitBytes: 20 * gibibyte };
   assert.deepEqual(
     [diskShortage(free, running), diskShortage(free)],
     [undefined, 'the disk of the builder has less than 3 GiB free'],

@@ -47,7 +47,7 @@ const keysOfFlags: Readonly<Record<string, string>> = {
 };
 
 /** Of secrets and additional contexts together: the agent reads each of them. */
-const mostInputs = 32;
+const maxInputs = 32;
 
 const isImage = (name: string): boolean => name.length <= 256 && imageReference.test(name);
 
@@ -117,8 +117,8 @@ export function checkBuild({
     } else if (arg !== '--network=default')
       refuse(Object.hasOwn(keysOfFlags, flag) ? `${keysOfFlags[flag]}` : `this ${flag.slice(0, 40)}`);
   }
-  return build.secrets.length + build.contexts.length > mostInputs
-    ? refuse(`more than ${mostInputs} secrets and contexts`)
+  return build.secrets.length + build.contexts.length > maxInputs
+    ? refuse(`more than ${maxInputs} secrets and contexts`)
     : build;
 }
 

@@ -1,5 +1,5 @@
 // Decides which images a node removes. Pure.
-// Guarantees: only images that this agent has pulled and can pull again, or that a person has pushed. A pulled image
+// Guarantees: only images that this agent has pulled and can pull again, or that a user has pushed. A pulled image
 // that another program has used or tagged is not removed any more; of a pushed one, only the agent's tag is. No image
 // is removed while this node needs it.
 import type { Assignment } from '#model/core/generated.ts';
@@ -7,7 +7,7 @@ import { timestamp } from '#model/core/time.ts';
 import type { Steps } from '#plan/core/node/local-instance.ts';
 import type { DiskSpace, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { fullReference, repositoryOf } from './reference.ts';
-import { mostOfStack, mostPushedImages } from './pushes.ts';
+import { maxOfStack, maxPushedImages } from './pushes.ts';
 import type { PulledImage, StoredImage, UnusedImage } from '#plan/core/node/images-view.ts';
 
 /** When a node removes images, from the agent's configuration. */
@@ -71,9 +71,9 @@ export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: 
     ({ stacks }) => stacks?.[0],
   );
   const ofBusyStacks = [...byStack.values()].flatMap((own) =>
-    own.length > mostOfStack / 2 ? own.map(({ id }) => id) : [],
+    own.length > maxOfStack / 2 ? own.map(({ id }) => id) : [],
   );
-  const crowded = pushed.size > mostPushedImages / 2 ? pushed : new Set(ofBusyStacks);
+  const crowded = pushed.size > maxPushedImages / 2 ? pushed : new Set(ofBusyStacks);
   const keepMs = ({ id }: StoredImage): number =>
     hourMs *
     (isFull || crowded.has(id) ? settings.keep_at_least_h : Math.max(settings.keep_h, settings.keep_at_least_h));

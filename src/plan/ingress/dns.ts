@@ -41,7 +41,9 @@ export function compareAddresses(
       state: 'unknown',
       message: `could not look up ${host}: the DNS server has failed or timed out. Check it again later`,
     };
-  const normalized = (all: readonly string[]): string[] => [...new Set(all.flatMap((address) => normalizedIp(address) ?? []))];
+  const normalized = (all: readonly string[]): string[] => [
+    ...new Set(all.flatMap((address) => normalizedIp(address) ?? [])),
+  ];
   const ours = normalized(own);
   const { inside = [], outside = [] } = Object.groupBy(normalized(found), (address) =>
     ours.includes(address) ? 'inside' : 'outside',

@@ -150,7 +150,7 @@ export function etcdSettings(ip: string, members: readonly string[], peerName: s
     ETCD_INITIAL_CLUSTER_STATE: 'existing',
     ...tls('ETCD'),
     ...tls('ETCD_PEER'),
-    // Nodes, services and people have certificates of the same CA.
+    // Nodes, services and users have certificates of the same CA.
     ETCD_PEER_CERT_ALLOWED_CN: peerName,
     ETCD_ENABLE_GRPC_GATEWAY: 'false',
     // Twice the defaults, as apps share the machine's processors and disk.

@@ -38,7 +38,9 @@ function plan(facts: Partial<MachineFacts>, files: Partial<ClusterFiles> = {}, r
   );
   return {
     ...planned,
-    names: planned.changes.map((change) => ('program' in change ? `${change.change} ${change.program.slice(12)}` : change.change)),
+    names: planned.changes.map((change) =>
+      'program' in change ? `${change.change} ${change.program.slice(12)}` : change.change,
+    ),
     text: planned.troubles.map(({ message, result }) => `${result}: ${message}`).join('\n'),
     find: (name: string) =>
       planned.changes.find(({ change }) => change === name) as Record<string, unknown> | undefined,

@@ -35,7 +35,7 @@ export interface MachineRole {
 
 export const daemonJson = '/etc/docker/daemon.json';
 const withoutRoutes = 'or serve no routes here: --no-ingress, or node add without the role ingress';
-const leastBytes = 2 ** 29;
+const minBytes = 2 ** 29;
 const fewBytes = 5 * 2 ** 30;
 
 const portsOf: Partial<Record<UnitProgram, number[]>> = {
@@ -105,7 +105,7 @@ function checkSystem(facts: MachineFacts): Trouble[] {
     if (missingTools.includes(tool)) troubles.push(failure(`${tool} is not installed`, `install the package ${name}`));
   if (freeBytes < fewBytes)
     troubles.push(
-      (freeBytes < leastBytes ? failure : warning)(
+      (freeBytes < minBytes ? failure : warning)(
         `/var/lib has only ${Math.floor(freeBytes / 2 ** 20)} MiB free`,
         'free 5 GiB there',
       ),
@@ -139,7 +139,7 @@ export function checkLxc({ dockerError, firewallError, gidMap, uidMap }: LxcFact
   const add = (message: string, setting: string): number =>
     troubles.push(trouble(message, `on the host, ${setting}. Then restart this container. See docs/guides/lxc.md`));
   const uids = readIdMap(uidMap);
-const gids = readIdMap(gidMap);
+  const gids = readIdMap(gidMap);
   if (!uids.hasOwnIds || !gids.hasOwnIds)
     add(
       `this LXC container lacks the user and group ids ${ownIds.from} to ${ownIds.to - 1}, so Caddy and the sidecar would run as root`,
@@ -224,7 +224,7 @@ function checkVersions({ caddyVersion, docker, podman }: MachineFacts, { isIngre
   };
   return (Object.keys(testedVersions) as TestedProgram[]).flatMap((program) => {
     const version = found[program];
-const { newest, oldest } = testedVersions[program];
+    const { newest, oldest } = testedVersions[program];
     if (version === undefined || isTested(program, version)) return [];
     const message = `${program} ${version} is outside the tested range, ${oldest} to ${newest}`;
     return warning(

@@ -27,7 +27,7 @@ const optionalPackages = [
   { name: 'conntrack', tool: 'conntrack', use: 'calls between local containers may need' },
 ];
 const tools = [...Object.keys(packageOf), ...optionalPackages.map(({ tool }) => tool)];
-const largestSkewS = 30;
+const maxSkewS = 30;
 
 /**
  * Prints what `readRemote` reads. Changes nothing. If apt has lists, and those lack rclone, as on Debian testing, it is
@@ -71,7 +71,7 @@ export function readRemote(
   if (!said.has('systemd'))
     throw unsupported('systemd does not run there', 'Join it by hand: docs/guides/install-by-hand.md');
   const skewS = Math.round(Number(text('now')) - nowMs / 1000);
-  if (!(Math.abs(skewS) <= largestSkewS))
+  if (!(Math.abs(skewS) <= maxSkewS))
     throw unsupported(
       `its clock differs from this one by ${skewS} s`,
       'Run on both machines: timedatectl set-ntp true',

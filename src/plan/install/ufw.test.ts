@@ -51,7 +51,7 @@ test('rules for a previous address and for everyone go after the new ones, and t
 
 test('a rule that admits the addresses of containers from every network is replaced by one for bridges', () => {
   const open = 'allow from 10.210.0.0/16';
-const narrow = 'allow in on br-+ from 10.210.0.0/16';
+  const narrow = 'allow in on br-+ from 10.210.0.0/16';
   assert.deepEqual(plan({}, ...current, own(open), 'ufw allow from 10.9.0.0/16'), [narrow]);
   assert.deepEqual(plan({}, ...current, own(open), own(narrow)), [`delete ${open}`]);
 });

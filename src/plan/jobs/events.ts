@@ -67,7 +67,7 @@ export function missedEvents(
   // After an edit of the service, its old schedule does not count.
   if (missed === undefined || next === undefined || observed !== after.observed_mod_revision) return [];
   const missedMs = parseTimestamp(missed) ?? 0;
-const nextMs = parseTimestamp(next) ?? 0;
+  const nextMs = parseTimestamp(next) ?? 0;
   const runId = scheduledRunId(service, missedMs);
   const runs = tables.jobRuns.get(service);
   if (nextMs <= missedMs || runs?.has(runId) || tables.invalid.has(keyOf(tables.clusterId, 'job-run', service, runId)))

@@ -107,6 +107,6 @@ test("a given variable replaces the one in the service's secret", () => {
 
 test('the job of a service with run.build runs the built image, and builds one only if there is none', () => {
   const id = `sha256:${'1'.repeat(64)}`;
-const service = { ...web, run: { image: 'web:1', build: { script: 'true' } } };
+  const service = { ...web, run: { image: 'web:1', build: { script: 'true' } } };
   assert.deepEqual([jobOf({}, service, id).run, jobOf({}, service).run], [{ image: id }, service.run]);
 });

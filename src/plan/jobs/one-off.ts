@@ -47,7 +47,7 @@ export function isInternalJob(service: Service): boolean {
 }
 
 /** Leaves room in a DNS label for the rest of the name, and for the number of a policy. */
-const longestStart = 44;
+const maxStartLength = 44;
 const notInherited = [
   ...serviceOnly,
   'aliases',
@@ -84,7 +84,7 @@ export function oneOffJob(service: Service & { run: Run }, request: OneOff, imag
   const { attach, env, id, noDeps, user, workdir } = request;
   const inherited = without(service, [...notInherited, ...(noDeps ? ['after', 'after_started'] : [])]);
   const run = without(service.run, [...notInheritedOfRun, ...(isImageId(image ?? '') ? ['build'] : [])]);
-  const start = service.name.slice(0, Math.max(longestStart, service.stack?.length ?? 0)).replace(/(?<!-)-+$/, '');
+  const start = service.name.slice(0, Math.max(maxStartLength, service.stack?.length ?? 0)).replace(/(?<!-)-+$/, '');
   return {
     ...inherited,
     name: `${start}-run-${id}`,

@@ -47,12 +47,12 @@ export interface Wait extends Explained {
   task?: number;
 }
 
-const mostInstances = 40;
+const maxInstances = 40;
 
 /** Returns a step without changes, with copies of the run and its tasks that the caller may change. */
 export function beginStep(pass: JobPass, entry: Entry<JobRun>): Step {
   const tasks = (entry.record.tasks ?? []).map((task) => ({ ...task }));
-  return { pass, entry, run: { ...entry.record }, tasks, writes: [], guards: [], left: mostInstances, waits: [] };
+  return { pass, entry, run: { ...entry.record }, tasks, writes: [], guards: [], left: maxInstances, waits: [] };
 }
 
 /** Records what a task waits for. */

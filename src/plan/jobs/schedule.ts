@@ -15,9 +15,9 @@ import type { Schedule, Schedules } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceReport } from '#plan/core/cluster/status.ts';
 
 /** If a clock is set back by more than this, the repeated times count again. */
-const mostSetBackMs = 2 * 3_600_000;
+const maxSetBackMs = 2 * 3_600_000;
 /** Minimum time window for a start, as a run never starts exactly on time. */
-const leastWindowMs = 10_000;
+const minWindowMs = 10_000;
 
 /**
  * Returns `{job}-{YYYYMMDD}-{HHMM}` in UTC: unique for each time of a schedule, even if daylight saving time repeats an
@@ -93,7 +93,7 @@ function afterBegun(
   if (memoryMs === undefined || memoryMs <= next || schedules.nextRun(schedule, memoryMs - 1) !== memoryMs)
     return undefined;
   const begunMs = latestWithin(schedules, schedule, nowMs, memoryMs - 1) ?? next;
-  return begunMs - nowMs <= mostSetBackMs ? memoryMs : undefined;
+  return begunMs - nowMs <= maxSetBackMs ? memoryMs : undefined;
 }
 
 /** Returns the latest due time since the recorded one; undefined if there is none, or if it is too old. */
@@ -107,7 +107,7 @@ function dueTime(
   // If the schedule has changed, the recorded time belongs to the old one.
   if (memoryMs === undefined || memoryMs > nowMs || schedules.nextRun(schedule, memoryMs - 1) !== memoryMs)
     return undefined;
-  const windowMs = Math.max(leastWindowMs, 1000 * schedule.start_within_s);
+  const windowMs = Math.max(minWindowMs, 1000 * schedule.start_within_s);
   const atMs = latestWithin(schedules, schedule, Math.max(memoryMs - 1, nowMs - windowMs - 1), nowMs);
   return atMs === undefined ? undefined : { atMs, memoryMs, untilMs: atMs + windowMs };
 }

@@ -210,7 +210,7 @@ function specOfRun({ pass, run }: Step): InstanceSpec | undefined {
 
 function specNow(service: Service): InstanceSpec | undefined {
   const revision = revisionOfStored(service);
-const spec = revisionSpecOf(service);
+  const spec = revisionSpecOf(service);
   return revision !== undefined && spec ? { service, revision, spec, imageDigest: undefined } : undefined;
 }
 

@@ -17,7 +17,7 @@ export interface DockerLine {
 /** Each frame has the number of its stream, three zeros, and its length. */
 const headBytes = 8;
 /** Docker stores at most 16 KiB together. */
-const mostFrameBytes = 2 ** 20;
+const maxFrameBytes = 2 ** 20;
 
 /** Has the engine's own errors, without a time. */
 const engineStream = 3;
@@ -41,7 +41,7 @@ export class FrameSplitter {
     let from = 0;
     while (bytes.length - from >= headBytes) {
       const size = bytes.readUInt32BE(from + 4);
-      if (size > mostFrameBytes) throw new RangeError('this is no output of a container without a terminal');
+      if (size > maxFrameBytes) throw new RangeError('this is no output of a container without a terminal');
       const end = from + headBytes + size;
       if (end > bytes.length) break;
       frames.push({ stream: bytes[from] ?? 0, bytes: bytes.subarray(from + headBytes, end) });

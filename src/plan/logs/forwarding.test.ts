@@ -15,7 +15,9 @@ test('only a response that names skipped lines means that the others were kept',
 
 test('the halves of a batch have each line once, in order, and divide only a single stream', () => {
   const halves = (...texts: string[]): string => {
-    const streams = texts.map((text): LogStream => ({ stream: {}, values: text.split('').map((character) => ['1', character]) }));
+    const streams = texts.map(
+      (text): LogStream => ({ stream: {}, values: text.split('').map((character) => ['1', character]) }),
+    );
     const textOf = (half: LogStream[]): string =>
       half.map(({ values }) => values.map(([, text]) => text).join('')).join();
     return halvesOf(streams).map(textOf).join('|');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { LineSplitter, longestLine } from './lines.ts';
+import { LineSplitter, maxLineLength } from './lines.ts';
 
 test('the lines are the same however the output is cut into pieces', () => {
   fc.assert(
@@ -34,7 +34,7 @@ test('of an endless line, the beginning is returned as soon as it is long enough
   for (let at = 0; at < 100; at++) found.push(...splitter.push(Buffer.alloc(10_000, 'x')));
   assert.deepEqual(
     found.map(({ cut, end, text }) => [text.length, end, cut]),
-    [[longestLine, longestLine, true]],
+    [[maxLineLength, maxLineLength, true]],
   );
   assert.deepEqual(splitter.push(Buffer.from('x\nnext\nla')), [{ text: 'next', end: 1_000_007 }]);
   assert.deepEqual(splitter.end(), [{ text: 'la', end: 1_000_009 }]);

@@ -2,7 +2,7 @@
 // Guarantees: holds at most one line of limited length, whatever the app writes. Invalid UTF-8 is replaced.
 
 /** Of a longer line, only the beginning is kept, in bytes. */
-export const longestLine = 65_536;
+export const maxLineLength = 65_536;
 
 /** One line, with its position in bytes. */
 export interface SplitLine {
@@ -52,7 +52,7 @@ export class LineSplitter {
   }
 
   #add(part: Buffer, isEnd: boolean, lines: SplitLine[]): void {
-    const room = longestLine - this.#held.length;
+    const room = maxLineLength - this.#held.length;
     if (part.length > room) {
       lines.push({ text: this.#take(part.subarray(0, room)), end: this.#at + room, cut: true });
       this.#skips = true;

@@ -35,7 +35,7 @@ test('a subject selects the instances of a service, one instance, or the tasks o
 test('the earliest line comes first, and waits for sources whose earlier lines may still arrive', () => {
   const source = (nextMs: number | undefined, isLive = false): LogSource => ({ nextMs, isLive });
   const one = source(20);
-const two = source(10);
+  const two = source(10);
   assert.equal(nextSource([one, two]), two);
   assert.equal(nextSource([one, two, source(undefined)]), undefined);
   assert.equal(nextSource([one, two, source(undefined, true)]), two);

@@ -80,7 +80,7 @@ function limitsOf({
   switched_at: switchedAt = '',
 }: Move): number[] {
   const stoppedMs = parseTimestamp(stoppedAt);
-const switchedMs = parseTimestamp(switchedAt);
+  const switchedMs = parseTimestamp(switchedAt);
   if (switchedMs !== undefined) return [switchedMs + startLimitMs];
   return stoppedMs === undefined
     ? []
@@ -143,7 +143,7 @@ function whyFailed(
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
   if (rival) return `the move ${rival.move_id} of the same data is under way`;
   const source = context.nodes.get(group.node);
-const target = context.nodes.get(move.to);
+  const target = context.nodes.get(move.to);
   const replaced = [source, target].find(
     (node, at) => move.machines && move.machines[at] !== machineNow(context, node),
   );

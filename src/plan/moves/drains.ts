@@ -14,10 +14,10 @@ import { bestTarget, reserve, targetCheck } from './target.ts';
 import { isReplicated } from '#plan/volumes/replicated.ts';
 
 /** More would only share the same disk and link, and leave more to do again after a fault. */
-const mostAtOnce = 2;
-const mostFailures = 3;
+const maxAtOnce = 2;
+const maxFailures = 3;
 const retryBackoff: BackoffRule = { firstMs: 60_000, capMs: 6 * 3_600_000, factor: 2, forgetAfterMs: Infinity };
-const mostNamed = 5;
+const maxNamed = 5;
 
 /** Adds the new moves to the plan, and to `underWay`. Notes for each slot why its data stays. */
 export function drainData(context: PlanContext, node: NodeView, underWay: Move[]): void {
@@ -56,15 +56,15 @@ function startMove(
   const failed = ended.filter(({ phase }) => phase === 'failed');
   const final = ended.find(({ desired, phase }) => desired === 'cancelled' && phase !== 'done');
   const last = final ?? failed.at(-1);
-  if (last && (final || failed.filter(({ stopped_at: at }) => at !== undefined).length >= mostFailures))
+  if (last && (final || failed.filter(({ stopped_at: at }) => at !== undefined).length >= maxFailures))
     return explainMove(tables, last);
-  if (underWay.filter(({ from }) => from === node).length >= mostAtOnce) return explain('move_queued', { volume });
+  if (underWay.filter(({ from }) => from === node).length >= maxAtOnce) return explain('move_queued', { volume });
   const check = targetCheck(context, group, underWay);
   const lacks = new Map(context.nodes.known.flatMap(({ id }) => (id === node ? [] : [[id, check(id)]])));
   const fitting = [...lacks].flatMap(([id, lack]) => (lack === undefined ? id : []));
   const untried = fitting.filter((id) => !failed.some(({ to }) => to === id));
   const retryAt = (parseTimestamp(last?.ended_at ?? '') ?? 0) + pauseMs(retryBackoff, failed.length, 1);
-  if (last && nowMs < retryAt && (untried.length === 0 || failed.length >= mostFailures)) {
+  if (last && nowMs < retryAt && (untried.length === 0 || failed.length >= maxFailures)) {
     context.blocked.push({
       key: context.key('move', last.service, last.move_id),
       ...explainMove(tables, last),
@@ -74,7 +74,7 @@ function startMove(
   }
   const to = bestTarget(context, group, untried.length > 0 ? untried : fitting);
   if (to === undefined) {
-    const problem = `no node can take it: ${[...lacks.values()].slice(0, mostNamed).join('; ') || 'the cluster has no other'}`;
+    const problem = `no node can take it: ${[...lacks.values()].slice(0, maxNamed).join('; ') || 'the cluster has no other'}`;
     return explain('move_refused', { volume, problem, advice: 'make room on a node, or add one' });
   }
   const request = { ...slot, from: node, to, trigger: 'drain', ...(options && { options }) } as const;

@@ -81,7 +81,8 @@ export function groupsOn(tables: ClusterTables, node: string): Group[] {
     const group = [first];
     for (const member of group)
       for (const other of left)
-        if ((uses(member, other) || uses(other, member) || joins(member, other)) && left.delete(other)) group.push(other);
+        if ((uses(member, other) || uses(other, member) || joins(member, other)) && left.delete(other))
+          group.push(other);
     return {
       node,
       slots: group.flatMap(({ slot }) => slot ?? []),
@@ -152,15 +153,15 @@ export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean)
   ];
   if (foreign.length > 0 && !withPaths)
     return { problem: `${foreign[0]} belongs to the machine`, advice: addWithPaths };
-  if (records.length > mostVolumes || volumes.length > mostVolumes)
-    return { problem: `more than ${mostVolumes} volumes or slots would move together`, advice: 'share fewer volumes' };
+  if (records.length > maxVolumes || volumes.length > maxVolumes)
+    return { problem: `more than ${maxVolumes} volumes or slots would move together`, advice: 'share fewer volumes' };
   return undefined;
 }
 
 /** Returns why its node can't send a group, whatever the target. */
 export function obstacleOf(tables: ClusterTables, group: Group, withPaths = false): Obstacle | undefined {
   const { node } = group;
-const tie = whyTied(tables, group, withPaths);
+  const tie = whyTied(tables, group, withPaths);
   if (tie) return tie;
   if (tables.nodes.has(node) && tables.nodes.get(node)?.record.api_port === undefined)
     return {
@@ -171,4 +172,4 @@ const tie = whyTied(tables, group, withPaths);
 }
 
 /** One transaction switches all records. */
-const mostVolumes = 100;
+const maxVolumes = 100;

@@ -45,7 +45,7 @@ function wait(cluster: MovingCluster, seconds: number): void {
 test('a move passes its phases with an event for each, and leaves no order', () => {
   const cluster = clusterWith();
   const steps: string[] = [];
-const events: string[] = [];
+  const events: string[] = [];
   cluster.answer = ({ node_id: node, step, task }) => {
     steps.push(`${node} ${task} ${step}`);
     return { state: 'done', total_bytes: step === 'prepare' ? 2048 : 10 };

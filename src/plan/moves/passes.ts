@@ -51,20 +51,20 @@ export function stateForPass(
 }
 
 const shortPassMs = 1500;
-const mostPasses = 10;
+const maxPasses = 10;
 
 /** Checks whether another live pass would not shorten the stop much. `tookMs`: of each pass so far. */
 export function isCopiedEnough(tookMs: readonly number[]): boolean {
   const [last = Number.POSITIVE_INFINITY, before = Number.POSITIVE_INFINITY] = tookMs.toReversed();
-  return last <= shortPassMs || last > 0.75 * before || tookMs.length >= mostPasses;
+  return last <= shortPassMs || last > 0.75 * before || tookMs.length >= maxPasses;
 }
 
 /**
  * Returns rsync's block size: 8 KiB like database pages, or more for large files, as rsync keeps a sum of each block in
  * memory.
  */
-export function blockBytes(largestFile: number): number {
-  return Math.min(131_072, Math.max(8192, 2 ** Math.ceil(Math.log2(largestFile / 2 ** 20))));
+export function blockBytes(maxFileBytes: number): number {
+  return Math.min(131_072, Math.max(8192, 2 ** Math.ceil(Math.log2(maxFileBytes / 2 ** 20))));
 }
 
 /**

@@ -24,7 +24,7 @@ import { backupOf, fromArchive, requestRestore } from './restore-request.ts';
 import { reserve } from './target.ts';
 
 /** A machine that reboots, or a link that is busy, misses single attempts. */
-const leastSilenceMs = 10_000;
+const minSilenceMs = 10_000;
 const retryBackoff: BackoffRule = { firstMs: 60_000, capMs: 3_600_000, factor: 2, forgetAfterMs: Infinity };
 
 /**
@@ -38,7 +38,7 @@ export function machineStateOf({ nodes, probes, snapshot }: PlanContext, id: str
   const { api_port: port, ip: host } = entry.record;
   if (port !== undefined) probes.set(id, { host, port });
   const silentMs = snapshot.memory.silentForMs?.get(id) ?? 0;
-  return silentMs === 'answers' ? silentMs : silentMs >= leastSilenceMs ? 'silent' : 'unknown';
+  return silentMs === 'answers' ? silentMs : silentMs >= minSilenceMs ? 'silent' : 'unknown';
 }
 
 /** Adds the new restores to the plan, and to `underWay`. Notes for each slot with backups what it waits for. */
@@ -102,7 +102,8 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
   const earlier = movesOf(tables)
     .map(({ record }) => record)
     .filter(
-      (move) => move.restore && move.from === node.id && concerns(move, slot) && hasEnded(move) && endOf(move) >= lostMs,
+      (move) =>
+        move.restore && move.from === node.id && concerns(move, slot) && hasEnded(move) && endOf(move) >= lostMs,
     );
   if (earlier.some(({ desired }) => desired === 'cancelled')) return 'an operator has cancelled the restore';
   const failed = earlier.filter(({ phase }) => phase === 'failed');
@@ -185,7 +186,9 @@ function whyMayRun(
   );
   if (writer) return `the job ${writer.name} writes to it, and nothing stops its task`;
   for (const slot of slots) {
-    const own = assignments.filter((assignment) => assignment.service === slot.service && assignment.slot === slot.slot);
+    const own = assignments.filter(
+      (assignment) => assignment.service === slot.service && assignment.slot === slot.slot,
+    );
     if (own.length === 0) return `${slotName(slot)} has no instance there, so it is unknown whether its last one stops`;
     if (own.some(({ stop_after_s: limitS }) => limitS === undefined))
       return `${slotName(slot)} was lost without disconnect.stop_after_s`;

@@ -41,8 +41,8 @@ export interface RestoreRequest extends SlotId {
   needs_all?: true;
 }
 
-const mostNamed = 5;
-const mostParts = 32;
+const maxNamed = 5;
+const maxParts = 32;
 
 /** Returns the backup record of a slot, unless another stack created it under the name of the slot's service. */
 export function backupOf({ backups, services }: ClusterTables, { service, slot }: SlotId): Backup | undefined {
@@ -56,10 +56,12 @@ export function backupOf({ backups, services }: ClusterTables, { service, slot }
  */
 function savedSourcesOf(tables: ClusterTables, id: SlotId): string[] {
   const service = tables.services.get(id.service);
-const volume = tables.volumes.get(id.service)?.get(String(id.slot));
+  const volume = tables.volumes.get(id.service)?.get(String(id.slot));
   const { saved_sources: saved, sources = [] } = backupOf(tables, id) ?? {};
   return service && volume
-    ? usedSourcesOf(volume.record, service.record).filter((source) => (saved?.length ? saved : sources).includes(source))
+    ? usedSourcesOf(volume.record, service.record).filter((source) =>
+        (saved?.length ? saved : sources).includes(source),
+      )
     : [];
 }
 
@@ -178,7 +180,7 @@ export function requestRestore(
 /** Returns the restore of a database server from its archive, if that has later writes than the dump. */
 export function fromArchive(tables: ClusterTables, move: Move): Move {
   const point = pointAfterDump(tables, move.service);
-const [part, other] = move.restore?.parts ?? [];
+  const [part, other] = move.restore?.parts ?? [];
   if (!point || !part || other || part.sources.length > 1) return move;
   const { archive, at, target } = point;
   const parts = [{ ...part, target: target.name }];
@@ -219,7 +221,10 @@ function isWipedInside(
   outer: SlotId,
 ): boolean {
   const around = volumes.get(outer.service)?.get(String(outer.slot))?.record.sources ?? [];
-  if (slotName(outer) === `${service}/${slot}` || !sources.some((inner) => around.some((outer) => isInside(inner, outer))))
+  if (
+    slotName(outer) === `${service}/${slot}` ||
+    !sources.some((inner) => around.some((outer) => isInside(inner, outer)))
+  )
     return false;
   const own = [...(instances.get(service)?.values() ?? [])].filter(({ record }) => record.slot === Number(slot));
   return own.some(({ record }) =>
@@ -239,7 +244,7 @@ function whyNested(
 ): Obstacle | undefined {
   for (const { record } of records) {
     const id = { service: record.service, slot: Number(record.slot) };
-const service = tables.services.get(record.service)?.record;
+    const service = tables.services.get(record.service)?.record;
     if (!service || slotName(id) === slotName(request)) continue;
     for (const inner of usedSourcesOf(record, service).filter(
       (source) => !sources.includes(source) && !isSingleFile(source, service.run),
@@ -336,8 +341,8 @@ function restorePartsOf(
       ...(chosen !== undefined && { snapshot: chosen }),
     });
   }
-  return parts.length > mostParts
-    ? { problem: `it needs more than ${mostParts} backups`, advice: 'share fewer volumes' }
+  return parts.length > maxParts
+    ? { problem: `it needs more than ${maxParts} backups`, advice: 'share fewer volumes' }
     : parts;
 }
 
@@ -390,7 +395,7 @@ function chooseNode(
   const ids =
     preferred === undefined ? context.nodes.known.flatMap(({ id }) => (id === group.node ? [] : id)) : [preferred];
   const fitting = ids.filter((id) => check(id) === undefined);
-  const lacks = ids.slice(0, mostNamed).map(check).join('; ') || 'the cluster has no other';
+  const lacks = ids.slice(0, maxNamed).map(check).join('; ') || 'the cluster has no other';
   return (
     bestTarget(context, group, fitting) ?? {
       problem: `no node can take it: ${lacks}`,

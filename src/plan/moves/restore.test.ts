@@ -88,8 +88,8 @@ test('a database that a restore leaves out is missing for its app, until an earl
     return ['shop', 'wiki'].map((name) => cluster.status(name)?.conditions[0]?.type);
   };
   const earlier = timestamp(cluster.nowMs);
-const none = [undefined, undefined];
-const ofShop = ['database_missing', undefined];
+  const none = [undefined, undefined];
+  const ofShop = ['database_missing', undefined];
   assert.deepEqual(restore(earlier, ['app_shop'], { as: 'copy' }), none);
   assert.deepEqual(restore(earlier, ['app_shop']), ofShop);
   assert.deepEqual(restore(timestamp(cluster.nowMs), []), ofShop, 'a later backup lacks it too');
@@ -295,7 +295,12 @@ test('if a service has a grant, recover gives a confined revision only its own b
     const cluster = new RestoringCluster([withData('db', recovering)]);
     const backup = cluster.tables.backups.get('db')?.get('0')?.record ?? assert.fail();
     const revision = isOwn ? (cluster.status('db')?.revision ?? '') : '0123456789abcdef';
-    cluster.put('backup', { ...backup, snapshots: backup.snapshots.map((snapshot) => ({ ...snapshot, revision })) }, 'db', '0');
+    cluster.put(
+      'backup',
+      { ...backup, snapshots: backup.snapshots.map((snapshot) => ({ ...snapshot, revision })) },
+      'db',
+      '0',
+    );
     cluster.put('grant', { service: 'db', access: ['privileged'], later_revisions: true });
     cluster.die('n0');
     cluster.silentForMs.set('n0', 20_000);

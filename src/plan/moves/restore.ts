@@ -28,7 +28,7 @@ import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { runningUsers } from '#plan/volumes/holds.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
-import { mostSources } from '#model/volumes/slot-volumes.ts';
+import { maxSources } from '#model/volumes/slot-volumes.ts';
 import { desiredDisks } from '#plan/volumes/pools.ts';
 import { expectedOn, withNewCopies, withoutCopies } from '#plan/volumes/copies.ts';
 import { acceptingRestoredDatabases } from '#plan/volumes/database-ids.ts';
@@ -184,7 +184,7 @@ function orderOf(
   const { tables } = context.snapshot;
   const { slot, snapshot, sources } = part;
   const service = tables.services.get(part.service)?.record;
-const target = tables.backupTargets.get(part.target)?.record;
+  const target = tables.backupTargets.get(part.target)?.record;
   if (!service?.run || !tables.meta) return `the service ${part.service} is deleted or invalid`;
   if (!target) return `the target ${part.target} is deleted or invalid`;
   const named = part.service === move.service ? revision : undefined;
@@ -211,12 +211,15 @@ const target = tables.backupTargets.get(part.target)?.record;
   if (restore.skips_damaged && repair && isDue(repair, context.snapshot.nowMs)) return undefined;
   const { disks } = recordAfter({ context, move }, part);
   const isOfMachine = (source: string): boolean =>
-    source.startsWith('/') || (service.run?.volumes ?? []).some((volume) => volume.external && volume.source === source);
+    source.startsWith('/') ||
+    (service.run?.volumes ?? []).some((volume) => volume.external && volume.source === source);
   // After a total loss, the operator may have cloned the project. The commit sets those files aside, once no process
   // uses them.
   const mayBeCloned = (source: string): boolean =>
     !!restore.needs_all &&
-    !!service.run?.volumes?.some((volume) => volume.source === source && volume.origin !== undefined && !volume.external);
+    !!service.run?.volumes?.some(
+      (volume) => volume.source === source && volume.origin !== undefined && !volume.external,
+    );
   const volumes = sources.map((source) => ({
     service: service.name,
     ...(as === undefined ? { source } : { source: restoredNameOf(as, source, sources), from: source }),
@@ -228,7 +231,9 @@ const target = tables.backupTargets.get(part.target)?.record;
     ...(disks?.[source]?.pool !== undefined && { pool: disks[source].pool }),
   }));
   const run = resolveRun(runOfRevision(service, known.spec));
-  const made = backupOf(tables, part)?.snapshots.find((candidate) => candidate.id === snapshot) ?? { id: snapshot ?? '' };
+  const made = backupOf(tables, part)?.snapshots.find((candidate) => candidate.id === snapshot) ?? {
+    id: snapshot ?? '',
+  };
   const refusal =
     move.trigger === 'recover' ? whyNotLoaded(context, { ...ids, revision: known.revision, run }, made) : undefined;
   if (refusal !== undefined)
@@ -388,7 +393,7 @@ function recordAfter(
   const { nowMs, tables } = context.snapshot;
   const before = tables.volumes.get(service)?.get(String(slot))?.record;
   if (before?.node_id === move.to)
-    return { ...before, sources: [...new Set([...before.sources, ...sources])].slice(-mostSources) };
+    return { ...before, sources: [...new Set([...before.sources, ...sources])].slice(-maxSources) };
   const { disks: _disks, ...rest } = before ?? { service, slot: String(slot), created_at: timestamp(nowMs) };
   const disks = desiredDisks(tables, { ...before, ...rest, node_id: move.to, sources });
   return {
@@ -429,10 +434,12 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
   const restored = restore.parts.flatMap(
     (part) => (problem !== undefined && backupOf(tables, part)?.saved_sources) || part.sources,
   );
-  const excluded = orders.flatMap(({ record }) => record.volumes.flatMap((volume) => (volume.is_excluded ? volume.source : [])));
+  const excluded = orders.flatMap(({ record }) =>
+    record.volumes.flatMap((volume) => (volume.is_excluded ? volume.source : [])),
+  );
   for (const parts of Map.groupBy(restore.as === undefined ? [...restore.parts, ...sharing] : [], slotName).values()) {
     const [{ service, slot }] = parts as [RestorePart];
-    const sources = [...new Set(parts.flatMap((part) => part.sources))].slice(0, mostSources);
+    const sources = [...new Set(parts.flatMap((part) => part.sources))].slice(0, maxSources);
     const before = tables.volumes.get(service)?.get(String(slot));
     if (sources.length === 0) continue;
     const filled = restored.filter((source) => sources.includes(source));

@@ -63,7 +63,9 @@ test('a revert starts all users on the old node, and the lost node keeps the ord
     cluster.settle();
   };
   const places = (): string[] =>
-    ['db', 'cron'].flatMap((name) => cluster.instances(name).map((instance) => `${instance.node_id} ${instance.state}`));
+    ['db', 'cron'].flatMap((name) =>
+      cluster.instances(name).map((instance) => `${instance.node_id} ${instance.state}`),
+    );
   finish('a');
   assert.deepEqual(
     [places(), cluster.moves().at(-1)?.phase, ordersOf(cluster)],

@@ -51,7 +51,7 @@ function needsOf(context: PlanContext, group: Group) {
       .affinitiesOf(service)
       .filter((other) => !group.slots.some((slot) => slot.service === other.service));
     const architectures = next.image_architectures;
-const senders = sendersFor(tables, name, next.spec.run.image);
+    const senders = sendersFor(tables, name, next.spec.run.image);
     return [placementRequestOf(service, next.spec, { slot, claims, affinities, architectures, senders })];
   };
   const all = [
@@ -107,7 +107,9 @@ function rivalsOf(
 ): Map<string, string> {
   const rivals = new Map<string, string>();
   const add = (id: string, sources: readonly string[]): void => {
-    const common = volumes.find((volume) => sources.some((source) => overlaps(source, volume) && !ignored.includes(source)));
+    const common = volumes.find((volume) =>
+      sources.some((source) => overlaps(source, volume) && !ignored.includes(source)),
+    );
     if (common !== undefined && id !== node && common < (rivals.get(id) ?? '~')) rivals.set(id, common);
   };
   for (const row of tables.volumes.values()) for (const { record } of row.values()) add(record.node_id, record.sources);

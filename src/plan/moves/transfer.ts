@@ -49,7 +49,9 @@ function volumesToSend(tables: ClusterTables, group: Group): OrderVolume[] {
   const desired = group.slots.map(({ service, slot }) => ({ ...tables.services.get(service)?.record, slot }));
   const consumers = [...group.assignments, ...group.jobs, ...desired];
   return expectedOn(tables, group.node, volumesOf(tables, group)).map(({ copy, pool: _pool, ...volume }) =>
-    copy !== undefined && consumers.some((consumer) => usesCopy(consumer, volume.source)) ? { ...volume, copy } : volume,
+    copy !== undefined && consumers.some((consumer) => usesCopy(consumer, volume.source))
+      ? { ...volume, copy }
+      : volume,
   );
 }
 
@@ -71,7 +73,7 @@ function imagesOf(tables: ClusterTables, { assignments }: Group): NonNullable<Vo
     const service = tables.services.get(name)?.record;
     const next = service && nextRevisionOf(tables, service);
     const image = next?.spec.run.image;
-const digest = imageToRun(next);
+    const digest = imageToRun(next);
     return image === undefined ? [] : { service: name, image, ...(digest !== undefined && { image_digest: digest }) };
   });
 }

@@ -184,7 +184,9 @@ test('in whatever order services start, each runs beside those that it requires,
           for (const [other, isBeside] of rules)
             for (const node of placesOf(cluster, name))
               assert.equal(placesOf(cluster, other).includes(node), isBeside, `${name} ${other}`);
-          const isRefused = all.some((service) => service.rules.some(([other, isBeside]) => other === name && !isBeside));
+          const isRefused = all.some((service) =>
+            service.rules.some(([other, isBeside]) => other === name && !isBeside),
+          );
           if (rules.length === 0 && !isRefused) assert.equal(placesOf(cluster, name).length, replicas);
         }
       },

@@ -106,7 +106,7 @@ test('the reason of a draining instance is shown without its code', () => {
   const [instance] = of.instances('web');
   assert.ok(instance);
   const service = 'web';
-const id = instance.instance_id;
+  const id = instance.instance_id;
   const messageOf = (reason: ReasonFields): string =>
     whyStillOnNode(of.tables, {
       service,
@@ -127,7 +127,9 @@ test('a drain starts replacements first, and max_unavailable holds after every a
     of.settle();
     drain(of, 'a');
     of.settle(80, () => {
-      const ready = of.instances('web').filter((instance) => instance.state === 'ready' && instance.desired === 'running').length;
+      const ready = of
+        .instances('web')
+        .filter((instance) => instance.state === 'ready' && instance.desired === 'running').length;
       assert.ok(ready >= 4 - unavailable, `${ready} ready`);
     });
     assert.deepEqual(left(of, 'a'), []);

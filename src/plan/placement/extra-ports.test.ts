@@ -28,7 +28,10 @@ test('each instance has ports of its own, which its record shows to callers', ()
   assert.equal(new Set(ports).size, 12);
   assert.ok(!ports.includes(undefined));
   for (const { instance_id: id, extra_ports: known } of cluster.instances('web'))
-    assert.deepEqual(known, cluster.assignments('web').find((assignment) => assignment.instance_id === id)?.extra_ports);
+    assert.deepEqual(
+      known,
+      cluster.assignments('web').find((assignment) => assignment.instance_id === id)?.extra_ports,
+    );
   assert.deepEqual(
     cluster.instances('web')[0]?.extra_ports?.map(({ port, protocol }) => [port, protocol]),
     [

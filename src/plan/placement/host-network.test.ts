@@ -26,8 +26,14 @@ test('each node runs one instance, at the ports of the service, and a new revisi
   const assignments = settled(['a', 'b'], service).assignments('home');
   assert.deepEqual(assignments.map(({ node_id: id }) => id).sort(), ['a', 'b']);
   for (const assignment of assignments) {
-    assert.deepEqual([assignment.app?.port, assignment.app?.container_port, assignment.extra_ports?.[0]?.app_port], [8123, 8123, 1883]);
-    assert.equal(workloadOfAssignment(assignment, nothingReserved).spec, workloadOfService(service, nothingReserved).spec);
+    assert.deepEqual(
+      [assignment.app?.port, assignment.app?.container_port, assignment.extra_ports?.[0]?.app_port],
+      [8123, 8123, 1883],
+    );
+    assert.equal(
+      workloadOfAssignment(assignment, nothingReserved).spec,
+      workloadOfService(service, nothingReserved).spec,
+    );
   }
   assert.equal(updateSettingsOf(service).order, 'stop-first');
 });

@@ -29,7 +29,10 @@ function stayingOf(context: PlanContext, service: string): ServiceInstance[] {
 
 /** Checks whether other services join the instance of this slot. */
 function isJoined(context: PlanContext, { service, slot }: Subject): boolean {
-  return context.joinedWith(service).length > 0 && stayingOf(context, service).every((instance) => (instance.slot ?? 0) >= slot);
+  return (
+    context.joinedWith(service).length > 0 &&
+    stayingOf(context, service).every((instance) => (instance.slot ?? 0) >= slot)
+  );
 }
 
 /** Returns the volume and node that bind another service of the group, if any. */

@@ -159,7 +159,9 @@ export class Placer {
     const found = this.#candidates
       .filter(
         (candidate) =>
-          candidate !== own && isEnough(this.#compareSpread(candidate, own, request)) && failedFilterOf(candidate, request) === undefined,
+          candidate !== own &&
+          isEnough(this.#compareSpread(candidate, own, request)) &&
+          failedFilterOf(candidate, request) === undefined,
       )
       .sort((a, b) => this.#compare(a, b, request));
     this.#count(own.staying, leaving);
@@ -181,7 +183,8 @@ export class Placer {
   /** Checks whether a node with an ending instance of the service would spread replicas better. */
   #hasBetterSoon(best: Candidate, request: PlacementRequest): boolean {
     return this.#candidates.some(
-      (candidate) => candidate.instancesOnNode > candidate.staying.count && this.#compareSpread(candidate, best, request) < 0,
+      (candidate) =>
+        candidate.instancesOnNode > candidate.staying.count && this.#compareSpread(candidate, best, request) < 0,
     );
   }
 

@@ -41,7 +41,7 @@ test('two services share the number of a port only with different protocols or a
   const shares = (first: Service, second: Publication): boolean =>
     settled(['a'], first, publishing('second', second)).instances('second').length === 1;
   const udp = { ...web, protocol: 'udp' } as const;
-const here = { ...web, address: '192.0.2.1' };
+  const here = { ...web, address: '192.0.2.1' };
   assert.ok(shares(publishing('first', web), udp));
   assert.ok(shares(publishing('first', here), { ...web, address: '192.0.2.2' }));
   assert.ok(shares(publishing('first', { port: 80 }), { port: 80 }));

@@ -98,7 +98,10 @@ function limitsOf(quota: Quota | undefined): [Resource, number][] {
 function desiredBy(services: readonly Service[], resource: Resource): number {
   const amountOf = (service: Service): number => (service.run && service.resources?.[resource]) ?? 0;
   const { jobs = [], others = [] } = Object.groupBy(services, ({ kind }) => (kind === 'job' ? 'jobs' : 'others'));
-  const permanent = others.reduce((sum, service) => sum + amountOf(service) * (isGlobal(service) ? 1 : replicasOf(service)), 0);
+  const permanent = others.reduce(
+    (sum, service) => sum + amountOf(service) * (isGlobal(service) ? 1 : replicasOf(service)),
+    0,
+  );
   return Math.max(permanent, ...jobs.map(amountOf));
 }
 
@@ -113,7 +116,8 @@ export function changeBeyondQuota(
 ): Explained | undefined {
   const { stack } = quota;
   for (const [resource, most] of limitsOf(quota)) {
-    const isUnlimited = (service: Service): boolean => service.run !== undefined && service.resources?.[resource] === undefined;
+    const isUnlimited = (service: Service): boolean =>
+      service.run !== undefined && service.resources?.[resource] === undefined;
     const known = new Set(before.filter(isUnlimited).map(({ name }) => name));
     const service = after.find((service) => isUnlimited(service) && !known.has(service.name))?.name;
     if (service !== undefined) return explain('quota_needs_resources', { stack, resource, service });

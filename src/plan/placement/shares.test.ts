@@ -69,7 +69,8 @@ test('new upstreams of running instances get no ports beyond the share, until it
   const upstreams = numbers(64).map((at) => ({ service: `other-${at}` }));
   change(cluster, ...services.map((service) => ({ ...service, upstreams })));
   const binds = (): number =>
-    services.flatMap(({ name }) => cluster.instances(name)).flatMap((instance) => instance.local_ports?.upstreams ?? []).length;
+    services.flatMap(({ name }) => cluster.instances(name)).flatMap((instance) => instance.local_ports?.upstreams ?? [])
+      .length;
   assert.equal(binds(), 256 - 6 * 3);
   assert.match(messagesOf(cluster, 'greedy-5'), /each of its upstreams on a would exceed the share/);
 

@@ -10,11 +10,11 @@ import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { oncePer } from '#model/core/once-per.ts';
 
-const mostBytes = { service: 32 * 1024 * 1024, stack: 64 * 1024 * 1024 };
+const maxBytes = { service: 32 * 1024 * 1024, stack: 64 * 1024 * 1024 };
 /** During a rollout, the instances of two revisions exist. */
 const overlap = 2;
 
-type Scope = keyof typeof mostBytes;
+type Scope = keyof typeof maxBytes;
 /** The fields of a service, a revision or an assignment that can be large. */
 type Sized = Pick<Service, 'after' | 'after_started' | 'backup' | 'health' | 'pre_stop' | 'run' | 'upstreams'> &
   Partial<Pick<Assignment, 'mesh'>>;
@@ -61,7 +61,7 @@ function requestedBy(services: readonly Service[]): Usage {
   return usage;
 }
 
-function excess(scope: Scope, name: string, usage: Usage, most = mostBytes[scope]): Explained | undefined {
+function excess(scope: Scope, name: string, usage: Usage, most = maxBytes[scope]): Explained | undefined {
   return usage.bytes > most ? explain('size_exceeded', { scope, name, ...usage, most }) : undefined;
 }
 
@@ -86,12 +86,7 @@ export function sizeWait({ assignments }: ClusterTables, service: Service): Expl
   const instances = assignments.get(service.name)?.size ?? 0;
   return (
     excess('service', service.name, requestedBy([service])) ??
-    excess(
-      'service',
-      service.name,
-      { instances, bytes: instances * inPlaceBytes(service) },
-      overlap * mostBytes.service,
-    )
+    excess('service', service.name, { instances, bytes: instances * inPlaceBytes(service) }, overlap * maxBytes.service)
   );
 }
 
@@ -121,7 +116,7 @@ export class InstanceSizes {
         scope,
         name,
         { instances: instances + 1, bytes: bytes + startBytes(start) },
-        overlap * mostBytes[scope],
+        overlap * maxBytes[scope],
       );
       if (wait) return wait;
     }

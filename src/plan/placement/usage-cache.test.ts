@@ -145,7 +145,11 @@ const change: fc.Arbitrary<Change> = fc.oneof(
         (cluster) => {
           const all = Object.keys(desired).flatMap((name) => cluster.assignments(name));
           const assignment = all[at % all.length];
-          if (assignment) cluster.putText(cluster.key('assignment', assignment.node_id, assignment.service, assignment.instance_id), '{');
+          if (assignment)
+            cluster.putText(
+              cluster.key('assignment', assignment.node_id, assignment.service, assignment.instance_id),
+              '{',
+            );
         },
     ),
   },

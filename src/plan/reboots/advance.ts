@@ -14,8 +14,8 @@ import type { RebootStep } from './impact.ts';
 import { cancelled, nextOfReboot, type RebootProgress, rebootOf } from './node-step.ts';
 import { isRebooting, returned, withoutReboot } from './record.ts';
 
-const longestText = 1024;
-const longestResult = 200;
+const maxTextLength = 1024;
+const maxResultLength = 200;
 
 /**
  * Adds the next change of the rolling reboot to the plan. Must run after `planNodes`, whose changes of a node come
@@ -110,7 +110,7 @@ function runAfter(
   const done = run.done + 1;
   if (state === 'done') {
     const steps = run.steps.map((step, at) =>
-      at === run.done && step.update !== undefined ? { ...step, result: text.slice(0, longestResult) } : step,
+      at === run.done && step.update !== undefined ? { ...step, result: text.slice(0, maxResultLength) } : step,
     );
     return {
       ...run,
@@ -124,8 +124,8 @@ function runAfter(
     ...run,
     ...(begun && { begun }),
     ...(state !== 'waiting' && { outcome: state, since: now }),
-    message: text.slice(0, longestText),
-    ...(advice !== undefined && { advice: advice.slice(0, longestText) }),
+    message: text.slice(0, maxTextLength),
+    ...(advice !== undefined && { advice: advice.slice(0, maxTextLength) }),
   };
 }
 

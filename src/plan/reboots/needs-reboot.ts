@@ -30,8 +30,7 @@ export function parseOsFacts({
  */
 export function newerKernel(running: string, installed: readonly string[]): string | undefined {
   const numbersOf = (name: string): string => /^\d+(?:[.-]\d+)*/.exec(name)?.[0] ?? '';
-  const compare = (a: string, b: string): number =>
-    numbersOf(a).localeCompare(numbersOf(b), 'en', { numeric: true });
+  const compare = (a: string, b: string): number => numbersOf(a).localeCompare(numbersOf(b), 'en', { numeric: true });
   const newest = installed.toSorted(compare).at(-1);
   return newest !== undefined && compare(newest, running) > 0 ? newest : undefined;
 }

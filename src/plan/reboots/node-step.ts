@@ -185,7 +185,7 @@ function afterReturn(tables: ClusterTables, node: Node, { intent, ready = {} }: 
   if (fault) return waiting(`returned, but ${fault.message}`);
   const missing = Object.entries(ready).flatMap(([name, before]) => {
     const service = tables.services.get(name)?.record;
-const now = readyInstancesOf(tables, name);
+    const now = readyInstancesOf(tables, name);
     if (!service) return [];
     if (isGlobal(service))
       return intent === 'draining' || now.some(({ node_id: id }) => id === node.node_id) ? [] : name;

@@ -84,7 +84,7 @@ test('an update is done only after its reboot, and after the node has stayed act
 
 test('a new slot is marked as good only once a controller has seen the node, and it has stayed without a fault', () => {
   const state = saved('needs_reboot', { from_slot: 'A' });
-const trial = { bootId: 'next', slot: { name: 'B', isGood: false } };
+  const trial = { bootId: 'next', slot: { name: 'B', isGood: false } };
   assert.equal(next(state, { ...trial, node: undefined }), 'needs_reboot: its agent has not reached the store');
   assert.equal(next(state, { ...trial, node: ordered('ordered') }), 'needs_reboot: no controller has seen its agent');
   assert.equal(next(state, { ...trial, node: unfit }), 'needs_reboot: no Docker');

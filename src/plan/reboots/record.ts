@@ -1,7 +1,7 @@
 // The field `reboot` of a node: the controller drains the node and orders the reboot, its agent reboots, and the
 // controller ends the drain. For an update of the operating system, the agent checks before the drain, and installs
 // after it.
-// Guarantees: pure. The node gets back the intent that it had. A person who changes its intent cancels the reboot.
+// Guarantees: pure. The node gets back the intent that it had. A user who changes its intent cancels the reboot.
 import type { Condition, Node } from '#model/core/generated.ts';
 import { faultsOf } from '#plan/nodes/unfit.ts';
 

@@ -79,7 +79,9 @@ export function withNodeReport(
   } = record;
   const isOwn = (type: string): boolean => !controllerConditions.has(type) && type !== 'address_refused';
   // The start of a fault decides when instances move, so it must not depend on the node's clock.
-  const dated = conditions.map((condition) => (isUnfit({ conditions: [condition] }) ? { ...condition, since: timestamp(nowMs) } : condition));
+  const dated = conditions.map((condition) =>
+    isUnfit({ conditions: [condition] }) ? { ...condition, since: timestamp(nowMs) } : condition,
+  );
   const merged = mergeConditions(
     existing,
     dated.filter(({ type }) => isOwn(type)),

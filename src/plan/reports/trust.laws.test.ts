@@ -206,7 +206,7 @@ test('no writes of a node change what others run, which image is used, where any
   fc.assert(
     fc.property(fc.array(stepArb, { minLength: 4, maxLength: 15 }), (steps) => {
       const attacked = begin();
-const quiet = begin();
+      const quiet = begin();
       const before = decidedOf(attacked.node(evil) ?? assert.fail());
       for (const step of steps) {
         take(attacked, step);

@@ -68,7 +68,7 @@ export function usersIn(
   const users = stored.flatMap((kv): SecretUser[] => {
     const { ids, kind: found } = parseKey(clusterId, kv.key) ?? {};
     const kind = userKinds.find((kind) => kind === found);
-const service = ids?.['service'] ?? ids?.['name'] ?? '';
+    const service = ids?.['service'] ?? ids?.['name'] ?? '';
     if (kind === 'stack' || kind === 'deployment') {
       const usersOf = kind === 'stack' ? usersInStack : usersInDeployment;
       return ids?.['stack'] === scope ? usersOf(clusterId, kv, scope).filter(({ name }) => names.includes(name)) : [];
@@ -89,7 +89,9 @@ const service = ids?.['service'] ?? ids?.['name'] ?? '';
     if (parsed.kind === 'assignment') used.push(...secretsOf(parsed.entry.record));
     // A revision has no stack of its own.
     if (parsed.kind === 'revision')
-      used.push(...secretsOf(parsed.entry.record.spec).map((secret) => ({ ...secret, scope: scopes.get(service) ?? scope })));
+      used.push(
+        ...secretsOf(parsed.entry.record.spec).map((secret) => ({ ...secret, scope: scopes.get(service) ?? scope })),
+      );
     return used.filter(isAsked).map(({ name, version }) => ({ name, kind, service, version }));
   });
   // A service may keep routes that its record no longer has. The table of an unreachable node may be old, so the latest

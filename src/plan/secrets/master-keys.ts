@@ -39,7 +39,7 @@ export type KeyAction =
   | { type: 'retire'; id: string; record: MasterKeys };
 
 /** The limit of the schema. */
-const mostRetired = 32;
+const maxRetired = 32;
 
 /** Returns the ids of the keys that values are encrypted with. */
 export const keysInUse = ({ current, previous }: MasterKeys): string[] => [current, previous ?? []].flat();
@@ -57,7 +57,7 @@ const withApi = (controllers: readonly Controller[]): Controller[] => controller
  */
 export function reportedKeys(record: MasterKeys | undefined, { inMemory, onDisk }: OwnKeys): string[] {
   const unsaved = record ? neededKeys(record).filter((id) => !isSealed(record, id) && !onDisk.includes(id)) : [];
-  return inMemory.filter((id) => !unsaved.includes(id)).slice(-mostRetired);
+  return inMemory.filter((id) => !unsaved.includes(id)).slice(-maxRetired);
 }
 
 /**
@@ -84,7 +84,11 @@ export function planKeys(
   if (previous !== undefined) {
     if (reported.includes(previous))
       actions.push({ type: 'retire', id: previous, record: changed(record, { current, next }, previous) });
-  } else if (next !== undefined && reported.includes(next) && withApi(controllers).every((controller) => holds(controller, next)))
+  } else if (
+    next !== undefined &&
+    reported.includes(next) &&
+    withApi(controllers).every((controller) => holds(controller, next))
+  )
     actions.push({ type: 'switch', record: changed(record, { current: next, previous: current }) });
   return actions;
 }
@@ -96,13 +100,15 @@ function changed(
 ): MasterKeys {
   const keys = { current, ...(next !== undefined && { next }), ...(previous !== undefined && { previous }) };
   const sealed = all.filter((id) => neededKeys(keys).includes(id));
-  const retired = [before, retiring ?? []].flat().slice(-mostRetired);
+  const retired = [before, retiring ?? []].flat().slice(-maxRetired);
   return { ...keys, ...(sealed.length > 0 && { sealed }), ...(retired.length > 0 && { retired }) };
 }
 
 /** Returns the keys in use that neither this controller nor a live one has. */
 export function lostKeys(record: MasterKeys, own: readonly string[], controllers: readonly Controller[]): string[] {
-  return keysInUse(record).filter((id) => !own.includes(id) && !controllers.some((controller) => holds(controller, id)));
+  return keysInUse(record).filter(
+    (id) => !own.includes(id) && !controllers.some((controller) => holds(controller, id)),
+  );
 }
 
 /**
@@ -140,7 +146,8 @@ export function keyProblems(record: MasterKeys | undefined, all: readonly Contro
 /** Describes what the rotation to the key `id` waits for; undefined when it is complete. */
 export function rotationStep(record: MasterKeys, id: string, all: readonly Controller[]): string | undefined {
   if (withApi(all).length === 0) return 'waiting for a controller';
-  const names = (isLate: (controller: Controller) => boolean): string => withApi(all).filter(isLate).map(nameOf).join(', ');
+  const names = (isLate: (controller: Controller) => boolean): string =>
+    withApi(all).filter(isLate).map(nameOf).join(', ');
   const lacking = names((controller) => !holds(controller, id));
   if (lacking !== '') return `waiting until these controllers have the new key: ${lacking}`;
   if (record.current !== id || record.previous !== undefined) return 'encrypting the secrets again';

@@ -42,7 +42,9 @@ export function routeRefusal(
       : `the node ${id} has no such host with tls internal`;
   if (secretKey(asked) === secretKey(proxyKey))
     return table?.dashboard ? undefined : `the node ${id} does not serve the dashboard`;
-  const isUsed = table?.secrets?.some((secret) => secretKey(secret) === secretKey(asked) && secret.version === asked.version);
+  const isUsed = table?.secrets?.some(
+    (secret) => secretKey(secret) === secretKey(asked) && secret.version === asked.version,
+  );
   return isUsed ? undefined : `no route of the node ${id} uses this version`;
 }
 

@@ -26,15 +26,15 @@ export class Redactor {
     // seconds for a megabyte.
     const sorted = values.toSorted();
     const from = new Uint32Array(maxNodes);
-const to = new Uint32Array(maxNodes);
+    const to = new Uint32Array(maxNodes);
     to[root] = sorted.length;
 
     let nodeCount = 1;
     for (let node = root, depth = 0, levelEnd = 1; node < nodeCount; node++) {
       if (node === levelEnd) {
-depth = depth + 1;
-levelEnd = nodeCount;
-}
+        depth = depth + 1;
+        levelEnd = nodeCount;
+      }
       this.#firstChild[node] = nodeCount;
       let previous: number | undefined;
       for (let at = from[node] ?? 0; at < (to[node] ?? 0); at++) {

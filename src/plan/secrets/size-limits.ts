@@ -15,9 +15,9 @@ import {
 /** A value counts in whole blocks, so that its record hides the length of a password. */
 const blockBytes = 16 * 1024;
 const blocksPerMiB = 1024 ** 2 / blockBytes;
-const mostMiB = { cluster: 256, history: 128 };
+const maxMiB = { cluster: 256, history: 128 };
 /** One transaction deletes them all. */
-const mostVersions = 100;
+const maxVersions = 100;
 
 /**
  * The blocks that all deployers together may write through one controller: the history of the store also keeps deleted
@@ -40,17 +40,19 @@ export interface SecretSpace {
 export function spaceRefusal({ large, values }: SecretSpace, next: Secret, quota?: Quota): PhotonError | undefined {
   if (next.scope === clusterScope) return undefined;
   const where = secretTitle(next);
-  if (next.versions.length > mostVersions)
+  if (next.versions.length > maxVersions)
     return new PhotonError(
       'too_large',
-      `would have more than ${mostVersions} versions that may be in use; it was not changed`,
+      `would have more than ${maxVersions} versions that may be in use; it was not changed`,
       {
         where,
         next: 'Update the services that use previous versions, and fix the invalid records that photoncloud-ctl status names',
       },
     );
   const sizes = new Map(
-    large.flatMap((secret) => secret.versions.map(({ blocks, version }) => [`${secretKey(secret)}/${version}`, blocks])),
+    large.flatMap((secret) =>
+      secret.versions.map(({ blocks, version }) => [`${secretKey(secret)}/${version}`, blocks]),
+    ),
   );
   const usedBy = (counts: (id: SecretVersionId) => boolean): number =>
     values.filter(counts).reduce((sum, id) => sum + (sizes.get(`${secretKey(id)}/${id.version}`) ?? 1), 0);
@@ -58,8 +60,8 @@ export function spaceRefusal({ large, values }: SecretSpace, next: Secret, quota
     next.versions.reduce((sum, { blocks = 1 }) => sum + blocks, 0) - usedBy((id) => secretKey(id) === secretKey(next));
   const isHistory = ({ name }: { name: string }): boolean => name === deploymentsSecret(next.scope).name;
   // So that it leaves room for the secrets without which no service starts.
-  if (added > 0 && isHistory(next) && usedBy(isHistory) + added > mostMiB.history * blocksPerMiB)
-    return new PhotonError('too_large', `the histories of all stacks would use more than ${mostMiB.history} MiB`, {
+  if (added > 0 && isHistory(next) && usedBy(isHistory) + added > maxMiB.history * blocksPerMiB)
+    return new PhotonError('too_large', `the histories of all stacks would use more than ${maxMiB.history} MiB`, {
       where,
       next: 'Deploy from files, or delete a stack that is no longer needed and its data, and then its history: photoncloud-ctl stack delete STACK --purge',
     });
@@ -78,7 +80,7 @@ export function spaceRefusal({ large, values }: SecretSpace, next: Secret, quota
     const exceeded = { pool: 'secret_bytes', share, stack };
     return refusal(`it would exceed ${describeShare(exceeded)}`, `. Or ${adviceOnQuota(exceeded.pool, stack)}`);
   }
-  if (usedBy(() => true) + added > mostMiB.cluster * blocksPerMiB)
-    return refusal(`the secrets of the cluster would use more than ${mostMiB.cluster} MiB`);
+  if (usedBy(() => true) + added > maxMiB.cluster * blocksPerMiB)
+    return refusal(`the secrets of the cluster would use more than ${maxMiB.cluster} MiB`);
   return undefined;
 }

@@ -92,7 +92,7 @@ test('a new migration blocks the rollback once it has begun, and must not begin 
     { ...newApp, kind: 'job' },
   ] as const;
   const earlier = runOf('app', { revision: revisionOf(job) ?? '' });
-const waiting = runOf('app');
+  const waiting = runOf('app');
   assert.deepEqual(decide(job, newJob, {}, { runs: [earlier, waiting] }), { mustNotChange: [waiting] });
   assert.ok('blockedBy' in decide(job, newJob, {}, { runs: [earlier] }), 'its run was deleted');
   assert.deepEqual(decide(job, newJob, {}, { runs: [runOf('app', { revision: revisionOf(newJob) ?? '' })] }), {

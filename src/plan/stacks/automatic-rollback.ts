@@ -63,7 +63,9 @@ export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): 
 
   const usesData = ({ name }: Service): boolean => status.uses_data?.includes(name) === true;
   const mustNotChange: (JobRun | ServiceInstance)[] = [];
-  for (const job of changed.filter((service) => (awaitedOf(service) === 'run' || usesData(service)) && mayMigrate(service, facts))) {
+  for (const job of changed.filter(
+    (service) => (awaitedOf(service) === 'run' || usesData(service)) && mayMigrate(service, facts),
+  )) {
     const runs = facts.runs.filter((run) => run.service === job.name);
     const waiting = runs.filter((run) => run.revision === undefined);
     // The deployment has started this job, so a user has deleted its run unless that still waits.
@@ -76,9 +78,13 @@ export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): 
   // A previous leader may have restored some records already.
   const isRestored = ({ name }: Service): boolean =>
     requestsSameRevision(facts.stored.get(name), facts.baseline.get(name));
-  for (const service of changed.filter((service) => service.kind !== 'job' && usesData(service) && !isRestored(service))) {
+  for (const service of changed.filter(
+    (service) => service.kind !== 'job' && usesData(service) && !isRestored(service),
+  )) {
     const old = new Set(Object.hasOwn(instances, service.name) ? instances[service.name] : []);
-    const running = facts.instances.filter((instance) => instance.service === service.name && desiredOf(instance) === 'running');
+    const running = facts.instances.filter(
+      (instance) => instance.service === service.name && desiredOf(instance) === 'running',
+    );
     const serving = running.filter((instance) => old.has(instance.instance_id));
     // An added replica has its own volume, and the successor of a lost instance has no old one beside it.
     const isAlone = dataVolumes(service.run).length > 0 || serving.some((instance) => hasReason(instance, 'node_lost'));

@@ -22,7 +22,7 @@ export function builtImagesOf(services: readonly Service[]): Map<string, string>
   return new Map(
     services.flatMap(({ metadata, run }) => {
       const name = metadata?.[builtAs];
-const id = run?.image ?? '';
+      const id = run?.image ?? '';
       return name !== undefined && isImageId(id) ? [[name, id] as const] : [];
     }),
   );

@@ -183,7 +183,7 @@ function compare(key: string, had: readonly Setting[], has: readonly Setting[]):
 
   if (removed.length === 1 && added.length === 1) {
     const from = side('before', removed[0]?.text);
-const to = side('after', added[0]?.text);
+    const to = side('after', added[0]?.text);
     return [...changed, from.before === to.after ? { key, ...to, words: 'changed' } : { key, ...from, ...to }];
   }
   return [

@@ -5,7 +5,7 @@ import type { Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { whyForbidden } from '#plan/access/authorize.ts';
 import { Owners } from '#plan/access/owners.ts';
-import type { RoleBinding } from '#plan/access/person.ts';
+import type { RoleBinding } from '#plan/access/principal.ts';
 import { oneOffJob } from '#plan/jobs/one-off.ts';
 import { withAllowedName } from './container-names.ts';
 

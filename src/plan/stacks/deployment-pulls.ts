@@ -52,7 +52,9 @@ function pullsOf(service: Service, { instances, nodes, services }: PullFacts): D
     ...(run.by_deployer && { by_deployer: true }),
   };
   const eligible = nodes.filter((node) => mayRun(node, service)).map(({ node_id: id }) => id);
-  const inUse = eligible.filter((id) => instances.some((instance) => instance.service === name && instance.node_id === id));
+  const inUse = eligible.filter((id) =>
+    instances.some((instance) => instance.service === name && instance.node_id === id),
+  );
   if (inUse.length > 0) return inUse.map((id) => ({ ...image, nodes: [id] }));
   // Its node is not chosen yet. Unless a registry has confirmed the image, any node can show that it exists.
   return digest === undefined && eligible.length > 0 ? [{ ...image, nodes: eligible }] : [];

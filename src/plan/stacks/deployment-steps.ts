@@ -32,7 +32,7 @@ import { pullsBefore } from './deployment-pulls.ts';
 import { servicesIn, termsDigest } from './deployment-records.ts';
 import { requestedState, requestsSameRevision, sameService } from './drift.ts';
 
-const longestVerifyMs = 7 * 86_400_000;
+const maxVerifyMs = 7 * 86_400_000;
 
 /** The work on one deployment. Most are named after the state in which the controller does them. */
 export interface DeploymentStep {
@@ -190,7 +190,7 @@ export function verifyLimitMs(services: readonly Service[]): number {
     const { deadline_s: deadlineS, min_ready_s: minReadyS } = updateSettingsOf(service);
     return replicasOf(service) * (deadlineS + minReadyS);
   });
-  return Math.min(longestVerifyMs, Math.max(maxStepMs, ...limits.map((seconds) => 1000 * seconds)));
+  return Math.min(maxVerifyMs, Math.max(maxStepMs, ...limits.map((seconds) => 1000 * seconds)));
 }
 
 /**

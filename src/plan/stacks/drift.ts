@@ -80,7 +80,10 @@ const keptFields = ['restart', 'promoted', 'returned_to'];
 
 /** Returns the fields that a user has changed, such as `replicas` or `run.image`. */
 export function driftedFields({ converted, running }: Drift): string[] {
-  const [before, after] = [converted, running].map((service) => withoutDefaults('service', service)) as [Service, Service];
+  const [before, after] = [converted, running].map((service) => withoutDefaults('service', service)) as [
+    Service,
+    Service,
+  ];
   const ofRun = changedFields(fieldsOfRun(before), fieldsOfRun(after)).filter((name) => name !== 'by_deployer');
   const others = changedFields(before, after).filter((name) => name !== 'run' && !keptFields.includes(name));
   return [...others, ...ofRun.map((name) => `run.${name}`)];
@@ -94,7 +97,7 @@ function fieldsOfRun({ run: { env, secrets = [], ...run } = {} }: Service): obje
 
 function changedFields(before: object, after: object): string[] {
   const had = new Map(Object.entries(before));
-const has = new Map(Object.entries(after));
+  const has = new Map(Object.entries(after));
   return [...new Set([...had.keys(), ...has.keys()])].filter((name) => !sameJson(had.get(name), has.get(name)));
 }
 

@@ -170,14 +170,19 @@ export function decideExisting(facts: ExistingFacts, answers: Answers): Existing
   }
   pinCompanions(homes, existing.taken, facts);
   existing.desired = facts.desired.map((service) =>
-    withExisting(service, { volumes: new Map(), node: homes.get(service)?.node_id ?? existing.taken.get(service.name)?.node }),
+    withExisting(service, {
+      volumes: new Map(),
+      node: homes.get(service)?.node_id ?? existing.taken.get(service.name)?.node,
+    }),
   );
   // After `docker compose down`, nothing names the directory of the project.
   const missing = facts.relative.filter(
     ({ isWritten, kind, path }) => isWritten && !kind && !existing.places.has(path),
   );
-  const lost = missing.find((relative) => decidePlace(relative, { ...facts, desired: existing.desired }).state === 'new');
-const other = ofCompose[0];
+  const lost = missing.find(
+    (relative) => decidePlace(relative, { ...facts, desired: existing.desired }).state === 'new',
+  );
+  const other = ofCompose[0];
   if (lost && other)
     throw refusal(
       `Docker Compose has left ${listed([other])}, but ${lost.name} was found neither there nor here`,
@@ -206,7 +211,9 @@ function refuseUnused(mounts: readonly Mount[], taken: Taken, facts: ExistingFac
       ({ data, node }) => !data.is_empty && facts.dataOn?.includes(node.node_id),
     );
     if (named.length === 0 || named.some(isUsed)) continue;
-    const slots = facts.desired.flatMap((service) => recordsOf(service, facts)).map((volume) => `${volume.service}/${volume.slot}`);
+    const slots = facts.desired
+      .flatMap((service) => recordsOf(service, facts))
+      .map((volume) => `${volume.service}/${volume.slot}`);
     const commands = [
       `photoncloud-ctl stack delete ${facts.stack} --wait`,
       ...(slots.length > 0 ? [releaseVolumeCommand(...slots)] : []),
@@ -255,7 +262,9 @@ function take(
   const { isExternal, isWritten, relative, service, target } = mount;
   const { source, uses } = data;
   if (relative) {
-    const ids = facts.nodes.filter((candidate) => machineOf(candidate) === machineOf(node)).map(({ node_id: id }) => id);
+    const ids = facts.nodes
+      .filter((candidate) => machineOf(candidate) === machineOf(node))
+      .map(({ node_id: id }) => id);
     existing.places.set(relative.path, { source, origin: `${facts.stack}:${relative.name}`, ...constraintFor(ids) });
   } else if (needsPin(mount, allowedFor(service, facts))) taken.node = node.node_id;
   if (!isPath(source) && !isExternal) taken.volumes.set(target, { source, origin: originOf(mount) });
@@ -417,7 +426,10 @@ function reported(mount: Mount, facts: ExistingFacts, answers: Answers): Finding
       if (!use && !namesOf(mount, facts).includes(data.source)) return [];
       const isSame = data.source === source;
       // Another stack has taken it.
-      if (!isSame && facts.volumes.some((volume) => volume.node_id === node.node_id && volume.sources.includes(data.source)))
+      if (
+        !isSame &&
+        facts.volumes.some((volume) => volume.node_id === node.node_id && volume.sources.includes(data.source))
+      )
         return [];
       // These are the local files, which are sent.
       if (isSame && relative && node.machine_id === facts.machineId && isSent(mount, facts)) return [];
@@ -437,7 +449,7 @@ function recorded(mount: Mount, facts: ExistingFacts): Finding[] {
     .flatMap((service) => recordsOf(service, facts))
     .flatMap(({ node_id: id, origins = {} }) => {
       const source = origins[originOf(mount)];
-const node = facts.nodes.find((node) => node.node_id === id);
+      const node = facts.nodes.find((node) => node.node_id === id);
       if (source === undefined || isPath(source) || !node || facts.ignoreDataOn?.includes(id)) return [];
       return { node, data: { source, is_empty: false, writers: [], uses: [] }, isExact: source === mount.source };
     });
@@ -481,7 +493,9 @@ function choose(mount: Mount, facts: ExistingFacts, answers: Answers): Finding |
   const has = `${service.name} has existing data for ${target}: ${listed(all)}`;
   // The agent refuses a volume of this name that the cluster did not create.
   const isInWay =
-    !isPath(source) && !mount.isExternal && all.some((finding) => finding.data.source === source && allowed.includes(finding.node));
+    !isPath(source) &&
+    !mount.isExternal &&
+    all.some((finding) => finding.data.source === source && allowed.includes(finding.node));
   const without = `To deploy without it, ${isInWay ? 'rename the volume in the compose file, and ' : ''}add ${ignoring(nodes)}`;
   if (machinesOf(nodes) > 1) throw refusal(has, `Name the node with the current data: --data-on NODE. ${without}`);
   if (all.length > 1 || !fits(mount, data.source))

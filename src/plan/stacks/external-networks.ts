@@ -50,7 +50,7 @@ export interface Attachments {
 /** By node. */
 type Answers = ReadonlyMap<string, readonly ExternalNetwork[]>;
 
-const mostNames = 8;
+const maxNames = 8;
 
 const idsOf = (nodes: readonly Node[]): string[] => nodes.map(({ node_id: id }) => id);
 const namesOf = (networks: readonly { name: string }[]): string => networks.map(({ name }) => name).join(', ');
@@ -122,11 +122,11 @@ function refuseLostNetworks(
       )
         continue;
       const others = othersOn(network, facts).map(({ container }) => container);
-      const more = others.length > mostNames ? ` and ${others.length - mostNames} more` : '';
+      const more = others.length > maxNames ? ` and ${others.length - maxNames} more` : '';
       // Docker allows any character in the name of a network.
       const command = `docker network disconnect ${isName(network.name) ? network.name : 'NETWORK'} ${others.length === 1 ? others.join() : 'CONTAINER'}`;
       throw refusal(
-        `the container of ${service} shares the network ${network.name} with ${others.slice(0, mostNames).join(', ')}${more}, which would not reach ${record}`,
+        `the container of ${service} shares the network ${network.name} with ${others.slice(0, maxNames).join(', ')}${more}, which would not reach ${record}`,
         `Give the service that network in the compose file, with name: ${network.name} in its entry under networks. Or disconnect each of the other containers: ${command}`,
       );
     }
@@ -135,9 +135,13 @@ function refuseLostNetworks(
 
 /** Checks whether a new service could run on a node, and has an external network that was found on no other one. */
 export function undecidedOn(node: Node, facts: NetworkFacts, attached: Attachments['attached']): boolean {
-  const isNew = ({ name }: Service): boolean => !attached.has(name) && !facts.present.some((service) => service.name === name);
+  const isNew = ({ name }: Service): boolean =>
+    !attached.has(name) && !facts.present.some((service) => service.name === name);
   return facts.desired.some(
-    (service) => isNew(service) && facts.named.get(service.name)?.some(({ isExternal }) => isExternal) && mayRun(service, node, facts),
+    (service) =>
+      isNew(service) &&
+      facts.named.get(service.name)?.some(({ isExternal }) => isExternal) &&
+      mayRun(service, node, facts),
   );
 }
 
@@ -221,7 +225,9 @@ function othersOn(
   network: ExternalNetwork | undefined,
   { project, stack }: NetworkFacts,
 ): ExternalNetwork['containers'] {
-  return (network?.containers ?? []).filter((container) => container.project !== stack && container.project !== project.name);
+  return (network?.containers ?? []).filter(
+    (container) => container.project !== stack && container.project !== project.name,
+  );
 }
 
 /**

@@ -17,7 +17,7 @@ export const pollEveryMs = 60_000;
 export const pollBackoff: BackoffRule = { firstMs: 5000, capMs: pollEveryMs, factor: 2, forgetAfterMs: 600_000 };
 export const attemptBackoff: BackoffRule = { firstMs: 2000, capMs: 300_000, factor: 2, forgetAfterMs: 3_600_000 };
 /** The limit of the schema. */
-export const longestMessage = 1000;
+export const maxMessageLength = 1000;
 const lastingMs = 300_000;
 
 /** The errors that the content of a commit causes. All others may end by themselves, or concern every commit. */
@@ -54,7 +54,7 @@ export interface Followed {
  */
 export function dueCommit({ record, revision, status }: Followed, head: string | undefined): string | undefined {
   const git = record.source?.git;
-const attempt = status?.attempt;
+  const attempt = status?.attempt;
   if (!git || git.paused) return undefined;
   if (attempt?.request !== git.request || (head ?? attempt.commit) !== attempt.commit) return head;
   // An approval is a deployment, and so changes the record.
@@ -102,7 +102,7 @@ export function withOutcome(status: StackStatus, history: readonly KeptDeploymen
   const { message: _message, retry: _retry, ...kept } = attempt;
   const message = describeStatus(deciding.status)
     .replace(/^failed after [^:]+: /, '')
-    .slice(0, longestMessage)
+    .slice(0, maxMessageLength)
     .toWellFormed();
   return { ...status, attempt: { ...kept, state, since: timestamp(nowMs), ...(state === 'failed' && { message }) } };
 }

@@ -19,12 +19,12 @@ export interface TreeEntry {
 /** By path. A directory comes before its entries. */
 export type GitTree = ReadonlyMap<string, TreeEntry>;
 
-const mostEntries = 100_000;
-const mostBytes = 2 ** 30;
+const maxEntries = 100_000;
+const maxBytes = 2 ** 30;
 /** As on Linux. */
-const longestPath = 4095;
+const maxPathLength = 4095;
 /** Parts of a path and of the targets of its symlinks together. */
-const mostSteps = 256;
+const maxSteps = 256;
 const kinds: Readonly<Record<string, TreeEntry['kind']>> = {
   '040000': 'directory',
   '120000': 'symlink',
@@ -37,18 +37,18 @@ const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'));
  * Parses the listing of a commit. Throws `too_large`, and `invalid_argument` for an entry that git would not check out.
  */
 export function parseTree(listing: string): GitTree {
-  const lines = listing.split('\0', mostEntries + 2).slice(0, -1);
-  if (lines.length > mostEntries)
-    throw new PhotonError('too_large', `the commit has more than ${mostEntries} files and directories`);
+  const lines = listing.split('\0', maxEntries + 2).slice(0, -1);
+  if (lines.length > maxEntries)
+    throw new PhotonError('too_large', `the commit has more than ${maxEntries} files and directories`);
   const tree = new Map<string, TreeEntry>();
   tree.set(repositoryRoot, { path: repositoryRoot, kind: 'directory', isExecutable: false, id: '0', size: 0 });
   let bytes = 0;
   for (const line of lines) {
     const [, mode = '', id = '', size = '', name = ''] = /^(\d+) \w+ (\w+) +(\d+|-)\t(.*)$/s.exec(line) ?? [];
     const path = `${repositoryRoot}/${name}`;
-const kind = kinds[mode] ?? 'file';
+    const kind = kinds[mode] ?? 'file';
     const entry = { path, kind, isExecutable: mode === '100755', id, size: Number(size) || 0 };
-    const isTooLong = Math.max(name.length, kind === 'symlink' ? entry.size : 0) > longestPath;
+    const isTooLong = Math.max(name.length, kind === 'symlink' ? entry.size : 0) > maxPathLength;
     if (
       isTooLong ||
       /\/(\.{0,2}|\.git)$/i.test(path) ||
@@ -59,8 +59,8 @@ const kind = kinds[mode] ?? 'file';
         'invalid_argument',
         `the commit has the invalid entry ${JSON.stringify(name.slice(0, 200))}`,
       );
-    if ((bytes += entry.size) > mostBytes)
-      throw new PhotonError('too_large', `the files of the commit exceed ${bytesText(mostBytes)}`);
+    if ((bytes += entry.size) > maxBytes)
+      throw new PhotonError('too_large', `the files of the commit exceed ${bytesText(maxBytes)}`);
     tree.set(path, entry);
   }
   return tree;
@@ -79,7 +79,7 @@ export async function findEntry(
   const rest = path.slice(repositoryRoot.length).split('/').reverse();
   let at = tree.get(repositoryRoot);
   for (let steps = 0; at?.kind === 'directory' && rest.length > 0; steps++) {
-    if (steps + rest.length > mostSteps) return undefined;
+    if (steps + rest.length > maxSteps) return undefined;
     const name = rest.pop() || '.';
     const next = name === '.' ? at : tree.get(name === '..' ? parentOf(at.path) : `${at.path}/${name}`);
     if (next?.kind === 'symlink') {
@@ -112,7 +112,7 @@ export function checkLink(path: string, target: string, mounted: string | undefi
  */
 export function matchesPattern(path: string, pattern: string): boolean {
   const names = path.split('/');
-const parts = pattern.split('/');
+  const parts = pattern.split('/');
   const matches = (name: string, at: number): boolean => {
     const part = parts[at] ?? '';
     const star = part.indexOf('*');

@@ -53,14 +53,18 @@ export function addedByOverrides(
  * the value.
  */
 export function hasAddedDatabase(overrides: Overrides, desired: readonly Service[]): boolean {
-  return desired.some((service) => overridesOf(overrides, service.name).databases && hostAccessOf(service.run ?? {}).length > 0);
+  return desired.some(
+    (service) => overridesOf(overrides, service.name).databases && hostAccessOf(service.run ?? {}).length > 0,
+  );
 }
 
 /** Returns a warning for each of these hosts that lacks the access rules of another route. */
 export function openHostWarnings({ routes = [] }: Service, hosts: readonly string[]): string[] {
   const guarded = routes.filter((route) => route.basic_auth ?? route.forward_auth ?? route.allow);
   const [first] = guarded;
-  const open = hosts.filter((host) => first && !guarded.some((route) => route.host === host && (route.path ?? '/') === '/'));
+  const open = hosts.filter(
+    (host) => first && !guarded.some((route) => route.host === host && (route.path ?? '/') === '/'),
+  );
   return open.map(
     (host) => `${host} is open to every client: it lacks the access rules of ${first?.host}${first?.path ?? ''}`,
   );
@@ -88,7 +92,8 @@ export function overrideWarnings(
   { isRollback, overrides, variables }: { isRollback: boolean; overrides: Overrides; variables: readonly string[] },
   { desired, inactive, present }: Services,
 ): string[] {
-  const isIn = (services: readonly Service[], name: string): boolean => services.some((service) => service.name === name);
+  const isIn = (services: readonly Service[], name: string): boolean =>
+    services.some((service) => service.name === name);
   const isMissing = (name: string): boolean => !isIn(desired, name) && !inactive.includes(name);
   const added = desired.find(({ name }) => !isIn(present, name));
   const ofOverrides = Object.entries(overrides).flatMap(([name, { databases = [], routes = [] }]) => {

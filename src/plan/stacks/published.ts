@@ -29,7 +29,8 @@ export function describePublished(run: Run | undefined, ip?: string, listening?:
   return spans.map(({ count, first: { address = '0.0.0.0', host_port: fixed, port, protocol } }) => {
     const end = (from: number): string => (count > 1 ? `-${from + count - 1}` : '');
     const place = isUnspecified(address) ? ip : address;
-    const isClosed = protocol !== 'udp' && listening?.every((listeningPort) => listeningPort < port || listeningPort >= port + count);
+    const isClosed =
+      protocol !== 'udp' && listening?.every((listeningPort) => listeningPort < port || listeningPort >= port + count);
     const note = isClosed ? ` (closed so far: the app listens at ${listening?.slice(0, 5).join(' ')})` : '';
     const target = `${port}${end(port)}${protocol === 'udp' ? '/udp' : ''}${note}`;
     const on = `on ${place ?? 'all addresses'}`;

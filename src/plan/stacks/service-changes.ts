@@ -26,7 +26,9 @@ const isRoot = ({ path = '/' }: Route): boolean => path === '/';
 
 /** Returns the jobs of the databases that the changes add. */
 export function chosenJobs(service: Service, { databases }: AllChanges): string[] {
-  return requestedDatabasesOf(service).flatMap((database) => (ownField(databases, database.env) ? jobNameOf(database) : []));
+  return requestedDatabasesOf(service).flatMap((database) =>
+    ownField(databases, database.env) ? jobNameOf(database) : [],
+  );
 }
 
 /** Returns the error for a change that can't be made. */
@@ -128,7 +130,9 @@ export function changedRecord(service: Service, changes: AllChanges): Service {
   // `planDatabases` adds these again for the databases that stay.
   const requests = requestedDatabasesOf(service).filter((database) => Object.hasOwn(changes.databases, database.env));
   const uses =
-    secrets?.filter((use) => !requests.some((request) => request.env === use.env && urlSecretOf(request).name === use.name)) ?? [];
+    secrets?.filter(
+      (use) => !requests.some((request) => request.env === use.env && urlSecretOf(request).name === use.name),
+    ) ?? [];
   const jobs = after.filter((job) => !requests.some((request) => jobNameOf(request) === job));
   const values = Object.entries({ ...env, ...changes.variables }).filter(
     (entry): entry is [string, string] => entry[1] !== null && !ownField(changes.databases, entry[0]),

@@ -6,6 +6,7 @@ import type { Service } from '#model/core/generated.ts';
 export function withStoppedDependencies(named: readonly Service[], all: readonly Service[]): Service[] {
   const found = new Map(named.map((service) => [service.name, service]));
   for (const service of found.values())
-    for (const other of all) if (other.stopped && dependenciesOf(service).includes(other.name)) found.set(other.name, other);
+    for (const other of all)
+      if (other.stopped && dependenciesOf(service).includes(other.name)) found.set(other.name, other);
   return [...found.values()];
 }

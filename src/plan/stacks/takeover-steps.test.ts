@@ -61,7 +61,8 @@ class TakenCluster extends ModelCluster {
 
   /** The app is ready again before the next report. */
   restart(service: string): void {
-    for (const instance of this.instances(service)) this.put('instance', { ...instance, restarts: (instance.restarts ?? 0) + 1 });
+    for (const instance of this.instances(service))
+      this.put('instance', { ...instance, restarts: (instance.restarts ?? 0) + 1 });
   }
 
   override runAgents(): void {
@@ -92,8 +93,8 @@ test('the old containers stop after all records are written, and the stack start
 test('without a record, a grant or a usable node, the takeover ends and has stopped nothing', () => {
   const privileged = { ...web, run: { image: 'app:1', privileged: true } };
   const interrupted = new TakenCluster();
-const ungranted = new TakenCluster([privileged]);
-const cordoned = new TakenCluster();
+  const ungranted = new TakenCluster([privileged]);
+  const cordoned = new TakenCluster();
   cordoned.put('node', { ...(cordoned.node('a') ?? assert.fail()), intent: 'cordoned' });
   const phases = [interrupted.after(300, db), ungranted.after(0, privileged), cordoned.after(300, db, web)];
   assert.deepEqual(phases, ['returned', 'returned', 'returned']);
@@ -147,7 +148,7 @@ test('an app that crashes soon after it was ready ends the takeover', () => {
 
 test('a restart between two reports begins the ten seconds again', () => {
   const steady = new TakenCluster();
-const restarted = new TakenCluster();
+  const restarted = new TakenCluster();
   for (const cluster of [steady, restarted]) assert.equal(cluster.after(4, db, web), 'starting');
   restarted.restart('shop-web');
   assert.deepEqual([steady.after(6), restarted.after(6), restarted.after(4)], ['running', 'starting', 'running']);
@@ -189,7 +190,7 @@ test('the old containers start only after the last instance has ended, and a fai
 
 test('after a stop that has failed or was cancelled, the stack never starts', () => {
   const failed = new TakenCluster();
-const cancelled = new TakenCluster();
+  const cancelled = new TakenCluster();
   failed.answer = ({ task }) =>
     task === 'take_over' ? { state: 'failed', problem: 'it was removed' } : { state: 'done' };
   assert.deepEqual(

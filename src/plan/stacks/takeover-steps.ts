@@ -38,7 +38,7 @@ const lastChanceMs = 60_000;
 /** An app without a health check is ready at once, and often crashes only when it calls its database. */
 const steadyMs = 10_000;
 const failureShownMs = 86_400_000;
-const longestText = 1024;
+const maxTextLength = 1024;
 
 /**
  * Adds the next step of each takeover to the plan. Deletes the takeovers of deleted nodes, and the orders of deleted
@@ -75,7 +75,7 @@ function advance(context: PlanContext, entry: Entry<Takeover>): void {
   const { retryAt, writes = [], ...changed } = nextStep(context, record);
   const next: Takeover = { ...kept, ...changed, ...(changed.phase && { since: timestamp(context.snapshot.nowMs) }) };
   for (const field of ['message', 'problem'] as const)
-    if (next[field] !== undefined) next[field] = next[field].slice(0, longestText).toWellFormed();
+    if (next[field] !== undefined) next[field] = next[field].slice(0, maxTextLength).toWellFormed();
   const progress = next.message ?? next.phase;
   context.blocked.push({
     key,
@@ -179,7 +179,7 @@ function prepare(context: PlanContext, takeover: Takeover): Step {
 function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress {
   const { tables } = context.snapshot;
   const { name } = entry.record;
-const awaited = awaitedOf(entry.record);
+  const awaited = awaitedOf(entry.record);
   if (awaited === 'instances') return progressOfService(context, entry);
   if (awaited === 'schedule')
     return (

@@ -51,7 +51,10 @@ export function projectAmong(found: readonly ComposeContainer[], { project, stac
   return found
     .filter((container) => container.project === name)
     .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .map((container) => ({ ...container, record: [...project.services].find(([, service]) => service === container.service)?.[0] }));
+    .map((container) => ({
+      ...container,
+      record: [...project.services].find(([, service]) => service === container.service)?.[0],
+    }));
 }
 
 /**
@@ -114,7 +117,11 @@ export function decideOldData(
   const desired = facts.desired.map((service) => withExisting(service, { volumes: new Map(), node: homeOf(service) }));
   const existing = decideExisting({ ...facts, desired, dataOn: [node], isTakenOver: true }, new Map([[node, data]]));
   for (const service of desired)
-    existing.taken.set(service.name, { volumes: new Map(), ...existing.taken.get(service.name), node: homeOf(service) });
+    existing.taken.set(service.name, {
+      volumes: new Map(),
+      ...existing.taken.get(service.name),
+      node: homeOf(service),
+    });
   return existing;
 }
 
@@ -218,7 +225,7 @@ export function withOldImage(
   digest: string | undefined,
 ): Service {
   const container = containerOf(old, service, files);
-const image = service.run?.image ?? '';
+  const image = service.run?.image ?? '';
   const isBuilt = files.built.includes(image);
   if (!container && isBuilt) throw refusal(`${service.name} is built, and has no container with its image`, matchFiles);
   if (!container) return service;
@@ -239,7 +246,7 @@ const image = service.run?.image ?? '';
  */
 export function withTakenImage(service: Service, stored: Service | undefined, { containers }: Takeover): Service {
   const name = service.run?.image ?? '';
-const id = stored?.run?.image ?? '';
+  const id = stored?.run?.image ?? '';
   const isTaken = containers.some((container) => container.image === id);
   return stored && isTaken && name !== id && imageNameOf(stored) === name
     ? withBuiltImage(service, new Map([[name, id]]))
@@ -253,11 +260,15 @@ export function planTakeover(
   services: readonly Service[],
 ): PlannedTakeover {
   const stages = new Map(
-    inDependencyOrder(services, (service) => service).flatMap((stage, at) => stage.map(({ name }) => [name, at] as const)),
+    inDependencyOrder(services, (service) => service).flatMap((stage, at) =>
+      stage.map(({ name }) => [name, at] as const),
+    ),
   );
   const entryOf = ({ id, image_id: image, is_running, name, record, restart }: Replaced): OldContainer => {
     // After `stack delete`, only the last record has the state from before.
-    const before = name.endsWith(takenOverSuffix) ? last.record?.containers.find((container) => container.id === id) : undefined;
+    const before = name.endsWith(takenOverSuffix)
+      ? last.record?.containers.find((container) => container.id === id)
+      : undefined;
     return {
       id,
       name: name.endsWith(takenOverSuffix) ? name.slice(0, -takenOverSuffix.length) : name,
@@ -296,7 +307,8 @@ export function changesSince(
 ): string[] {
   const own = services.filter((service) => service.stack === stack);
   const written = new Set(containers.flatMap((container) => container.written.map(({ source }) => source)));
-  const isOfStack = (name: string): boolean => Object.hasOwn(revisions, name) || own.some((service) => service.name === name);
+  const isOfStack = (name: string): boolean =>
+    Object.hasOwn(revisions, name) || own.some((service) => service.name === name);
   return [
     ...(phase === 'running' && own.length === 0 ? ['the stack was deleted, and may have had other images before'] : []),
     ...own
@@ -305,7 +317,9 @@ export function changesSince(
     ...volumes.flatMap(({ node_id: id, service, sources }) => {
       if (isOfStack(service)) return id === node ? [] : `the current data of ${service} is on ${id}`;
       const shared =
-        id === node && services.some(({ name }) => name === service) ? sources.filter((source) => written.has(source)) : [];
+        id === node && services.some(({ name }) => name === service)
+          ? sources.filter((source) => written.has(source))
+          : [];
       return shared.length === 0 ? [] : `${service} writes to ${shared.join(', ')}`;
     }),
   ];

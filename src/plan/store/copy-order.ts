@@ -29,7 +29,7 @@ export function isWrittenLast(kind: Kind | undefined): boolean {
 /** What `compareLateRecords` needs to order a record. */
 export interface LateRecord {
   kind: Kind | undefined;
-  /** Revision at which it was created; undefined if a person added it. */
+  /** Revision at which it was created; undefined if a user added it. */
   created?: number;
 }
 

@@ -1,4 +1,4 @@
-// Decides which endpoints of the store an agent or a person uses after the store's members have changed. Pure.
+// Decides which endpoints of the store an agent or a user uses after the store's members have changed. Pure.
 import type { Controller } from '#model/core/generated.ts';
 
 const hostOf = (url: string): string | undefined => URL.parse(url)?.hostname;

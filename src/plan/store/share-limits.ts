@@ -54,11 +54,11 @@ export function writeBytes(key: string, value: string): number {
 
 const wholeShare = Object.values(shareBytes).reduce((sum, bytes) => sum + bytes);
 /** A small cluster leaves room for more nodes, so that its few nodes get only a small part of the store. */
-const fewestNodes = 16;
+const minNodes = 16;
 
 /** Returns the limit of one part of a share in the embedded store: all nodes together get at most half of its quota. */
 export function embeddedLimit(part: SharePart, quotaBytes: number, nodes: number): number {
-  return Math.floor(shareBytes[part] * Math.min(1, quotaBytes / 2 / Math.max(fewestNodes, nodes) / wholeShare));
+  return Math.floor(shareBytes[part] * Math.min(1, quotaBytes / 2 / Math.max(minNodes, nodes) / wholeShare));
 }
 
 /** The time after which a node may write its share again. */

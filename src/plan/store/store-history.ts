@@ -9,7 +9,7 @@ import { timestamp } from '#model/core/time.ts';
 export type HistoryMark = StoreHistory['leaders'][number];
 
 /** The limit of the schema. */
-const mostLeaders = 64;
+const maxLeaders = 64;
 
 /** Records that determine what programs do: a change of these needs a new mark. */
 const decisive: ReadonlySet<Kind | undefined> = new Set<Kind>([
@@ -64,5 +64,5 @@ export function withNewMark(
     last?.id === controllerId
       ? [...leaders.slice(0, -1), { ...last, changes: last.changes + 1 }]
       : [...leaders, { number: last ? last.number + 1 : first, id: controllerId, changes: 1 }];
-  return { changed_at: timestamp(nowMs), leaders: next.slice(-mostLeaders) };
+  return { changed_at: timestamp(nowMs), leaders: next.slice(-maxLeaders) };
 }

@@ -48,7 +48,9 @@ export function conflictsOn({ liveNodes, volumes }: DataFacts, { sources }: Volu
   const sharing = liveNodes.filter(
     (candidate) => candidate === node || (node.machine_id !== undefined && candidate.machine_id === node.machine_id),
   );
-  const recorded = volumes.flatMap((volume) => (sharing.some(({ node_id: id }) => id === volume.node_id) ? volume.sources : []));
+  const recorded = volumes.flatMap((volume) =>
+    sharing.some(({ node_id: id }) => id === volume.node_id) ? volume.sources : [],
+  );
   return sources.some(
     (source) => node.marked_volumes?.includes(source) || (!isMachineFile(source) && recorded.includes(source)),
   );

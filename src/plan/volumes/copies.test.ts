@@ -16,7 +16,7 @@ const expectedBy = (cluster: Pick<MovingCluster, 'assignments'>, service: string
 function report(cluster: MovingCluster, copies: CopyIds): void {
   const { tables } = cluster;
   const [assignment] = tables.assignments.get('db')?.values() ?? [];
-const [before] = tables.instances.get('db')?.values() ?? [];
+  const [before] = tables.instances.get('db')?.values() ?? [];
   assert.ok(assignment && before);
   const writes = reportedDataWrites(tables, { assignment, before, after: { ...before.record, copies } }, cluster.nowMs);
   if (writes.length > 0)
@@ -104,7 +104,7 @@ test('a report adds that the recorded copy holds a database, and none takes that
 test('an instance waits for a directory that it only reads until an operator abandons it', () => {
   const cluster = started();
   const [assignment] = cluster.assignments('db');
-const [instance] = cluster.tables.instances.get('db')?.values() ?? [];
+  const [instance] = cluster.tables.instances.get('db')?.values() ?? [];
   assert.ok(assignment && instance);
   const isReplaced = (source: string, id: string): boolean =>
     awaitsAbandonedCopy(

@@ -89,10 +89,10 @@ export function withSeenCopies(assignment: Assignment, instance: ServiceInstance
     ([source, id]) => refines(id, known.get(source)) && usesCopy(assignment, source),
   );
   // A node could otherwise add names with each report.
-  return withCopies(assignment, [...new Map([...known, ...seen])].slice(0, Math.max(known.size, mostSeen)));
+  return withCopies(assignment, [...new Map([...known, ...seen])].slice(0, Math.max(known.size, maxSeen)));
 }
 
-const mostSeen = 64;
+const maxSeen = 64;
 
 /** Returns the record of a slot with the identities that it lacks, from the report of its instance. */
 export function withReportedCopies(
@@ -102,7 +102,7 @@ export function withReportedCopies(
   instance: ServiceInstance,
 ): Volume {
   const own = copiesOf(record);
-const assigned = copiesOf(assignment);
+  const assigned = copiesOf(assignment);
   const open = [...copiesOf(instance)].filter(
     ([source, id]) => record.sources.includes(source) && refines(id, own.get(source)),
   );

@@ -46,7 +46,7 @@ export function isSameCopy(expected: string, found: FoundCopy | undefined): bool
     return found.hasFiles !== false && isSameCopy(expected.slice(0, -databaseSuffix.length), found);
   if (expected === anyCopy || found.id === anyCopy || found.id === expected) return true;
   const [machine, birth] = expected.split('.');
-const [machineNow, birthNow] = found.id.split('.');
+  const [machineNow, birthNow] = found.id.split('.');
   // A disk may outlive its system, and operators replace directories by copies and checkouts.
   return birth !== undefined && (birth === birthNow || (machine === machineNow && found.hasFiles === true));
 }

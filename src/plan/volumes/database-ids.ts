@@ -12,7 +12,7 @@ interface Tables {
 export const anyDatabase = 'any';
 
 /** The limit of the schema. */
-export const mostDatabases = 16;
+export const maxDatabases = 16;
 
 /** Checks whether a slot accepts a new database, wherever that is. */
 export function acceptsNextDatabase({ databases = [] }: Pick<Volume, 'databases'>): boolean {
@@ -43,7 +43,7 @@ export function withDatabases<R extends Assignment | Volume>(record: R, database
 
 function accepting(record: Volume, next: readonly KnownDatabase[]): Volume {
   const known = (record.databases ?? []).filter(({ id }) => id !== anyDatabase);
-  return withDatabases(record, [...known, ...next].slice(-mostDatabases));
+  return withDatabases(record, [...known, ...next].slice(-maxDatabases));
 }
 
 /** Returns the record of a slot that may start on a new database. It can still return to its previous ones. */
@@ -89,7 +89,7 @@ export function withReportedDatabases<R extends Assignment | Volume>(
   const others = (record.databases ?? []).filter(
     (database) => !isUsedUp(database) && !seen.some(({ id }) => id === database.id),
   );
-  return withDatabases(record, [...others, ...seen].slice(-mostDatabases));
+  return withDatabases(record, [...others, ...seen].slice(-maxDatabases));
 }
 
 /** Checks whether an agent holds an instance, because it opens a new database or might do so. */

@@ -157,7 +157,7 @@ function holdOfRestore(
 export function overlaps(source: string, other: string): boolean {
   if (!source.startsWith('/') || !other.startsWith('/')) return source === other;
   const a = `${normalizePath(source)}/`;
-const b = `${normalizePath(other)}/`;
+  const b = `${normalizePath(other)}/`;
   return a.startsWith(b) || b.startsWith(a);
 }
 

@@ -59,7 +59,9 @@ function unusedIn(record: Volume, { after, declared }: ServiceChange): LeftData[
 }
 
 const pathsOf = (service: Service | undefined, source: string, slot: number): string[] =>
-  dataVolumes(runOfSlot(service?.run, slot)).flatMap((volume) => (volume.source === source ? normalizePath(volume.target) : []));
+  dataVolumes(runOfSlot(service?.run, slot)).flatMap((volume) =>
+    volume.source === source ? normalizePath(volume.target) : [],
+  );
 
 /** Returns the databases that a service still mounts, but at another path. */
 export function leftByPath({ after, before }: ServiceChange, volumes: readonly Volume[]): LeftData[] {
@@ -70,7 +72,7 @@ export function leftByPath({ after, before }: ServiceChange, volumes: readonly V
       record.sources.flatMap((source) => {
         const slot = Number(record.slot);
         const had = pathsOf(before, source, slot);
-const has = pathsOf(after, source, slot);
+        const has = pathsOf(after, source, slot);
         const isKept = [before, after].every((service) => mounts(service, source, slot));
         if (!isKept || !isCopyOfDatabase(record, source)) return [];
         const hasMoved = had.length > 0 && has.length > 0 && !had.some((path) => has.includes(path));
@@ -92,7 +94,9 @@ export function isHandedOver(
   const isReplaced = pathsOf(before, source, slot).some((path) =>
     after.run?.volumes?.some(({ target }) => normalizePath(target) === path),
   );
-  const isWritten = services.some((service) => service.name !== after.name && pathsOf(service, source, slot).length > 0);
+  const isWritten = services.some(
+    (service) => service.name !== after.name && pathsOf(service, source, slot).length > 0,
+  );
   return volumePrefixOf(source) === undefined && isWritten && !isReplaced;
 }
 
@@ -136,7 +140,7 @@ export function leftByRename(
   const paths = [...declared, ...(after.run?.volume_paths ?? [])];
   const isAlike = ({ record, source }: LeftData): boolean => {
     const prefix = volumePrefixOf(source) ?? '';
-const slot = Number(record.slot);
+    const slot = Number(record.slot);
     const previous = present.find(({ name }) => name === record.service);
     if (previous) return repositoryOf(previous) === repositoryOf(after) && mounts(previous, source, slot);
     return prefix.startsWith(`${after.stack}_`) && namesAt(prefix, paths, slot).includes(source);

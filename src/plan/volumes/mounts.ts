@@ -13,7 +13,9 @@ export function mountsOf({ run, slot }: Mounting): string[] {
 /** Checks whether an app mounts a copy, or a path below it. */
 export function usesCopy(assignment: Mounting, source: string): boolean {
   if (!source.startsWith('/')) return isImageVolume(source, assignment) || mountsOf(assignment).includes(source);
-  return mountsOf(assignment).some((mount) => mount.startsWith('/') && isWithin(normalizePath(mount), normalizePath(source)));
+  return mountsOf(assignment).some(
+    (mount) => mount.startsWith('/') && isWithin(normalizePath(mount), normalizePath(source)),
+  );
 }
 
 /** Checks whether two apps on one node can write to the same copy, or one to a path below that of the other. */
@@ -22,7 +24,7 @@ export function writeSameData(first: Mounting, second: Mounting): boolean {
   if (prefix !== undefined && prefix === second.run?.image_volumes && first.slot === second.slot) return true;
 
   const a = withOnlyData(first);
-const b = withOnlyData(second);
+  const b = withOnlyData(second);
   return mountsOf(a).some((source) => usesCopy(b, source)) || mountsOf(b).some((source) => usesCopy(a, source));
 }
 

@@ -100,7 +100,7 @@ export function viewMove(tables: Tables, move: Move): MoveView {
 
 function figuresOf(tables: Tables, move: Move): Partial<MoveView> {
   const stoppedMs = parseTimestamp(move.stopped_at ?? '');
-const readyMs = parseTimestamp(move.ready_at ?? '');
+  const readyMs = parseTimestamp(move.ready_at ?? '');
   if (stoppedMs !== undefined && readyMs !== undefined) return { stop_s: Math.round((readyMs - stoppedMs) / 100) / 10 };
   if (hasEnded(move)) return {};
   const orders = ordersOf(tables, move).map(({ record }) => record);

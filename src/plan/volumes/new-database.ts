@@ -11,7 +11,7 @@ import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts
 import type { FoundDatabase } from '#plan/core/node/snapshot.ts';
 import { copiesOf, databaseSuffix } from './copy-ids.ts';
 import { holdsDatabase, runsDatabaseWithIdentity } from './database-detection.ts';
-import { acceptsNextDatabase, anyDatabase, databaseOfRevision, mostDatabases } from './database-ids.ts';
+import { acceptsNextDatabase, anyDatabase, databaseOfRevision, maxDatabases } from './database-ids.ts';
 
 type Work = Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>;
 
@@ -73,7 +73,7 @@ const shownPath = (path: string): string => path.replaceAll(/[^\w./-]/g, '?').sl
 
 /** Returns those of the databases that last: on a disk, and in a volume. */
 function inVolumes(work: Work, databases: readonly FoundDatabase[]): KnownDatabase[] {
-  return databases.slice(0, mostDatabases).flatMap((database) => {
+  return databases.slice(0, maxDatabases).flatMap((database) => {
     const { id, isInMemory, isStandby, path, version } = database;
     const volume = volumeWith(work, path);
     if (volume === undefined || isInMemory) return [];

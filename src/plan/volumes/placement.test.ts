@@ -29,7 +29,9 @@ function settle(cluster: ModelCluster): void {
     const living = cluster
       .instances('db')
       .filter(({ state, node_id: node }) => state !== 'gone' && cluster.tables.liveness.has(node));
-    const without = cluster.assignments('db').flatMap((assignment) => (assignment.run?.volumes?.length ? [] : assignment.instance_id));
+    const without = cluster
+      .assignments('db')
+      .flatMap((assignment) => (assignment.run?.volumes?.length ? [] : assignment.instance_id));
     const places = living
       .filter(({ instance_id: id }) => !without.includes(id))
       .map(({ node_id: node, slot }) => `slot ${slot} on ${node}`);

@@ -8,7 +8,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Service, Assignment, ServiceInstance, Volume } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
-import { isImageVolume, mostSources } from '#model/volumes/slot-volumes.ts';
+import { isImageVolume, maxSources } from '#model/volumes/slot-volumes.ts';
 import { timestamp } from '#model/core/time.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
@@ -84,7 +84,12 @@ export function tiesOf(context: VolumeContext, assignment: Assignment | undefine
       [...(context.snapshot.tables.assignments.get(name)?.values() ?? [])].map(({ record }) => record),
     )
     .filter(({ node_id: node }) => node === assignment.node_id);
-  return [...new Set([...ownTiesOf(context, assignment), ...joined.flatMap((assignment) => ownTiesOf(context, assignment)).sort()])];
+  return [
+    ...new Set([
+      ...ownTiesOf(context, assignment),
+      ...joined.flatMap((assignment) => ownTiesOf(context, assignment)).sort(),
+    ]),
+  ];
 }
 
 function ownTiesOf(context: VolumeContext, assignment: Assignment): string[] {
@@ -197,7 +202,7 @@ export function volumeWrites(context: VolumeContext, assignment: Assignment): Re
   const existing = before?.record.node_id === node ? before.record : undefined;
   // The volumes of previous revisions still exist.
   const written = dataVolumes(runOfSlot(run, slot)).map(({ source }) => source);
-  const sources = [...new Set([...(existing?.sources ?? []), ...written])].slice(-mostSources);
+  const sources = [...new Set([...(existing?.sources ?? []), ...written])].slice(-maxSources);
   const placed = dataVolumes(run).flatMap(({ origin, source }) =>
     origin === undefined ? [] : [[origin, source] as const],
   );
@@ -261,7 +266,7 @@ function withImageVolumes(
 ): Volume | undefined {
   const { node_id: node, service, slot } = assignment.record;
   const written = (after.written_volumes ?? []).filter((name) => isImageVolume(name, assignment.record));
-  if (found) return { ...found, sources: [...new Set([...found.sources, ...written])].slice(0, mostSources) };
+  if (found) return { ...found, sources: [...new Set([...found.sources, ...written])].slice(0, maxSources) };
   if (written.length === 0 || before.record.written_volumes) return undefined;
   const others = [...(tables.instances.get(service)?.values() ?? [])].filter(
     ({ record }) => record.slot === slot && record.node_id !== node,

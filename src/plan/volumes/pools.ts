@@ -121,7 +121,7 @@ export class DiskClaims {
         0,
         Math.min(found.free_bytes, found.size_bytes - claimed([...this.#on(id).values()], pool)),
       );
-      const needed = Math.max(claimed(added, pool), leastFreeBytes);
+      const needed = Math.max(claimed(added, pool), minFreeBytes);
       if (needed > free) return { code: 'pool_full', pool, free, needed };
     }
     return undefined;
@@ -148,7 +148,7 @@ function claimed(disks: readonly Disks[string][], pool: string): number {
 }
 
 /** A disk with less counts as full. */
-const leastFreeBytes = 64 * 1024 ** 2;
+const minFreeBytes = 64 * 1024 ** 2;
 /** Each change of free space would be a write of the node's report and of its record. */
 const noticedShare = 0.05;
 
@@ -157,7 +157,7 @@ export function steadyPools(reported: readonly Pool[], measured: readonly Pool[]
   return measured.map((now) => {
     const before = reported.find(({ name }) => name === now.name);
     if (before?.free_bytes === undefined || now.free_bytes === undefined) return now;
-    const isNear = (a = 0, b = 0): boolean => Math.abs(a - b) <= Math.max(noticedShare * a, leastFreeBytes / 4);
+    const isNear = (a = 0, b = 0): boolean => Math.abs(a - b) <= Math.max(noticedShare * a, minFreeBytes / 4);
     return isNear(before.free_bytes, now.free_bytes) && isNear(before.size_bytes, now.size_bytes) ? before : now;
   });
 }

@@ -16,7 +16,7 @@ export interface TakenOver {
 }
 
 const writerShownMs = 86_400_000;
-const mostNames = 16;
+const maxNames = 16;
 
 /**
  * Throws `process_failed` if running containers have the data mounted for writing. `mayShare`: the app has already run
@@ -67,7 +67,7 @@ export function secondWriterProblems({
 }): Extract<Reason, { code: 'second_writer' | 'second_writer_killed' }>[] {
   const namesOf = (some: readonly SecondWriter[]) => {
     const list = (field: 'container' | 'service'): string[] =>
-      [...new Set(some.map((writer) => writer[field]))].sort().slice(0, mostNames);
+      [...new Set(some.map((writer) => writer[field]))].sort().slice(0, maxNames);
     return { containers: list('container'), services: list('service') };
   };
   const running = all.filter(({ problem }) => problem !== undefined);

@@ -19,7 +19,7 @@ export interface NodeVolume {
   mark?: MarkState | 'diverged';
 }
 
-const longestSource = 1024;
+const maxSourceLength = 1024;
 
 /** Validates a volume in an agent's response, which may contain anything; undefined if it is invalid. */
 export function parseNodeVolume({
@@ -31,7 +31,7 @@ export function parseNodeVolume({
   size_bytes,
   source,
 }: Readonly<Record<string, unknown>>): NodeVolume | undefined {
-  if (typeof source !== 'string' || source === '' || source.length > longestSource) return undefined;
+  if (typeof source !== 'string' || source === '' || source.length > maxSourceLength) return undefined;
   const state = [...markStates, 'diverged' as const].find((state) => state === mark);
   const isSize = typeof size_bytes === 'number' && Number.isFinite(size_bytes) && size_bytes >= 0;
   return {

@@ -33,7 +33,7 @@ export function writtenByOthers(
     volumes.flatMap((record) => {
       if (names.includes(record.service) || !record.sources.includes(source)) return [];
       const writer = stored.find(({ name }) => name === record.service);
-const slot = Number(record.slot);
+      const slot = Number(record.slot);
       const mounts = dataVolumes(runOfSlot(writer?.run, slot)).filter((volume) => volume.source === source);
       // A record keeps the volumes of all previous revisions.
       if (

@@ -146,7 +146,7 @@ test('services that use one name on different nodes stay there, even after an up
 test('a service whose volumes have data on different nodes waits, and names them', () => {
   const cluster = clusterOf(serviceWith('app', ['html']), serviceWith('db', ['db-data']));
   const [app] = nodesOf(cluster, 'app');
-const [db] = nodesOf(cluster, 'db');
+  const [db] = nodesOf(cluster, 'db');
   assert.notEqual(app, db);
   apply(cluster, serviceWith('backup', ['html:ro', 'db-data:ro']));
   assert.deepEqual(blockedOf(cluster, 'backup'), [
@@ -325,7 +325,7 @@ test('an instance with data continues to run if a new volume has its data elsewh
     const cluster = clusterOf(serviceWith('app', ['html']), serviceWith('db', ['db-data']));
     const before = cluster.instances('db');
     const [app] = nodesOf(cluster, 'app');
-const [db] = nodesOf(cluster, 'db');
+    const [db] = nodesOf(cluster, 'db');
     apply(cluster, serviceWith('db', ['db-data', access]));
     assert.deepEqual(cluster.instances('db'), before);
     assert.deepEqual(blockedOf(cluster, 'db'), [

@@ -270,7 +270,7 @@ class SharedVolume {
   readonly mounts: Place[] = [];
   #apart: ReadonlySet<string> | undefined;
   /** For each service: how many slots the others have at least that write. */
-  readonly #leastWriters = new Map<string, number>();
+  readonly #minWriters = new Map<string, number>();
 
   /** Checks whether the volume is written at all, and has another consumer than this service. */
   isSharedWith(service: string): boolean {
@@ -311,8 +311,8 @@ class SharedVolume {
   /** Returns the slot whose data this slot shares: the same number, or 0. `asker`: the service that looks for data. */
   #sharedSlot({ service, slot }: Pick<Place, 'service' | 'slot'>, asker: string): number {
     this.#apart ??= this.#apartNow();
-    let least = this.#leastWriters.get(asker);
-    if (least === undefined) this.#leastWriters.set(asker, (least = this.#leastWritersFor(asker)));
+    let least = this.#minWriters.get(asker);
+    if (least === undefined) this.#minWriters.set(asker, (least = this.#minWritersFor(asker)));
     return slot < least || this.#apart.has(service) ? slot : 0;
   }
 
@@ -324,7 +324,7 @@ class SharedVolume {
     return apart;
   }
 
-  #leastWritersFor(asker: string): number {
+  #minWritersFor(asker: string): number {
     const writers = [...this.users].filter(([, { replicas, writes }]) => writes && replicas > 0);
     const running = writers.filter(([, { isJob }]) => !isJob);
     const least = Math.min(...running.map(([, { replicas }]) => replicas));

@@ -10,9 +10,9 @@ import { machineOf } from '#plan/nodes/node-health.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { Subject } from './shared.ts';
 
-const mostNames = 256;
-const mostCharacters = 12_000;
-const mostShown = 4;
+const maxNames = 256;
+const maxCharacters = 12_000;
+const maxShown = 4;
 const volumeName = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/;
 
 /**
@@ -21,7 +21,7 @@ const volumeName = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$/;
  */
 export function reportableVolumes(names: readonly string[]): string[] | undefined {
   const valid = [...new Set(names)].filter((name) => volumeName.test(name)).sort();
-  return valid.length > mostNames || valid.join('').length > mostCharacters ? undefined : valid;
+  return valid.length > maxNames || valid.join('').length > maxCharacters ? undefined : valid;
 }
 
 interface Mounting {
@@ -92,9 +92,9 @@ export function whyDataMayExist(tables: ClusterTables, subject: Subject, isShare
   });
   const volume = `${service}/${slot}`;
   if (found.length > 0) {
-    const nodes = [...new Set(found.map(({ node }) => node))].slice(0, mostShown);
+    const nodes = [...new Set(found.map(({ node }) => node))].slice(0, maxShown);
     return explain('data_unrecorded', {
-      volumes: found.slice(0, 2 * mostShown).map(({ name, node }) => `${name} on ${node}`),
+      volumes: found.slice(0, 2 * maxShown).map(({ name, node }) => `${name} on ${node}`),
       nodes,
       volume,
     });
@@ -104,7 +104,7 @@ export function whyDataMayExist(tables: ClusterTables, subject: Subject, isShare
     ({ last_heartbeat: seen, volumes_epoch: epoch = 0 }) => seen !== undefined && epoch < epochOf(tables),
   );
   if (isShared || silent.length === 0) return undefined;
-  return explain('data_unreported', { nodes: silent.slice(0, mostShown).map(({ node_id: id }) => id), volume });
+  return explain('data_unreported', { nodes: silent.slice(0, maxShown).map(({ node_id: id }) => id), volume });
 }
 
 function epochOf({ meta }: ClusterTables): number {

@@ -14,8 +14,8 @@ test('a websocket ends within a minute of silence, but not while one side only d
       terminate: () => void ended++,
     }) as unknown as WebSocket;
   const unread = open(true);
-const slow = open(false);
-const silent = open(false);
+  const slow = open(false);
+  const silent = open(false);
   for (const socket of [unread, slow, silent]) endSilent(socket);
   for (let at = 0; at < 10; at++) {
     context.mock.timers.tick(30_000);

@@ -7,7 +7,7 @@ import type { WebSocket } from 'ws';
 import { contain } from '#platform/exceptions.ts';
 
 const pingEveryMs = 20_000;
-const mostSilent = 3;
+const maxSilent = 3;
 
 /** Sends pings until the channel closes, and terminates it if nothing arrives for about a minute. */
 export function endSilent(channel: WebSocket): void {
@@ -16,7 +16,7 @@ export function endSilent(channel: WebSocket): void {
   const look = (): void => {
     // A side that does not read receives no pings. The connection then ends when its own ping can't be sent.
     if (channel.isPaused) heard();
-    else if (++silent === mostSilent) return channel.terminate();
+    else if (++silent === maxSilent) return channel.terminate();
     channel.ping();
   };
   const checks = setInterval(contain('api_channel', { destroy: () => channel.terminate() }, look), pingEveryMs);

@@ -63,7 +63,7 @@ test('if its port is in use, the server warns once, and listens when the port is
   const options = { registry: createRegistry(), log: silentLog, unhealthy: () => undefined, unready: () => undefined };
   const first = await serveHealth({ ...options, listen: '127.0.0.1:0' });
   const listen = `127.0.0.1:${first.port}`;
-const clock = new SimulatedClock();
+  const clock = new SimulatedClock();
   const warnings: string[] = [];
   const log = { ...silentLog, warn: (fields: object) => void warnings.push(JSON.stringify(fields)) };
   let attempts = 0;

@@ -12,7 +12,7 @@ test('returns a whole response, or the reason: no response, a slow one, or one o
   const server = createServer((request, response) => answer(request, response));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
-  const ask = (timeoutMs: number) => exchange({ host: '127.0.0.1', port }, { timeoutMs, largestAnswer: 1000 });
+  const ask = (timeoutMs: number) => exchange({ host: '127.0.0.1', port }, { timeoutMs, maxAnswerBytes: 1000 });
   try {
     const { status, text } = await ask(patienceMs);
     assert.deepEqual([status, text], [201, 'hello']);
@@ -50,7 +50,7 @@ test('the deadline covers a name lookup, a TLS handshake and a proxy that never 
     },
   ];
   const asked = requests.flatMap((request) => [
-    exchange(request, { timeoutMs: 200, largestAnswer: 1000 }),
+    exchange(request, { timeoutMs: 200, maxAnswerBytes: 1000 }),
     openResponse(request, 200),
   ]);
   await Promise.all(asked.map((request) => assert.rejects(request, { code: 'ETIMEDOUT' })));
@@ -72,7 +72,7 @@ test('after the reset of a reused connection, only a GET or a request with an id
   const ask = async (more: HttpRequest = {}): Promise<string> => {
     const { port } = server.address() as AddressInfo;
     const { response } = await openResponse({ host: '127.0.0.1', port, agent, ...more }, patienceMs);
-    return readBody(response, { timeoutMs: patienceMs, largestAnswer: 100 });
+    return readBody(response, { timeoutMs: patienceMs, maxAnswerBytes: 100 });
   };
   assert.deepEqual([await ask(), await ask()], ['hello', 'hello']);
   assert.equal(await ask({ method: 'POST', headers: { 'idempotency-key': 'one' } }), 'hello');

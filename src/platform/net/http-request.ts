@@ -24,7 +24,7 @@ export interface Answer {
 export interface Bounds {
   timeoutMs: number;
   /** In bytes. */
-  largestAnswer: number;
+  maxAnswerBytes: number;
 }
 
 /** A response whose body is not read yet. With the status 101 it has the socket, which then speaks the new protocol. */
@@ -39,14 +39,14 @@ export interface OpenResponse {
  */
 export async function exchange(
   options: HttpRequest,
-  { timeoutMs, largestAnswer }: Bounds,
+  { timeoutMs, maxAnswerBytes }: Bounds,
   body?: string,
 ): Promise<Answer> {
   const request = send(options, timeoutMs, body);
   const answer = headOf(request).then(async ({ response }) => ({
     status: response.statusCode ?? 0,
     headers: response.headers,
-    text: await textOf(response, largestAnswer),
+    text: await textOf(response, maxAnswerBytes),
   }));
   return within(timeoutMs, request, answer);
 }
@@ -66,8 +66,8 @@ export async function openResponse(options: HttpRequest, timeoutMs: number, body
 }
 
 /** The body of a response from `openResponse`. Rejects as `exchange`. */
-export function readBody(response: IncomingMessage, { timeoutMs, largestAnswer }: Bounds): Promise<string> {
-  return within(timeoutMs, response, textOf(response, largestAnswer));
+export function readBody(response: IncomingMessage, { timeoutMs, maxAnswerBytes }: Bounds): Promise<string> {
+  return within(timeoutMs, response, textOf(response, maxAnswerBytes));
 }
 
 function send(options: HttpRequest, timeoutMs: number, body?: string): ClientRequest {

@@ -10,7 +10,7 @@ import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { mostStreams } from './http2-sessions.ts';
+import { maxStreams } from './http2-sessions.ts';
 import { type HttpsOptions, openHttpsListener } from './https-listener.ts';
 
 const { privateKey, privateKeyPem: key } = generateKey();
@@ -69,9 +69,9 @@ test('a destroyed response is an error for its client, and other streams continu
   const { nth, open } = await start(t);
   const session = open();
   const cut = ask(session);
-const whole = ask(session);
+  const whole = ask(session);
   const first = await nth(0);
-const second = await nth(1);
+  const second = await nth(1);
   first.response.write('half');
   await once(cut, 'response');
   first.response.destroy();
@@ -105,10 +105,10 @@ test('a flood of reset requests ends the session', async (t) => {
 test('a client that ignores the limit of streams gets no more', async (t) => {
   const { asked, dial, nth } = await start(t);
   const client = dial().resume();
-  client.write(Buffer.concat([preface, ...streamIds(mostStreams + 50).map((id) => headers(id))]));
-  await nth(mostStreams - 1);
+  client.write(Buffer.concat([preface, ...streamIds(maxStreams + 50).map((id) => headers(id))]));
+  await nth(maxStreams - 1);
   await closed(client.end());
-  assert.equal(asked.length, mostStreams);
+  assert.equal(asked.length, maxStreams);
 });
 
 test('large headers are refused', async (t) => {
@@ -131,9 +131,9 @@ test('a slow body ends its stream, a long response does not, and pings keep no i
     return real(callback, ms);
   });
   const busy = open();
-const pinging = dial({ allowHalfOpen: true });
+  const pinging = dial({ allowHalfOpen: true });
   const slow = ask(busy, { ':method': 'POST' });
-const long = ask(busy, { ':method': 'POST' }).end('body');
+  const long = ask(busy, { ':method': 'POST' }).end('body');
   const { request, response } = await nth(1);
   await Promise.all([text(request), once(pinging, 'data')]);
   pinging.write(preface);

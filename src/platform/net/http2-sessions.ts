@@ -10,14 +10,14 @@ import { contain } from '#platform/exceptions.ts';
 export interface Http2Options {
   /** From the headers of a request to its last byte, and between two requests. */
   timeoutMs: number;
-  largestHeaderBytes: number;
+  maxHeaderBytes: number;
   /** `stream` closes with the request, whatever the handler does. */
   onRequest: (request: IncomingMessage, response: ServerResponse, stream: Http2ServerRequest['stream']) => unknown;
   onDropped: (socket: TLSSocket, reason: string) => void;
 }
 
 /** Open requests of one connection. */
-export const mostStreams = 128;
+export const maxStreams = 128;
 
 class Response extends Http2ServerResponse {
   /** Without an error, Node.js would report to the client that nothing is missing. */
@@ -37,14 +37,14 @@ export class Http2Sessions {
 
   /** Takes a connection after its handshake. */
   serve(socket: TLSSocket): void {
-    const { largestHeaderBytes, onDropped, timeoutMs } = this.#options;
+    const { maxHeaderBytes, onDropped, timeoutMs } = this.#options;
     const server = createServer({
       Http2ServerResponse: Response,
-      settings: { maxConcurrentStreams: mostStreams, maxHeaderListSize: largestHeaderBytes },
+      settings: { maxConcurrentStreams: maxStreams, maxHeaderListSize: maxHeaderBytes },
       // The work of a request continues after its reset, so the limit of streams alone would not limit it.
-      streamResetBurst: 2 * mostStreams,
+      streamResetBurst: 2 * maxStreams,
       streamResetRate: 10,
-      maxSessionInvalidFrames: mostStreams,
+      maxSessionInvalidFrames: maxStreams,
     });
     const guarded = <A extends unknown[]>(callback: (...given: A) => unknown) =>
       contain('api_connection', { destroy: () => socket.destroy() }, callback);

@@ -59,7 +59,7 @@ export interface HttpsListener {
   close(graceMs: number): Promise<void>;
 }
 
-const largestHeaderBytes = 8192;
+const maxHeaderBytes = 8192;
 
 /** Rejects with `port_taken` if it cannot listen. */
 export async function openHttpsListener(options: HttpsOptions): Promise<HttpsListener> {
@@ -74,7 +74,7 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
       headersTimeout: timeoutMs,
       keepAliveTimeout: 5000,
       connectionsCheckingInterval: 500,
-      maxHeaderSize: largestHeaderBytes,
+      maxHeaderSize: maxHeaderBytes,
       ALPNProtocols: options.offersHttp2 ? ['h2', 'http/1.1'] : ['http/1.1'],
       pauseOnConnect: true,
     },
@@ -83,7 +83,7 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
   const closeUpgraded = takeUpgrades(server, onRequest);
   const sessions = new Http2Sessions({
     timeoutMs,
-    largestHeaderBytes,
+    maxHeaderBytes,
     onRequest: (request, response, stream) => {
       countStream(request.socket, stream);
       return onRequest(request, response);
@@ -184,7 +184,7 @@ interface Party {
 function limitConnections(server: Server, { clientOf, most }: HttpsOptions) {
   const turns = new PQueue({ interval: 10, intervalCap: 4 });
   const strangers = new ConnectionRoom(most);
-const clients = new ConnectionRoom(most);
+  const clients = new ConnectionRoom(most);
   /** By the other side's address and port. */
   const parties = new Map<string, Party>();
   const [shake] = server.listeners('connection');

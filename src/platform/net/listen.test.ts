@@ -6,7 +6,7 @@ import { startListening } from './listen.ts';
 
 test('an address in use is port_taken, with the address and the advice', async (t) => {
   const first = createServer();
-const second = createServer();
+  const second = createServer();
   t.after(() => first.close());
   await startListening(first, { host: '127.0.0.1', port: 0 }, { where: 'first' });
   const { port } = first.address() as AddressInfo;

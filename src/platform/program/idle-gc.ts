@@ -55,7 +55,7 @@ export function collectWhenIdle(ports: MemoryPorts = processPorts): { cancel(): 
   const sample = (): void => {
     timer = clock.after(sampleMs, sample);
     const now = resident();
-const used = busyMs();
+    const used = busyMs();
     idleSamples = used - before > sampleMs * maxIdleLoad ? 0 : idleSamples + 1;
     floor = collected ? now : Math.min(floor, now);
     collected = idleSamples >= minIdleSamples && now - floor > Math.max(minGrowth.bytes, floor * minGrowth.share);

@@ -10,7 +10,7 @@ import { answersAsDocker } from './docker-presence.ts';
 test('a socket counts as Docker only if it answers, and not as Podman', async (context) => {
   const directory = await mkdtemp(join(tmpdir(), 'engine-'));
   const socket = join(directory, 'live');
-const stale = join(directory, 'stale');
+  const stale = join(directory, 'stale');
   let headers = {};
   const server = createServer((_, response) => response.writeHead(200, headers).end('OK')).listen(socket);
   context.after(() => server.close());

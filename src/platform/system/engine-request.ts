@@ -24,7 +24,7 @@ async function read<T>(socketPath: string, path: string): Promise<T> {
   try {
     const { status, text } = await exchange(
       { socketPath, path, headers: { host: 'docker' } },
-      { timeoutMs: 5000, largestAnswer: 4_000_000 },
+      { timeoutMs: 5000, maxAnswerBytes: 4_000_000 },
     );
     // Such as from a proxy of the socket, which may refuse a part of the API.
     if (status !== 200) throw new Error(`GET ${path} was answered with status ${status}`);

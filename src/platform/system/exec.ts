@@ -34,7 +34,7 @@ export function become(path: string, args: readonly string[]): never {
 
 const toolMs = 15_000;
 /** Of each stream, in bytes. */
-const largestOutput = 64 * 1024 * 1024;
+const maxOutputBytes = 64 * 1024 * 1024;
 /** Not in the PATH of every service and user. */
 const systemDirectories = '/usr/sbin:/sbin';
 
@@ -59,7 +59,7 @@ export function runTool(
     const child = execFile(
       name,
       args,
-      { env: toolEnvironment(), timeout: toolMs, maxBuffer: largestOutput },
+      { env: toolEnvironment(), timeout: toolMs, maxBuffer: maxOutputBytes },
       (thrown, out, error) => {
         const status = thrown ? thrown.code : 0;
         if (typeof status === 'number') resolve({ status, out, error });
@@ -92,7 +92,7 @@ export function runProgram(name: string, args: readonly string[], options: Progr
   const { input = '', env, signal } = options;
   const source = input instanceof Readable ? input : Readable.from([input]);
   return new Promise((resolve, reject) => {
-    const settings = { env: { ...toolEnvironment(), ...env }, maxBuffer: largestOutput, ...(signal && { signal }) };
+    const settings = { env: { ...toolEnvironment(), ...env }, maxBuffer: maxOutputBytes, ...(signal && { signal }) };
     const child = execFile(name, args, settings, (thrown, out, error) => {
       source.destroy();
       if (!thrown) return resolve(out);

@@ -12,8 +12,8 @@ const never = (): Promise<boolean> => new Promise(() => undefined);
 /** Watches a real process, which completes a request for each call of `work`. */
 async function watch(t: TestContext, responds: (clock: SimulatedClock) => Promise<boolean>) {
   const clock = new SimulatedClock();
-const child = spawn('cat');
-const seen = { hangs: 0 };
+  const child = spawn('cat');
+  const seen = { hangs: 0 };
   t.after(() => child.kill());
   await once(child, 'spawn');
   const sleeps = (): Promise<unknown> => waitFor('its sleep', () => activityOf(child.pid ?? 0).states.join() === 'S');
@@ -72,8 +72,8 @@ test('a process without a free file descriptor hangs, although it responds and w
 test('a process that gets no processor time does not hang, unless it is stopped', async (t) => {
   // In simulated time, it hardly runs.
   const clock = new SimulatedClock();
-const child = spawn('sh', ['-c', 'echo; while :; do :; done']);
-const seen = { hangs: 0 };
+  const child = spawn('sh', ['-c', 'echo; while :; do :; done']);
+  const seen = { hangs: 0 };
   t.after(() => child.kill('SIGKILL'));
   await once(child.stdout, 'data');
   const pid = child.pid ?? 0;

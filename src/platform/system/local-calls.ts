@@ -5,7 +5,7 @@ import { access, readFile } from 'node:fs/promises';
 import { PhotonError } from '#model/core/errors.ts';
 import { localMark, type LocalConnection, parseLocalConnections } from '#plan/network/firewall/local-connections.ts';
 import { probePort } from '#plan/network/nftables/local-calls.ts';
-import type { FilterView } from '#plan/core/node/network-view.ts';
+import type { FirewallView } from '#plan/core/node/network-view.ts';
 import { succeeds } from '#platform/promises.ts';
 import { runProgram, runTool } from './exec.ts';
 
@@ -37,7 +37,7 @@ export async function canForward(): Promise<boolean> {
  * Whether Docker's chain passes these calls; undefined if there is no such chain. `previous` stays while another
  * program locks iptables.
  */
-export async function readDockerChain(previous: FilterView['forwarding']): Promise<FilterView['forwarding']> {
+export async function readDockerChain(previous: FirewallView['forwarding']): Promise<FirewallView['forwarding']> {
   if (await isChainBypassed()) return 'closed';
   const { status, out } = await iptables('-S', chain).catch(() => ({ status: 1, out: '' }));
   if (status !== 0) return status === 1 ? undefined : (previous ?? 'closed');

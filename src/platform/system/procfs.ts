@@ -311,7 +311,7 @@ function hasListenerCount(pid: number, count: number): boolean {
 /** The user of the process at the other end of a local IPv4 connection, or undefined. */
 export function peerUser({ remoteAddress, remotePort, localAddress, localPort }: Socket): number | undefined {
   const there = kernelAddress(remoteAddress, remotePort);
-const here = kernelAddress(localAddress, localPort);
+  const here = kernelAddress(localAddress, localPort);
   // The kernel reports a closed socket as owned by root: skip it.
   const found = kernelSockets().find(
     ({ local, remote, state, inode }) =>

@@ -52,8 +52,8 @@ for (const [version, program] of Object.entries(versions)) {
   void describe(`restic ${version} saves`, () => {
     test('files and a text, restores them, and forgets one snapshot', async () => {
       const restic = open(s3.location);
-const from = directory();
-const to = directory();
+      const from = directory();
+      const to = directory();
       await assert.rejects(restic.open('read'), { code: 'not_found' });
       await restic.open('write');
       writeFileSync(join(from, 'kept'), 'rows');
@@ -75,8 +75,8 @@ const to = directory();
 
     test('files whose restore ends at its own signal, while the client stays usable', async () => {
       const restic = open(directory());
-const from = directory();
-const full = new AbortController();
+      const from = directory();
+      const full = new AbortController();
       writeFileSync(join(from, 'kept'), 'rows');
       await restic.open('write');
       const { id } = await restic.backup([from]);
@@ -89,7 +89,7 @@ const full = new AbortController();
 
     test('no snapshot if it cannot read a file', async () => {
       const restic = open(directory());
-const from = directory();
+      const from = directory();
       writeFileSync(join(from, 'closed'), 'rows', { mode: 0 });
       await restic.open('write');
       const confine = (command: string[]): string[] => [
@@ -122,7 +122,7 @@ const from = directory();
 
     test('a wrong password, and damaged data', async () => {
       const place = directory();
-const from = directory();
+      const from = directory();
       const restic = open(place, 'r');
       await restic.open('write');
       await failsWith(

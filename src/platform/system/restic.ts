@@ -116,7 +116,7 @@ interface Message {
 const answerMs = 40_000;
 /** After SIGINT, restic removes its lock. */
 const cleanUpMs = 10_000;
-const mostOutputBytes = 268_435_456;
+const defaultMaxOutputBytes = 268_435_456;
 /** About 30,000 snapshots. A node can forge large ones, and the controller parses the list at once. */
 const maxListBytes = 33_554_432;
 /** The exit code of a panic in Go. */
@@ -453,7 +453,7 @@ export class Restic {
     if (name === undefined) return;
 
     const { server } = this.#options;
-const path = `/snapshots/${name}`;
+    const path = `/snapshots/${name}`;
     if (!server) return rm(resticLocation(this.#repository) + path);
     const response = await server({ method: 'DELETE', path });
     await contentOf(response);
@@ -537,7 +537,7 @@ const path = `/snapshots/${name}`;
       hasOutput,
       input,
       limitMs,
-      maxOutputBytes = mostOutputBytes,
+      maxOutputBytes = defaultMaxOutputBytes,
       onOutput,
       onProgress,
       signal: ofCommand,

@@ -21,7 +21,7 @@ test('the short name is created once, and removed', async () => {
 
 test("another program's file or symlink with the short name is neither replaced nor removed", async () => {
   const file = linkNamed('file');
-const symlink = linkNamed('symlink');
+  const symlink = linkNamed('symlink');
   writeFileSync(file.path, 'theirs');
   symlinkSync('/opt/theirs/missing', symlink.path);
   for (const link of [file, symlink]) {

@@ -7,7 +7,7 @@ import { test, type TestContext } from 'node:test';
 import { silentLog } from '#platform/silent-log.ts';
 import { SqliteFile } from './sqlite.ts';
 
-const mostBytes = 4 * 2 ** 20;
+const maxBytes = 4 * 2 ** 20;
 
 async function setUp(t: TestContext) {
   const directory = await mkdtemp(join(tmpdir(), 'sqlite-'));
@@ -17,7 +17,7 @@ async function setUp(t: TestContext) {
     await rm(directory, { recursive: true });
   });
   const fileAt = (path: string): SqliteFile => {
-    const file = new SqliteFile({ path, schema: 'CREATE TABLE IF NOT EXISTS notes (text)', mostBytes, log: silentLog });
+    const file = new SqliteFile({ path, schema: 'CREATE TABLE IF NOT EXISTS notes (text)', maxBytes, log: silentLog });
     files.push(file);
     return file;
   };
@@ -46,7 +46,7 @@ test('a full file refuses a write as a whole, keeps its size, and takes writes a
   await assert.rejects(add(file, 400_000), /full/);
   assert.equal(countIn(file), 10);
   assert.ok(file.fullness() > 0.9);
-  assert.ok((await stat(path)).size <= mostBytes && (await stat(`${path}-wal`)).size <= 2 ** 20);
+  assert.ok((await stat(path)).size <= maxBytes && (await stat(`${path}-wal`)).size <= 2 ** 20);
   await file.write((database) => database.exec('DELETE FROM notes'));
   assert.ok(file.fullness() < 0.1);
   await add(file, 400_000);

@@ -15,12 +15,12 @@ export interface SqliteOptions {
   /** Runs each time the file is opened: `CREATE TABLE IF NOT EXISTS`. */
   schema: string;
   /** A write that needs more fails. The write-ahead log adds 1 MiB and the last write. */
-  mostBytes: number;
+  maxBytes: number;
   log: Log;
 }
 
 const pageBytes = 4096;
-const mostLogBytes = 2 ** 20;
+const maxLogBytes = 2 ** 20;
 /** SQLITE_CORRUPT and SQLITE_NOTADB. */
 const damageCodes: ReadonlySet<number> = new Set([11, 26]);
 
@@ -76,11 +76,11 @@ export class SqliteFile {
     });
   }
 
-  /** Returns the share of `mostBytes` that holds data, from 0 to 1. */
+  /** Returns the share of `maxBytes` that holds data, from 0 to 1. */
   fullness(): number {
     const sql = 'SELECT page_count - freelist_count AS pages FROM pragma_page_count, pragma_freelist_count';
     return (
-      (Number(this.read((database) => database.prepare(sql).get())?.['pages']) * pageBytes) / this.#options.mostBytes
+      (Number(this.read((database) => database.prepare(sql).get())?.['pages']) * pageBytes) / this.#options.maxBytes
     );
   }
 
@@ -97,7 +97,7 @@ export class SqliteFile {
    * Does in the background what `synchronous = FULL` would do: the log is on the disk before the file changes, and the
    * reverse.
    */
-  async #sync(allowedBytes = mostLogBytes): Promise<void> {
+  async #sync(allowedBytes = maxLogBytes): Promise<void> {
     const { path } = this.#options;
     if (!this.#opened) return;
     const { database, descriptor } = this.#opened;
@@ -112,7 +112,7 @@ export class SqliteFile {
 
   #open(): DatabaseSync {
     if (this.#opened) return this.#opened.database;
-    const { mostBytes, path, schema } = this.#options;
+    const { maxBytes, path, schema } = this.#options;
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     const descriptor = openSync(path, 'a', 0o600);
     let database: DatabaseSync | undefined;
@@ -120,7 +120,7 @@ export class SqliteFile {
       database = new DatabaseSync(path);
       // The exclusive mode needs no memory-mapped file, which would end the program if the disk is full.
       database.exec(`PRAGMA locking_mode = EXCLUSIVE; PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL; PRAGMA wal_autocheckpoint = 0;
-        PRAGMA cache_size = -512; PRAGMA temp_store = MEMORY; PRAGMA max_page_count = ${Math.floor(mostBytes / pageBytes)}; ${schema}`);
+        PRAGMA cache_size = -512; PRAGMA temp_store = MEMORY; PRAGMA max_page_count = ${Math.floor(maxBytes / pageBytes)}; ${schema}`);
     } catch (thrown) {
       database?.close();
       closeSync(descriptor);

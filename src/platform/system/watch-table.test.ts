@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
-import { watchTable } from './packet-filter.ts';
+import { watchTable } from './nftables.ts';
 
 test('only the removal of the own table is reported, once, even after a restart of the program that watches', async (context) => {
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-nft-'));

@@ -22,7 +22,7 @@ import { wireguardRules, wireguardTable } from '#plan/network/nftables/wireguard
 import type { Files } from '#platform/ports.ts';
 import { succeeds } from '#platform/promises.ts';
 import { hasTool, runProgram, runTool } from './exec.ts';
-import { applyRules, listTable, removeTable } from './packet-filter.ts';
+import { applyRules, listTable, removeTable } from './nftables.ts';
 import { boundPorts } from './procfs.ts';
 import type { WireguardFacts } from '#plan/install/wireguard.ts';
 
@@ -96,7 +96,7 @@ export async function readWireguardFacts(): Promise<WireguardFacts> {
 async function findMissing(): Promise<Pick<WireguardFacts, 'lacksTun' | 'missing'>> {
   if (!(await hasTool('wg'))) return { missing: 'wireguard-tools' };
   const hasProgram = await hasTool('wireguard-go');
-const hasTun = await succeeds(open('/dev/net/tun', 'r+').then((file) => file.close()));
+  const hasTun = await succeeds(open('/dev/net/tun', 'r+').then((file) => file.close()));
   if (hasProgram && hasTun) return { missing: undefined };
   const trial = await runTool('unshare', ['--net', 'ip', 'link', 'add', name, 'type', 'wireguard']);
   return {
@@ -211,7 +211,8 @@ async function configure(state: WireguardState): Promise<void> {
   const own = `${state.address}/${state.range.split('/')[1]}`;
   const present = (await run('ip', '-4', '-oneline', 'address', 'show', 'dev', name)).match(/(?<=inet )\S+/g) ?? [];
   // A machine that has joined again may have another address.
-  for (const other of present.filter((address) => address !== own)) await run('ip', 'address', 'delete', other, 'dev', name);
+  for (const other of present.filter((address) => address !== own))
+    await run('ip', 'address', 'delete', other, 'dev', name);
   if (!present.some((address) => address === own)) await run('ip', 'address', 'add', own, 'dev', name);
   // The owner may have set a lower one for a narrow path.
   const mtu = Math.min(wireguardMtu, Number(await readFile(`/sys/class/net/${name}/mtu`, 'utf8')));
@@ -223,7 +224,8 @@ async function routeRanges(ranges: readonly string[]): Promise<void> {
   const present: string[] = (await run('ip', '-4', 'route', 'show', ...ours)).match(/^\S+/gm) ?? [];
   for (const range of present.filter((route) => !ranges.includes(route)))
     await run('ip', 'route', 'delete', range, ...ours);
-  for (const range of ranges.filter((range) => !present.includes(range))) await run('ip', 'route', 'add', range, ...ours);
+  for (const range of ranges.filter((range) => !present.includes(range)))
+    await run('ip', 'route', 'add', range, ...ours);
 }
 
 async function allowRelaying(): Promise<void> {

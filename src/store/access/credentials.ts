@@ -68,7 +68,7 @@ export class Credentials {
   readonly users: Users;
   readonly #options: CredentialsOptions;
   /**
-   * By person: logins in a loop would push other acts out of the audit log. Direct logins count apart, so that no thief
+   * By user: logins in a loop would push other acts out of the audit log. Direct logins count apart, so that no thief
    * can use them up.
    */
   readonly #created: FailureLimit;
@@ -333,7 +333,7 @@ export class Credentials {
 
   async #commit(writes: Write[], record: Credential, what: 'created' | 'deleted', actor: string, reason: string) {
     const { type } = record;
-const subject = subjectOf(record);
+    const subject = subjectOf(record);
     const outcome = await this.#options.audit.commit({ writes }, [
       { actor, action: actions[type][what], subject, reason, result: 'done' },
     ]);

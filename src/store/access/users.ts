@@ -8,7 +8,7 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { parseRecord, parseRecords } from '#model/validation/parse-entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { describeRoles } from '#plan/access/credentials.ts';
-import { isEnabledAdmin, isValidName, mostUsers, stateOf } from '#plan/access/users.ts';
+import { isEnabledAdmin, isValidName, maxUsers, stateOf } from '#plan/access/users.ts';
 import type { ClusterStore, KeyValue } from '#platform/ports.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { commit } from '#store/commit.ts';
@@ -53,8 +53,8 @@ export class Users {
       const stored = kvs.find((kv) => kv.key === key);
       const before = parseRecord(clusterId, 'user', stored);
       const after = decide(before);
-      if (!stored && kvs.length >= mostUsers)
-        throw new PhotonError('conflict', `the cluster has ${mostUsers} users already`, {
+      if (!stored && kvs.length >= maxUsers)
+        throw new PhotonError('conflict', `the cluster has ${maxUsers} users already`, {
           next: 'Delete a disabled user',
         });
       const others = kvs.filter((kv) => kv !== stored);

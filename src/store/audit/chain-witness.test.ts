@@ -19,8 +19,8 @@ test("controllers record the ends of each other's chains once, without causing e
     return { name, options, chain: openAuditChain(options), writer: writerIdOf(publicKeyInfo(options.key)) };
   };
   const ctl = open('ctl');
-const a = open('a');
-const b = open('b');
+  const a = open('a');
+  const b = open('b');
   const act = { actor: 'anna@ops-1', action: 'token_created', subject: 'token/x', result: 'done' } as const;
   const records = async (writer: string) =>
     (await server.client('reader').list(prefixOf('demo', 'audit-record', writer))).kvs.map(

@@ -57,7 +57,7 @@ export interface AuditChain {
 /** `key`: the private key that signs the records, and so identifies the chain. */
 export interface AuditChainOptions extends ClusterStore {
   clock: Clock;
-  /** Program and host, for people. */
+  /** Program and host, for users. */
   name: string;
   key: KeyObject;
 }
@@ -247,7 +247,7 @@ class Chain implements AuditChain {
     if (!tip || (clock.monotonic() < this.#pruneMs && tip.seq - tip.first < maxRecords)) return;
     const removed: Write[] = [];
     let first = tip.first;
-let gone = 0;
+    let gone = 0;
     for (let seq = tip.first; seq < Math.min(tip.seq, tip.first + pruneBatch); seq++) {
       const { kv } = await store.get(keyOf(clusterId, 'audit-record', this.#writer, formatSeq(seq)));
       if (kv) removed.push({ key: kv.key, expect: kv.modRevision });
@@ -257,7 +257,7 @@ let gone = 0;
       const ageMs = clock.now() - (parseTimestamp(record.at) ?? 0);
       if (ageMs < maxAgeMs && tip.seq - seq < maxRecords) break;
       first = seq + 1;
-gone = removed.length;
+      gone = removed.length;
     }
     this.#pruneMs = first - tip.first < pruneBatch ? clock.monotonic() + pruneEveryMs : Number.NEGATIVE_INFINITY;
     if (first === tip.first) return;
@@ -286,7 +286,7 @@ function pack(waiting: readonly Pending[]): { batch: Pending[]; later: Pending[]
   const written = new Set<string>();
   const touched = new Set<string>();
   let keys = 0;
-let bytes = 0;
+  let bytes = 0;
   for (const pending of waiting) {
     const { group, acts } = pending;
     const writes = group.writes.map(({ key }) => key);

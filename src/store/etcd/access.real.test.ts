@@ -81,8 +81,8 @@ describe('permissions in etcd', () => {
 
   test('each client can access its own keys only', async () => {
     const a = storeOf('a', node('a'));
-const mesh = storeOf('mesh', { kind: 'mesh' });
-const operator = storeOf('operator', { kind: 'operator' });
+    const mesh = storeOf('mesh', { kind: 'mesh' });
+    const operator = storeOf('operator', { kind: 'operator' });
     const policy = keyOf('demo', 'policy', 'p');
     await put(operator, policy);
     await put(a, keyOf('demo', 'node-report', 'a'));

@@ -22,9 +22,9 @@ import type { Voter } from '#plan/reboots/impact.ts';
 import { rolesFor, rootRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import {
   nodesWithRoles,
-  peopleIn,
+  usersIn,
   type SavedUsers,
-  type StorePerson,
+  type StoreOperator,
   type StoreRight,
   type StoreUsers,
   type StoreUserStep,
@@ -129,7 +129,7 @@ export class StoreAccess {
   }
 
   /** Lists the users with access. If this client may not list them, only `self`, its own user. */
-  async people(self: string): Promise<StorePerson[]> {
+  async operators(self: string): Promise<StoreOperator[]> {
     const names = await this.#call('list users', '', ({ auth }, limit) => auth.userList(limit)).then(
       ({ users }) => users.filter((name) => name.startsWith('operator')),
       (thrown: unknown) => {
@@ -138,7 +138,7 @@ export class StoreAccess {
       },
     );
     const users = await Promise.all(names.map(async (name) => [name, await this.#rolesOf(name)] as const));
-    return peopleIn(this.#clusterId, new Map(users));
+    return usersIn(this.#clusterId, new Map(users));
   }
 
   /** Returns the number of etcd members, and the version and the space of the answering member. */

@@ -258,7 +258,7 @@ describe('etcd through faults', { concurrency: 4 }, () => {
     test('a list starts again if its revision is compacted', async (context) => {
       const call = Reflect.get(EtcdConnection.prototype, 'call');
       let pages = 0;
-let revision = 0;
+      let revision = 0;
       context.mock.method(
         EtcdConnection.prototype,
         'call',

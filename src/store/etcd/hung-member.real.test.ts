@@ -42,7 +42,7 @@ for (const [name, { begin, end }] of Object.entries(hangs))
   test(`a member ${name}: an idle mirror and calls move to another one, and it counts as unhealthy`, async (t) => {
     const endpoints = members.flatMap((member) => member.endpoints);
     const watcher = openEtcd({ endpoints });
-const caller = openEtcd({ endpoints });
+    const caller = openEtcd({ endpoints });
     const access = new StoreAccess('demo', { endpoints });
     const mirror = openMirror(watcher, ['k/'], { clock: systemClock, random: systemRandom, log: new TestLog() });
     t.after(async () => {

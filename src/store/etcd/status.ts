@@ -10,7 +10,7 @@ type Status = Pick<IStatusResponse, 'dbSize' | 'errors' | 'leader' | 'version'> 
   header: Pick<IResponseHeader, 'member_id' | 'revision'>;
 };
 
-const largestAnswer = 2 ** 24;
+const maxAnswerBytes = 2 ** 24;
 const gauges = [
   'mvcc_db_total_size_in_bytes',
   'debugging_mvcc_current_revision',
@@ -42,7 +42,7 @@ const readMetrics: Call<Status | undefined> = async (
     key: credentials.privateKey,
   };
   const request = { ...urlToHttpOptions(new URL('/metrics', endpoint)), ...tls };
-  const { text } = await exchange(request, { timeoutMs: limit.deadline - Date.now(), largestAnswer }).catch(
+  const { text } = await exchange(request, { timeoutMs: limit.deadline - Date.now(), maxAnswerBytes }).catch(
     (thrown: unknown) => {
       // The call is repeated.
       if (interruptions.has((thrown as NodeJS.ErrnoException).code)) throw thrown;
@@ -54,7 +54,7 @@ const readMetrics: Call<Status | undefined> = async (
   if (version === undefined || values.some(Number.isNaN)) return undefined;
   const [bytes, current, hasLeader, isLeader] = values;
   const known = { version, dbSize: String(bytes) };
-const revision = String(current);
+  const revision = String(current);
   // The alarms need a quorum.
   if (!hasLeader) return { ...known, header: { member_id: '', revision }, leader: '0', errors: [] };
   const { alarms, header } = await maintenance.alarm(readAlarms, limit);

@@ -93,7 +93,7 @@ describe('a watch that is cancelled', { concurrency: true }, () => {
   test('receives no further events', () =>
     withStore(async (store) => {
       const heard = await openWatch(store, 'late/');
-const witness = await openWatch(store, 'late/');
+      const witness = await openWatch(store, 'late/');
       heard.cancel();
       await put(store, 'late/1');
       await waitFor('the event on the other watch', () => witness.keys.length === 1);

@@ -54,7 +54,7 @@ async function tick(context: TestContext, count: number): Promise<void> {
 test('the watches of a client take turns to ask, and a silent client or stream ends only its own', async (context) => {
   context.mock.timers.enable({ apis: ['setInterval'] });
   const watches = await openWatches(context, 4);
-const others = await openWatches(context, 4);
+  const others = await openWatches(context, 4);
   const ends = (): string[] => [...watches, ...others].map(({ end }) => end);
 
   await tick(context, 8);

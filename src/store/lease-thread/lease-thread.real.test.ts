@@ -32,7 +32,7 @@ const block = (ms: number): unknown => Atomics.wait(new Int32Array(new SharedArr
 
 async function startLeader(t: TestContext, ttlS: number, deadlineMs?: number) {
   const options = storeOptions();
-const log = new TestLog();
+  const log = new TestLog();
   const store = openEtcd(options);
   const leaseThread = new LeaseThread(options, log, deadlineMs);
   const deposals: string[] = [];

@@ -1,4 +1,4 @@
-// Values that people encrypt with `age` to the cluster's public key, so that a repository can have them.
+// Values that users encrypt with `age` to the cluster's public key, so that a repository can have them.
 // Guarantees: a value is decrypted only as the secret that the first line of its plaintext names. All failures have the
 // same error.
 import { PhotonError } from '#model/core/errors.ts';

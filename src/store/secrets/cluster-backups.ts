@@ -1,5 +1,5 @@
 // Saves the file of `cluster backup` in a target for backups, and reads it there.
-// Guarantees: only the recovery key protects the file, so that a person needs nothing else of the lost cluster to read
+// Guarantees: only the recovery key protects the file, so that a user needs nothing else of the lost cluster to read
 // it. For the same reason, all clusters of a target share one repository at a fixed path; a tag names the cluster of
 // each snapshot, and a restored cluster has a tag of its own.
 import { readFile } from 'node:fs/promises';
@@ -55,7 +55,7 @@ export async function sendClusterBackup(
   };
   const meta = (await read(keyOf(clusterId, 'cluster'))) as ClusterMeta;
   const cluster = clusterTag + folderOf(meta);
-const refusal = whyReadOnly(meta);
+  const refusal = whyReadOnly(meta);
   if (refusal) throw new PhotonError('conflict', refusal, { next: 'Omit --target' });
   const repository = repositoryOf(
     { repository: path },
@@ -65,7 +65,7 @@ const refusal = whyReadOnly(meta);
   const restic = new Restic(repository, { ...(await targetKeysOf(vault, target)), password }, { signal, onDamage });
   await restic.open('write');
   const content = await readFile(file);
-const tags = [cluster, targetTag + target, ...(daily ? [dailyTag] : [])];
+  const tags = [cluster, targetTag + target, ...(daily ? [dailyTag] : [])];
   const { id } = await whenUnlocked(() => withRepair(restic, () => restic.backup({ name, content }, { tags })), signal);
   if (daily)
     await noteSaved(daily.savedFile, id)

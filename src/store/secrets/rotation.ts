@@ -73,7 +73,7 @@ export async function ownKeyDeletions({ clusterId, store }: ClusterStore, kept: 
   const list = async (kind: 'secret' | 'secret-value') =>
     (await store.list(prefixOf(clusterId, kind, clusterScope))).kvs;
   const records = await list('secret');
-const values = await list('secret-value');
+  const values = await list('secret-value');
   const nameOf = ({ key }: KeyValue): string | undefined => parseKey(clusterId, key)?.ids['name'];
   const usable = values.filter(({ value }) => kept.some((id) => value.includes(id))).map(nameOf);
   return [...records, ...values]

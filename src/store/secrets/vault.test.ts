@@ -64,7 +64,7 @@ test('a secret in use is not deleted, and old versions are kept only while they 
   const context = opContext();
   const vault = vaultOf(context);
   const first = await vault.put(content('first'), 'anna');
-const second = await vault.put(content('second'), 'anna');
+  const second = await vault.put(content('second'), 'anna');
   await putAs(context, keyOf('demo', 'service', 'shop-web'), service(first.version));
   for (let at = 0; at < 10; at++) await vault.put(content(String(at)), 'anna');
   assert.equal(String(await vault.value({ ...id, ...first })), 'first');
@@ -80,9 +80,9 @@ const second = await vault.put(content('second'), 'anna');
 
 test('an invalid record that may use a secret keeps all its versions', async () => {
   const ofService = keyOf('demo', 'service', 'shop-web');
-const other = { ...service(''), run: { image: 'web:1' } };
+  const other = { ...service(''), run: { image: 'web:1' } };
   const assignment = keyOf('demo', 'assignment', 'a', 'shop-web', 'web-0');
-const revision = keyOf('demo', 'revision', 'shop-web', 'abc');
+  const revision = keyOf('demo', 'revision', 'shop-web', 'abc');
   for (const [key, record, stack, isKept] of [
     [assignment, {}, 'shop', true],
     [revision, {}, 'shop', true],
@@ -122,7 +122,7 @@ test('concurrent values do not exceed the room of a stack, and a deletion frees 
 test('the error of a login that no key decrypts names the command to log in', async () => {
   const context = opContext();
   const vault = vaultOf(context);
-const login = loginId('example.org', 'shop');
+  const login = loginId('example.org', 'shop');
   const { version } = await vault.put(content('{}', login), 'anna');
   await putAs(context, keyOf('demo', 'secret-value', login.scope, login.name, version), {});
   await assert.rejects(openLogin(vault, { secret: { ...login, version } }), {

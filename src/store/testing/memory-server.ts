@@ -8,7 +8,7 @@ import { checkTransaction } from '#store/limits.ts';
 import { covers } from '#model/core/keys.ts';
 
 /** etcd's shortest lease. */
-const leastTtlS = 2;
+const minTtlS = 2;
 
 interface Lease {
   ttlS: number;
@@ -132,7 +132,7 @@ export class MemoryServer {
     this.#checkSpace();
     const id = String(7_000_000_000_000_000_000n + BigInt(++this.#granted));
     const lease: Lease = {
-      ttlS: Math.max(leastTtlS, ttlS),
+      ttlS: Math.max(minTtlS, ttlS),
       expiresAt: 0,
       timer: { cancel: () => {} },
       keys: new Set(),

@@ -21,7 +21,7 @@ test('a refused client fails its transactions at once and its reads after a whil
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
   const one = server.client('one');
-const two = server.client('two');
+  const two = server.client('two');
   const ends: string[] = [];
   one.watch('', 1, { onEvents: () => {}, onEnd: (end) => ends.push(end.reason) });
   one.setPartition('refused');
@@ -45,7 +45,7 @@ test('watches and calls notice a silent connection after their timeout, and get 
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
   const one = server.client('one');
-const two = server.client('two');
+  const two = server.client('two');
   const ends: string[] = [];
   let events = 0;
   one.watch('', 1, { onEvents: (heard) => (events += heard.length), onEnd: (end) => ends.push(end.reason) });
@@ -67,7 +67,7 @@ test('a watch that was silent for less than its timeout catches up', async () =>
   const clock = new SimulatedClock();
   const server = new MemoryStore(clock);
   const one = server.client('one');
-const two = server.client('two');
+  const two = server.client('two');
   const values: string[] = [];
   one.watch('', 1, {
     onEvents: (events) => values.push(...events.map((event) => event.kv.value)),
@@ -102,7 +102,7 @@ test("a stalled transaction arrives after its sender has timed out, and is repor
   const written: string[] = [];
   server.onWritten = (client, revision) => written.push(`${client} ${revision}`);
   const one = server.client('one');
-const two = server.client('two');
+  const two = server.client('two');
   await two.transact([], [{ type: 'put', key: 'b', value: '1' }]);
   one.faults.stallMs = 20_000;
   const given = one.transact([{ key: 'a', modRevision: 0 }], [{ type: 'put', key: 'a', value: '1' }]);

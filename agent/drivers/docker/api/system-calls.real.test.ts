@@ -92,7 +92,7 @@ test('a confined container and a shell beside it open no vsock, also not by io_u
 
 test("a confined container may make the system calls that Docker's own profile allows, except for a few", async () => {
   const ofDocker = new Set(await linesOf(await plain('/calls')));
-const own = new Set(await linesOf(await appOf(['/calls'])));
+  const own = new Set(await linesOf(await appOf(['/calls'])));
   assert.ok(own.has('clone 8') && !own.has('clone 28'), [...own].join());
   const unexpected = (lines: Set<string>, known: RegExp): string[] => [...lines].filter((line) => !known.test(line));
   // name_to_handle_at, process_vm_*, pkey_*, and the calls from Linux 6.5 on: Docker allows them after 20.10.

@@ -89,7 +89,7 @@ const ip = (commands: readonly string[]) => runTool('ip', ['-force', '-batch', '
 
 async function addBridge(suffix: string, { name, subnets = [] }: Network): Promise<void> {
   const bridge = `br-${suffix}`;
-const keeper = keeperPrefix + suffix;
+  const keeper = keeperPrefix + suffix;
   const addresses = subnets.map(({ gateway, subnet }) => {
     const address = `${gateway}/${subnet.split('/')[1]} ${gateway.includes(':') ? 'nodad' : 'broadcast +'}`;
     return `address replace ${address} dev ${bridge}`;
@@ -139,7 +139,7 @@ async function removeFromNftables({ id, network_interface: bridge, subnets = [] 
   const chainPrefix = `nv_${id.slice(0, 8)}_`;
   const marks = [` ${chainPrefix}`, `"${bridge}"`, ...subnets.map(({ subnet }) => ` ${subnet} `)];
   const rules: string[] = [];
-const chains: string[] = [];
+  const chains: string[] = [];
   for (const [, chain = '', body = ''] of out.matchAll(/^\tchain (\S+) .*\n((?:\t\t.*\n|\n)*)\t}/gm)) {
     if (chain.startsWith(chainPrefix)) chains.push(`delete chain ${table} ${chain}`);
     for (const [rule, handle] of body.matchAll(/^.* # handle (\d+)$/gm))

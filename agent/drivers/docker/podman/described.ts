@@ -43,7 +43,7 @@ export function asDockerDescribes(found: Container, nowMs: number): Container {
 function stateOf(state: Container['State']): Container['State'] {
   if (state.Status === 'stopping') return { ...state, Status: 'running', Running: true };
   const startedAt = Date.parse(state.StartedAt);
-const endedAt = Date.parse(state.FinishedAt);
+  const endedAt = Date.parse(state.FinishedAt);
   if (state.Status !== 'created' || !(startedAt > 0)) return state;
   // After a boot, Podman calls it new. A task would then run a second time.
   return {
@@ -75,7 +75,7 @@ function healthOf({ Config: config, State: state }: Container, nowMs: number): H
   const silentSince = Math.max(Date.parse(log.at(-1)?.End ?? state.StartedAt), graceEnd);
   const hung = Math.max(0, Math.floor((nowMs - silentSince - lateMs) / ((Interval + Timeout) / nanosPerMs)));
   const Start = new Date(silentSince).toISOString();
-const End = new Date(nowMs).toISOString();
+  const End = new Date(nowMs).toISOString();
   return {
     Status: ended + hung >= retries ? 'unhealthy' : status,
     FailingStreak: ended + hung,

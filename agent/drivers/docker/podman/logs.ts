@@ -44,7 +44,7 @@ async function* framesOf(path: string, format: Format, isClosed: () => boolean):
       // At its limit, Podman replaces the file.
       for (let isReplaced = false; ; await systemClock.sleep(againMs)) {
         const own = await file.stat();
-const named = await stat(path).catch(() => undefined);
+        const named = await stat(path).catch(() => undefined);
         isReplaced = named?.ino !== own.ino || own.size < lines.end;
         while (lines.end < own.size) {
           const chunk = await readAt(file, lines.end, chunkBytes);

@@ -49,7 +49,7 @@ export function failure(statusCode: number, message: string): Error {
 
 function inDockersWords(thrown: object): object {
   const status = statusOf(thrown);
-const words = messageOf(thrown);
+  const words = messageOf(thrown);
   const [pattern, wording = '', own] = wordings.find(([pattern]) => pattern.test(words)) ?? [];
   return pattern && status !== undefined ? failure(own ?? status, words.replace(pattern, wording)) : thrown;
 }

@@ -12,8 +12,8 @@ const specOf = (body: ContainerCreateOptions, image: Partial<PodmanImage> = {}) 
 test('a user other than root, also that of the image, gets only granted capabilities as its own', () => {
   const HostConfig = { CapAdd: ['SETUID', 'NET_ADMIN'] };
   const root = specOf({ HostConfig });
-const named = specOf({ HostConfig, User: '1000' });
-const ofImage = specOf({ HostConfig }, { User: 'rooted' });
+  const named = specOf({ HostConfig, User: '1000' });
+  const ofImage = specOf({ HostConfig }, { User: 'rooted' });
   assert.deepEqual([root['cap_drop'], root['cap_add']], [['ALL'], ['SETUID', 'NET_ADMIN']]);
   for (const { cap_add: added, cap_drop: dropped } of [named, ofImage]) {
     assert.deepEqual(added, ['NET_ADMIN']);

@@ -64,7 +64,9 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
         next: 'Build the image without this annotation, or run the service on a node with Docker',
       },
     );
-  const options = ((host.SecurityOpt ?? []) as string[]).map((option) => (option.startsWith('seccomp={') ? ownProfile : option));
+  const options = ((host.SecurityOpt ?? []) as string[]).map((option) =>
+    option.startsWith('seccomp={') ? ownProfile : option,
+  );
   const requested: Requested = {
     HostConfig: { ...host, SecurityOpt: options },
     StdinOnce,

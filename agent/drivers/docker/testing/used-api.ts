@@ -2,7 +2,7 @@
 
 /**
  * Families of the API, as proxies of the Docker socket name them, with their methods. Tests refuse all other requests,
- * and compare this list with docs/guides/docker-socket-proxy.md, where operators find it. Not EXEC: only a person's
+ * and compare this list with docs/guides/docker-socket-proxy.md, where operators find it. Not EXEC: only a user's
  * command uses it, and a proxy may deny it.
  */
 export const usedApi: Readonly<Record<string, readonly string[]>> = {

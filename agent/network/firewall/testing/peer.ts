@@ -3,7 +3,7 @@
 import { createSocket } from 'node:dgram';
 import { connect, createServer, type Socket } from 'node:net';
 import { createInterface } from 'node:readline';
-import { createPacketFilter } from '#agent/network/firewall/nft.ts';
+import { createFirewall } from '#agent/network/firewall/nft.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 
 export interface Dial {
@@ -36,7 +36,7 @@ export type Request =
   | { do: 'remove'; range: string };
 
 const [table = '', uid] = process.argv.slice(2);
-const filter = createPacketFilter(table);
+const filter = createFirewall(table);
 let open: Socket | undefined;
 const heard = new Set<string>();
 let removals = 0;

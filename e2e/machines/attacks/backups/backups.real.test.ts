@@ -27,8 +27,8 @@ const spy = `#!/bin/sh
 before(async () => {
   cluster = await installCluster({ name: 'attacks-backups', machines: [{}, {}] });
   on = backupCommands(cluster);
-hostile = cluster.machine(2);
-s3 = await startS3(cluster.net.gateway);
+  hostile = cluster.machine(2);
+  s3 = await startS3(cluster.net.gateway);
   const { admin, first } = cluster;
   await first.must(`useradd --create-home --password '*' far; ssh-keygen -q -t ed25519 -N '' -f /root/far
     install -D -o far /root/far.pub /home/far/.ssh/authorized_keys

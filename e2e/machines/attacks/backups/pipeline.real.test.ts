@@ -21,7 +21,7 @@ const sql = (text: string): string => psql(text, 'postgres://postgres:own@127.0.
 
 test('a hook that deletes all rows and keep.last of 1 leave the good backup of a database whose PGDATA is in a compose file', async () => {
   const { admin, first } = cluster;
-const on = backupCommands(cluster);
+  const on = backupCommands(cluster);
   await first.must(
     `docker tag ${postgres(15)} ${image}; mkdir /srv/backups; photoncloud-ctl backup target add near /srv/backups`,
   );

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
 import type { Output } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage, compile } from '#e2e/machines/images.ts';
 import { quote } from '#install/ssh/shell.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
@@ -24,7 +24,7 @@ const image = 'localhost/frames:1';
 const caller = '#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n"\nenv | grep -o "spiffe://.*"\n';
 let cluster: InstalledCluster;
 let machine: Machine;
-let deployer: Person;
+let deployer: ApiUser;
 
 /** Serves /www. `/cgi-bin/caller` answers with the caller's identity, as the sidecar passes it on. */
 function web(name: string, port: number, run: Manifest = {}, fields: Manifest = {}): Manifest {
@@ -47,7 +47,7 @@ before(async () => {
     machines: [{ roles: 'ingress', agent: { docker: { debug_image: busyboxImage } } }],
   });
   machine = cluster.first;
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
   for (const name of ['frames', 'lease'])
     await machine.write(`/root/image/bin/${name}`, await compile(join(import.meta.dirname, `../${name}.c`)), 0o755);
   await machine.write('/root/image/www/cgi-bin/caller', caller, 0o755);
@@ -127,8 +127,8 @@ describe('a confined container', () => {
     const [thief, shop, control] = await Promise.all([networkOf('thief'), networkOf('shop'), controlOf('shop')]);
     const { dns, virtual } = await lookUp('thief', 'shop');
     const own = thief.IPAddress;
-const own6 = thief.GlobalIPv6Address;
-const port = Number(control.port);
+    const own6 = thief.GlobalIPv6Address;
+    const port = Number(control.port);
     const attacks: Record<string, Opening> = {
       'a call as its container': { protocol: 'tcp', source: shop.IPAddress, target: virtual, port: 80 },
       'a call as a process': { protocol: 'tcp', source: virtual, target: virtual, port: 80 },

@@ -7,7 +7,7 @@ import { Done, PutRequest } from '#chainfire/wire/etcd.ts';
 import type { Output } from '#e2e/harness/cluster.ts';
 import { key, readRecord, readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { quote } from '#install/ssh/shell.ts';
 import {
@@ -21,11 +21,11 @@ import {
 } from '#e2e/scenarios/support.ts';
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 
 before(async () => {
   cluster = await installCluster({ name: 'deployer', machines: [{ roles: 'ingress', labels: 'zone=a' }] });
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());

@@ -3,19 +3,19 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { hasOldRunc } from '#e2e/machines/systems.ts';
 import { type Instance, instances, type Manifest } from '#e2e/scenarios/support.ts';
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 let machine: Machine;
 
 before(async () => {
   cluster = await installCluster({ name: 'attack-paths' });
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
   machine = cluster.first;
   await machine.write('/root/keys/env', 'KEY=stolen\n', 0o600);
 });
@@ -300,7 +300,7 @@ if (hasOldRunc) {
 
     // `give` could have passed an open directory of its volume to `keep`, through a socket in `pipe`.
     const pipe = { source: 'pipe', target: '/pipe' };
-const given = { source: 'given', target: '/app' };
+    const given = { source: 'given', target: '/app' };
     await deployer.apply([
       scripted('keep', 'echo runs; echo end', { volumes: [pipe] }),
       scripted('give', 'echo runs; echo end', { volumes: [pipe, given] }),

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { addPerson, configureAgent, type Person } from '#e2e/machines/cluster.ts';
+import { addUser, configureAgent, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage, importBusybox } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine, type Site } from '#e2e/machines/machine.ts';
 import { installPackage } from '#e2e/machines/packages.ts';
@@ -12,7 +12,7 @@ import { quote } from '#install/ssh/shell.ts';
 
 let site: Site<['one']>;
 let machine: Machine;
-let deployer: Person;
+let deployer: ApiUser;
 
 /** Its symlinks name /srv and /root/secret, which only the machine has. */
 const linked = 'localhost/linked:1';
@@ -31,7 +31,7 @@ before(async () => {
     tar -c . | podman import --change 'VOLUME /etc' - ${declared}`);
   await installPackage(machine);
   await machine.must('photoncloud-ctl install --cluster prod --no-ingress');
-  deployer = await addPerson(machine, 'deployer');
+  deployer = await addUser(machine, 'deployer');
 });
 afterEach(async (t) => {
   if (!('passed' in t) || t.passed) return;

@@ -6,13 +6,13 @@ import { Client } from '#chainfire/testing/client.ts';
 import { Done, PutRequest } from '#chainfire/wire/etcd.ts';
 import { key, readRecord, readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { quote } from '#install/ssh/shell.ts';
 import { instances, type Manifest, readyInstances, serviceOf, type Status } from '#e2e/scenarios/support.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 
 /** Runs the body of each request in a shell. */
 const shellApp = `require('http').createServer(async (request, response) => {
@@ -71,7 +71,7 @@ const reasonOf = (service: string, text: RegExp) =>
 
 before(async () => {
   cluster = await installCluster({ name: 'processes', machines: [{ agent: { mesh: { hosts_file: true } } }] });
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
   await cluster.first.must(`useradd --groups docker builder; useradd helper
     echo 'helper ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/helper`);
   await deployer.apply([

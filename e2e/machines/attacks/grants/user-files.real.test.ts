@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { instances, type Manifest, readyInstances } from '#e2e/scenarios/support.ts';
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 let machine: Machine;
 
 const images = {
@@ -22,7 +22,7 @@ HEALTHCHECK --interval=1s CMD id -G | grep -w 77`,
 
 before(async () => {
   cluster = await installCluster({ name: 'attack-user-files' });
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
   machine = cluster.first;
   for (const [name, lines] of Object.entries(images))
     await machine.must(`docker build -q -t localhost/${name}:1 -`, { input: `FROM ${busyboxImage}\n${lines}\n` });

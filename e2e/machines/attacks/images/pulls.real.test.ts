@@ -12,7 +12,7 @@ import { Client } from '#chainfire/testing/client.ts';
 import { Done, PutRequest } from '#chainfire/wire/etcd.ts';
 import { key, readRecord, readStore } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { instances, type Manifest, readyInstances, serviceOf, type Status } from '#e2e/scenarios/support.ts';
 import type { Grant } from '#model/core/generated.ts';
@@ -37,7 +37,7 @@ const listener = `for (const port of [80, 443, ${port}])
     .on('connection', () => require('fs').appendFileSync('/root/arrived', port + '\\n')).listen(port);`;
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 let server: Server;
 /** `HOST:PORT` of the deployer's registry. */
 let hostile: string;
@@ -99,7 +99,7 @@ before(async () => {
     ),
   );
   assert.notEqual(await arrived(), '');
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(async () => {

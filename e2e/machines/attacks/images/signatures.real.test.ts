@@ -6,7 +6,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { condaProgram } from '#e2e/harness/real-parts.ts';
 import { readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { instances, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
@@ -17,7 +17,7 @@ const registry = '127.0.0.1:5000';
 const offline = '--yes --use-signing-config=false --tlog-upload=false';
 
 let cluster: InstalledCluster;
-let deployer: Person;
+let deployer: ApiUser;
 
 const cosign = (args: string): Promise<string> => cluster.first.must(`cd /root; COSIGN_PASSWORD= cosign ${args}`);
 
@@ -38,7 +38,7 @@ before(async () => {
   await cluster.configureAgent(first, { policy: { signed_by: ['/root/trusted.pub'] } });
   await waitFor('the policy', async () => (await readRecord<Node>(cluster, 'nodes/node-1'))?.policy?.signed_by);
   await waitFor('the registry', () => first.must(`curl -fs http://${registry}/v2/`));
-  deployer = await cluster.addPerson('deployer');
+  deployer = await cluster.addUser('deployer');
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
@@ -67,8 +67,8 @@ test('an image that cosign 3 has signed runs, in the bundle format and in the ea
 
 test('an image without a signature, with that of another key or with only an attestation is refused, and why says which', async () => {
   const unsigned = await push('unsigned');
-const foreign = await push('foreign');
-const attested = await push('attested');
+  const foreign = await push('foreign');
+  const attested = await push('attested');
   await cosign(`sign --key other.key ${offline} ${foreign}`);
   await cosign(`attest --key trusted.key ${offline} --type custom --predicate /etc/hostname ${attested}`);
   const cases = [

@@ -18,7 +18,7 @@ const directory = directoryOf('data');
 before(async () => {
   cluster = await installCluster({ name: 'attacks-moves', machines: [{}, {}] });
   target = cluster.first;
-source = cluster.machine(2);
+  source = cluster.machine(2);
   await startOn(cluster, source, holderOf('data'));
 });
 afterEach((t) => cluster?.explainFailure(t));
@@ -118,7 +118,7 @@ test('a volume stays while a container of another program has it', async () => {
   await source.must('docker rm --force foreign');
 });
 
-test('a directory of the machine moves on request, never into one with files, and only a person deletes it', async () => {
+test('a directory of the machine moves on request, never into one with files, and only a user deletes it', async () => {
   await startOn(cluster, source, holderOf('site', '/srv/site'), '--allow-host-access');
   await source.must('echo page >/srv/site/index');
   await target.write('/srv/site/index', 'foreign\n');

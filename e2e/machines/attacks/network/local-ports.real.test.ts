@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { createScratch, patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { quote } from '#install/ssh/shell.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
@@ -42,7 +42,7 @@ for (const host of ['127.0.0.1', '::1'])
 
 let cluster: InstalledCluster;
 let node: Machine;
-let deployer: Person;
+let deployer: ApiUser;
 let machineOutput: () => string;
 
 async function installLoad(): Promise<void> {
@@ -60,7 +60,7 @@ async function installLoad(): Promise<void> {
 before(async () => {
   cluster = await installCluster({ name: 'local-ports', machines: [{ roles: 'ingress' }] });
   node = cluster.first;
-  [deployer] = await Promise.all([cluster.addPerson('deployer'), installLoad()]);
+  [deployer] = await Promise.all([cluster.addUser('deployer'), installLoad()]);
   await node.must('echo nameserver 127.0.0.1 >/etc/resolv.conf');
   const programs = node.start(`node -e ${quote(ofMachine)}`);
   machineOutput = () => programs.output();
@@ -165,7 +165,7 @@ test("with Caddy's user, ingress reaches only the ports that have a route", asyn
 
 test('no other user reaches the admin sockets of Caddy and the sidecar, or the control port of a service', async () => {
   const tool = await uidOf('tool');
-const echoing = await uidOf('echo');
+  const echoing = await uidOf('echo');
   const sockets = [
     `${dataDir}/caddy/admin.sock -H 'Host;' http://x/config/`,
     `${dataDir}/mesh/admin.sock http://x/services`,

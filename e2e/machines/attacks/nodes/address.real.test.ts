@@ -138,7 +138,7 @@ test('a node cannot move to loopback or to the address of another machine, in an
 
 test('a machine cannot join at loopback, and gets no instance at the address of another machine until it moves to its own', async () => {
   const machine = cluster.machine(3);
-const { gateway } = cluster.net;
+  const { gateway } = cluster.net;
   const join = `${await joinCommand(cluster.admin, '--labels=zone=c')} --no-start --ip`;
   assert.match((await machine.run(`${join} ::ffff:127.0.0.1`)).stderr, /cannot reach this one at 127\.0\.0\.1/);
   // If the agent can bind any address, it has no objection itself.
@@ -159,7 +159,7 @@ const { gateway } = cluster.net;
 
 test('a node cannot move to an address where another agent answers; it can move to its own, and the audit log has the move', async () => {
   const foreign = cluster.net.address(103);
-const own = cluster.net.address(102);
+  const own = cluster.net.address(102);
   await cluster.machine(3).must(`ip address add ${foreign}/24 dev eth0`);
   await reportMove(foreign, agentPort);
   assert.equal(await waitForRefusalCause('node-2', foreign), 'not_there');

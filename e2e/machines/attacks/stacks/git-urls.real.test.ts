@@ -40,15 +40,15 @@ after(async () => {
 function open(remote: GitRemote) {
   const { cert, key } = cluster.admin.identity;
   const base = { ...opContext(), store, clusterId: cluster.clusterId, clock: systemClock, random: systemRandom };
-  const person = { ...base, user: 'admin', certificate: { certPem: String(cert), keyPem: String(key) } };
-  return openRepository({ ...base, openAgents: () => ClusterAgents.open(person) }, { stack: 'shop', remote });
+  const principal = { ...base, user: 'admin', certificate: { certPem: String(cert), keyPem: String(key) } };
+  return openRepository({ ...base, openAgents: () => ClusterAgents.open(principal) }, { stack: 'shop', remote });
 }
 
 const byName = (url: string): string => url.replace(cluster.net.gateway, 'git.example');
 
 test('the first machine is a builder, and fetches by name over HTTPS with a CA of the machine, and over SSH', async () => {
   const commit = await git.push('shop', { a: '1' });
-const key = await git.newKey();
+  const key = await git.newKey();
   git.allowKeys(key.publicKey);
   const url = byName(git.sshUrl('shop'));
   const { host_key } = await (await open({ url })).scanHostKey();

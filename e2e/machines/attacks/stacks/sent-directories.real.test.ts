@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { readRecord } from '#e2e/harness/records.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type InstalledCluster, installCluster, type Person } from '#e2e/machines/cluster.ts';
+import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { instances } from '#e2e/scenarios/support.ts';
 import type { Run } from '#model/core/generated.ts';
@@ -17,10 +17,10 @@ afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
 
 /** A global service gets its directories as volumes, also from an operator on its node. */
-async function deploy(person: Person, keys: object, ...flags: string[]): Promise<void> {
+async function deploy(user: ApiUser, keys: object, ...flags: string[]): Promise<void> {
   const app = { stop_grace_period: '0s', deploy: { mode: 'global' }, ...keys };
   await cluster.first.write('/srv/site/compose.yaml', JSON.stringify({ services: { app } }), 0o644);
-  const { code, stderr, stdout } = await person.ctl(['stack', 'deploy', 'site', '-f/srv/site/compose.yaml', ...flags]);
+  const { code, stderr, stdout } = await user.ctl(['stack', 'deploy', 'site', '-f/srv/site/compose.yaml', ...flags]);
   assert.equal(code, 0, stdout + stderr);
 }
 
@@ -29,13 +29,13 @@ const started = (service: string): Promise<string> =>
 
 test("a deployer's image changes no file of a read-only directory that an operator sends later", async () => {
   const { admin, first } = cluster;
-  const deployer = await cluster.addPerson('deployer');
+  const deployer = await cluster.addUser('deployer');
   await first.must(`mkdir -p /srv/site/scripts /srv/site/empty /srv/private /root/image; echo 'echo operator' >/srv/site/scripts/run
     cd /root/image; mkdir .photoncloud-fill elsewhere scripts empty bin; cp /bin/busybox bin; ln -s /elsewhere .photoncloud-fill/data
     echo 'echo deployer' | tee scripts/run >empty/run
     tar -c . | docker import - localhost/links:1; tar -c . | docker import --change 'WORKDIR /bin/busybox' - localhost/invalid:1`);
   const command = ['/bin/busybox', 'sleep', '9999'];
-const volumes = ['./scripts:/scripts:ro', './empty:/empty:ro'];
+  const volumes = ['./scripts:/scripts:ro', './empty:/empty:ro'];
 
   // Docker creates the volume before it refuses this image.
   await deploy(deployer, { image: 'localhost/invalid:1', command, volumes }, '--detach');

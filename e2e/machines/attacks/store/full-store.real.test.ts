@@ -109,7 +109,7 @@ test('doctor names the node, even after a restart of the store; deleting the nod
 });
 
 test('an almost full store refuses deployers, and ends no liveness', async (t) => {
-  const deployer = await cluster.addPerson('deployer');
+  const deployer = await cluster.addUser('deployer');
   const { ca, cert, key: privateKey } = cluster.admin.identity;
   const store = openEtcd({
     endpoints: cluster.endpoints,

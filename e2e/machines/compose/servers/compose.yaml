@@ -1,4 +1,4 @@
-# As people write it. A change of VERSION replaces every container.
+# As users write it. A change of VERSION replaces every container.
 services:
   db:
     image: localhost/postgres:1

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
 import { waitFor } from '#e2e/harness/scratch.ts';
-import { type Operator, personOf } from '#e2e/machines/cluster.ts';
+import { type Operator, userAt } from '#e2e/machines/cluster.ts';
 import { addBusyboxImage, busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine, onAll, type Site } from '#e2e/machines/machine.ts';
 import { containerOf } from '#e2e/machines/moving.ts';
@@ -97,7 +97,7 @@ export function scenarioOn(system: SystemName): void {
     const printed = await one.must('apt-get install -y /tmp/photoncloud.deb; photoncloud-ctl install 2>&1');
     assert.match(printed, /add to ufw/);
     assert.doesNotMatch(printed, /tested/);
-    admin = await personOf(one, 'root', '/etc/photoncloud/config.toml');
+    admin = await userAt(one, 'root', '/etc/photoncloud/config.toml');
     await setTimings(admin.ctl, { lease_s: longLeaseS, unfit_after_s: longLeaseS });
   });
 
@@ -112,7 +112,7 @@ export function scenarioOn(system: SystemName): void {
 
   test("a container calls another one's address, which sees the caller's", async () => {
     const web = (await exec('web', 'hostname -i')).trim();
-const db = (await exec('db', 'hostname -i')).trim();
+    const db = (await exec('db', 'hostname -i')).trim();
     await exec('db', 'nc -ll -p 5000 -e netstat -tn </dev/null >/dev/null 2>&1 &');
     for (const host of [db, 'db'])
       await waitFor(`the call to ${host}`, async () =>

@@ -6,22 +6,15 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
-import {
-  accountPaths,
-  answerPath,
-  mediaTypes,
-  operationPath,
-  portsHeader,
-  type Question,
-} from '#api/people-protocol.ts';
+import { accountPaths, answerPath, mediaTypes, operationPath, portsHeader, type Question } from '#api/user-protocol.ts';
 import { Answers } from '#cli/api/answers.ts';
 import { createCommand } from '#cli/core/command.ts';
 import { addEditCommand } from '#cli/records/edit.ts';
 import { testContext } from '#cli/testing/context.ts';
 import { runHere } from '#cli/testing/run.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
-import { post } from '#controller/api/people/testing/logins.ts';
-import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
+import { post } from '#controller/api/users/testing/logins.ts';
+import { startTestApi, type TestApi } from '#controller/api/users/testing/api.ts';
 import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
 import type { InstallHost } from '#install/context.ts';
 import { firstLogin } from '#install/installer/first-admin.ts';
@@ -272,7 +265,7 @@ const withData = (more: Partial<ComposeBundle> = {}): ComposeBundle =>
 
 test("a bundle that names the controller's files gets none of them", async () => {
   const env = write('own.env', 'LEAK=sesame');
-const other = write('own.yaml', 'services: {b: {image: sesame}}');
+  const other = write('own.yaml', 'services: {b: {image: sesame}}');
   const levels = Array.from({ length: 12 }, (_, at) => `x-${at + 1}: &a${at + 1} [${`*a${at},`.repeat(9)}]`);
   const node = JSON.parse(readFileSync(new URL('../../../../schemas/node.json', import.meta.url), 'utf8')).examples[0];
   await api.put(keyOf('demo', 'node', node.node_id), { ...node, machine_id: 'a'.repeat(32) });

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { ClusterSecrets } from '#api/cluster-secrets.ts';
 import { runHere } from '#cli/testing/run.ts';
-import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
+import { startTestApi, type TestApi } from '#controller/api/users/testing/api.ts';
 import { createScratch, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

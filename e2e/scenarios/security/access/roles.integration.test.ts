@@ -1,4 +1,4 @@
-// Every route of a controller's API for people against every role, and the roles for a stack against a real agent's
+// Every route of a controller's API for users against every role, and the roles for a stack against a real agent's
 // API.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -9,12 +9,12 @@ import { WebSocket } from 'ws';
 import { dataPath, historyPath, relayPath } from '#api/agent-protocol.ts';
 import type { AgentApi } from '#agent/api/server.ts';
 import { noFunctions } from '#agent/testing/no-functions.ts';
-import { startTestApi, type TestApi } from '#controller/api/people/testing/api.ts';
-import { operationPath } from '#api/people-protocol.ts';
+import { startTestApi, type TestApi } from '#controller/api/users/testing/api.ts';
+import { operationPath } from '#api/user-protocol.ts';
 import { startAgentApi } from '#e2e/harness/agent-api.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import { type PersonRole, personRoles, type RoleBinding } from '#plan/access/person.ts';
+import { type UserRole, userRoles, type RoleBinding } from '#plan/access/principal.ts';
 import { type OperationRule, operationRules } from '#model/access/operation-rules.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
@@ -40,7 +40,12 @@ before(async () => {
       gone: async (name) =>
         instances
           .filter((instance) => instance.instance_id === name)
-          .map((instance) => ({ ...instance, stack: instance.service.slice(0, 4), started_at: timestamp(0), ended_at: timestamp(0) })),
+          .map((instance) => ({
+            ...instance,
+            stack: instance.service.slice(0, 4),
+            started_at: timestamp(0),
+            ended_at: timestamp(0),
+          })),
     },
     usage: { load: async () => ({ resources: {}, disks: [], instances }) },
     history: { read: async ({ stepMs }) => ({ stepMs, points: [], series }) },
@@ -85,9 +90,9 @@ function openSocket(path: string, options: WebSocket.ClientOptions): Promise<str
   return first.finally(() => socket.on('error', () => undefined).terminate());
 }
 
-test('the relay takes a certificate, also for a websocket, and the agent learns the name of the person', async () => {
+test('the relay takes a certificate, also for a websocket, and the agent learns the name of the user', async () => {
   const viewer = await api.token([{ role: 'viewer' }]);
-const operator = await api.certificate('operator', 'anna');
+  const operator = await api.certificate('operator', 'anna');
   const logs = await api.send(`/v1/nodes/n/logs/blog-web/${instanceOf('blog-web')}`, { headers: viewer });
   assert.match(await text(logs), /output of blog-web/);
   assert.equal(
@@ -105,7 +110,7 @@ const operator = await api.certificate('operator', 'anna');
 });
 
 /** Each role for the cluster, for the stack of the requests, and for another one. */
-const people: RoleBinding[] = personRoles.flatMap((role) => [
+const principals: RoleBinding[] = userRoles.flatMap((role) => [
   { role },
   { role, stack: 'shop' },
   { role, stack: 'blog' },
@@ -121,7 +126,7 @@ async function headersOf(binding: RoleBinding): Promise<{ authorization: string 
 
 /** `stacks`: those for which the role is enough, besides the cluster. */
 interface Rule {
-  role: PersonRole;
+  role: UserRole;
   stacks: readonly string[];
 }
 
@@ -137,7 +142,7 @@ function sessionOf(t: TestContext): ClientHttp2Session {
 
 function allows({ role, stacks }: Rule, binding: RoleBinding): boolean {
   return (
-    personRoles.indexOf(binding.role) >= personRoles.indexOf(role) &&
+    userRoles.indexOf(binding.role) >= userRoles.indexOf(role) &&
     (binding.stack === undefined || stacks.includes(binding.stack))
   );
 }
@@ -163,14 +168,14 @@ async function checkRule(
     return status;
   };
   assert.ok([401, 429].includes(await statusOf()), `anonymous: ${method} ${path}`);
-  for (const user of people) {
+  for (const user of principals) {
     const status = await statusOf(await headersOf(user));
     const found = status === 403 ? 'refused' : status === 401 || status === 429 || status >= 500 ? status : 'allowed';
     assert.equal(found, allows(rule, user) ? 'allowed' : 'refused', `${JSON.stringify(user)}: ${method} ${path}`);
   }
 }
 
-const ofPeople: Rule = { role: 'viewer', stacks: anyStack };
+const ofUsers: Rule = { role: 'viewer', stacks: anyStack };
 const web = `shop-web/${instanceOf('shop-web')}`;
 
 /** The routes besides those of operations: requests with their rules, or why the route needs no login. */
@@ -191,13 +196,13 @@ const otherRoutes: Record<string, Record<string, Rule> | string> = {
   'POST /v1/login/password/token': 'it checks a proof of its own',
   'POST /v1/webhooks/:stack': 'it checks a proof of its own',
   'POST /v1/logout': 'it checks a proof of its own',
-  'GET /v1/account': { '/v1/account': ofPeople },
-  'POST /v1/account/password': { '/v1/account/password': ofPeople },
-  'POST /v1/account/passkeys/options': { '/v1/account/passkeys/options': ofPeople },
-  'POST /v1/account/passkeys': { '/v1/account/passkeys': ofPeople },
-  'GET /v1/controllers': { '/v1/controllers': ofPeople },
-  'POST /v1/answers/:id': { '/v1/answers/1': ofPeople },
-  'GET /v1/changes': { '/v1/changes': ofPeople },
+  'GET /v1/account': { '/v1/account': ofUsers },
+  'POST /v1/account/password': { '/v1/account/password': ofUsers },
+  'POST /v1/account/passkeys/options': { '/v1/account/passkeys/options': ofUsers },
+  'POST /v1/account/passkeys': { '/v1/account/passkeys': ofUsers },
+  'GET /v1/controllers': { '/v1/controllers': ofUsers },
+  'POST /v1/answers/:id': { '/v1/answers/1': ofUsers },
+  'GET /v1/changes': { '/v1/changes': ofUsers },
   'GET /v1/nodes/:node/*': {
     [`/v1/nodes/n/logs/${web}`]: { role: 'viewer', stacks: [] },
     [`/v1/nodes/n/logs/${web}?stack=shop`]: { role: 'viewer', stacks: ownStack },
@@ -254,7 +259,7 @@ test('every route admits exactly the roles of its rule, and a route without a ru
   );
 });
 
-test('secrets and registry logins need the role for their own stack, and the audit log has the person', async (t) => {
+test('secrets and registry logins need the role for their own stack, and the audit log has the user', async (t) => {
   const session = sessionOf(t);
   const secret = { name: 'key', stack: 'shop' };
   const call = (name: string, rule: Rule, input: object) =>

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { operationPath } from '#api/people-protocol.ts';
-import { startTestApi } from '#controller/api/people/testing/api.ts';
+import { operationPath } from '#api/user-protocol.ts';
+import { startTestApi } from '#controller/api/users/testing/api.ts';
 import { serveArchivedLogs } from '#e2e/harness/archived-logs.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -45,7 +45,10 @@ test('a search of a stack has its deleted services, and nothing of another stack
         () => search(id, headers),
         () => run('readLastOutput', { instances: [{ service, instance_id: id, node_id: 'n' }] }, headers),
       );
-      for (const query of ['', 'stack=', 'stack=shop', 'stack=shop-eu'].flatMap((query) => [query, `${query}&archived=true`]))
+      for (const query of ['', 'stack=', 'stack=shop', 'stack=shop-eu'].flatMap((query) => [
+        query,
+        `${query}&archived=true`,
+      ]))
         attempts.push(() => read(`/v1/nodes/n/logs/${service}/${id}?${query}`, { headers }));
     }
     const seen = new Set<string>();

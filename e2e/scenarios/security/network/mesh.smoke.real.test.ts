@@ -252,7 +252,7 @@ test('a strict policy accepts only valid service certificates of this cluster, o
 function liveConnection(): { answers(): number; closed(): boolean; ask(): void; end(): void } {
   const socket: Socket = connect({ host: target.ip, port: target.mesh_port ?? 0 });
   let count = 0;
-let closed = false;
+  let closed = false;
   socket.setEncoding('utf8').on('data', (text: string) => (count += text.split('HTTP/1.1 200').length - 1));
   socket.on('error', () => undefined);
   socket.on('close', () => (closed = true));
@@ -400,7 +400,7 @@ test("photoncloud-ctl shows the endpoints, policies and connections of a node's 
 
 test('a container reaches only the control port of its own service', async () => {
   const a = await controlOf('a');
-const b = await controlOf('b');
+  const b = await controlOf('b');
   assert.notEqual(a.network, b.network, 'each service has a bridge of its own');
   const inside = await (await containerOn(engine, benchImage))
     .withNetworkMode(a.network)

@@ -90,7 +90,7 @@ async function replaced(previous: number, uid: number): Promise<void> {
 /** Restarts the agent with other settings of the mesh, and waits for its next sidecar. */
 async function configure(change: (text: string) => string, uid: number): Promise<void> {
   const config = join(cluster.dir, `${agent.nodeId}.toml`);
-const previous = sidecarPid();
+  const previous = sidecarPid();
   writeFileSync(config, change(readFileSync(config, 'utf8')));
   await agent.program.stop();
   agent.start();

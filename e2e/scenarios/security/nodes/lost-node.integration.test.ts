@@ -358,7 +358,7 @@ test('a compromised node reports wrong states of itself and its own instances', 
   await reportInstance('own', own.instance_id, { state: 'unhealthy' });
   await eventually(cluster, 'both reports to be copied', async () => {
     const node = await read<Node>('nodes/node-2');
-const instance = await read<ServiceInstance>(`instances/own/${own.instance_id}`);
+    const instance = await read<ServiceInstance>(`instances/own/${own.instance_id}`);
     return node?.conditions?.some(({ message }) => message === 'invented') && instance?.state === 'unhealthy';
   });
 });

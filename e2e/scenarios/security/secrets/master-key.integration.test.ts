@@ -172,7 +172,7 @@ test('after seal, the key is in no file of the controllers, the node or an expor
   }
 });
 
-test('after all controllers were killed, apps continue, and a new instance waits until three people have given their shares', async () => {
+test('after all controllers were killed, apps continue, and a new instance waits until three users have given their shares', async () => {
   await set('later', 'value');
   await apply(cluster, { ...appOf('later', 'later'), replicas: 0 });
   await kill(0, 1);

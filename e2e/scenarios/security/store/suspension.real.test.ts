@@ -26,7 +26,7 @@ before(async () => {
   await nodesActive(cluster);
   await secureStore(cluster);
   asNode = storeAs(cluster, lost);
-asOperator = storeAsOperator(cluster);
+  asOperator = storeAsOperator(cluster);
 });
 
 after(async () => {

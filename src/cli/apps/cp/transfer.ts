@@ -23,7 +23,7 @@ export interface Copy {
   followLink: boolean;
 }
 
-const longestMessage = 2000;
+const maxMessageLength = 2000;
 
 /** Checks whether a path means the content of a directory, as `directory/.` does. */
 const isContent = (path: string): boolean => /(^|\/)\.\.?\/*$|^\/+$/.test(path);
@@ -110,7 +110,7 @@ function firstLine(stream: Readable): Promise<string> {
   return new Promise((done, fail) => {
     let text = '';
     stream.setEncoding('utf8').on('data', (more: string) => {
-      text = (text + more).slice(0, longestMessage);
+      text = (text + more).slice(0, maxMessageLength);
       if (text.includes('\n')) done(text.slice(0, text.indexOf('\n')));
     });
     stream.on('end', () => fail(new Error('the container did not respond')));
@@ -131,11 +131,11 @@ function transfer(
     );
   return withDebugChannel(context, instance, async (channel) => {
     const stdin = new PassThrough();
-const stdout = new PassThrough();
+    const stdout = new PassThrough();
     let message = '';
     const stderr = new Writable({
       write: (bytes: Buffer, _encoding, done) => {
-        message = (message + bytes.toString()).slice(0, longestMessage);
+        message = (message + bytes.toString()).slice(0, maxMessageLength);
         done();
       },
     });

@@ -40,7 +40,7 @@ function placeOf(t: TestContext) {
   const base = mkdtempSync(join(tmpdir(), 'photoncloud-cp-'));
   t.after(() => rmSync(base, { recursive: true }));
   const target = join(base, 'target');
-const outside = join(base, 'outside');
+  const outside = join(base, 'outside');
   mkdirSync(outside);
   writeFileSync(join(outside, 'secret'), 'mine');
   const skipped: string[] = [];
@@ -124,7 +124,7 @@ test('a link as the source is not created, and an archive that ends early replac
 
 test('a header without an end is refused before it fills the memory', async (t) => {
   const pax = 'x';
-const longName = 'L';
+  const longName = 'L';
   for (const type of [pax, longName]) {
     const header = (await archiveOf([file('f')])).subarray(0, 512);
     header.write('77777777777', 124);

@@ -21,9 +21,9 @@ export interface UnpackOptions {
   filter?: (header: Header) => boolean;
 }
 
-const longestHeader = 1024 * 1024;
+const maxHeaderLength = 1024 * 1024;
 /** Characters of the paths of all directories, which stay in memory: enough for about a million. */
-const longestPaths = 100_000_000;
+const maxPathsLength = 100_000_000;
 
 /**
  * Unpacks `archive`, but does not destroy it on failure. Throws `process_failed` if it is unsafe or incomplete, and
@@ -43,7 +43,7 @@ export async function unpack(archive: Readable, options: UnpackOptions): Promise
       archive.pipe(entries);
       // The library collects a header of any size, and has no option to limit it.
       archive.on('data', () => {
-        if (entries['_buffer'].length > longestHeader) reject(refused('a header is too long'));
+        if (entries['_buffer'].length > maxHeaderLength) reject(refused('a header is too long'));
       });
     });
   } finally {
@@ -114,7 +114,7 @@ class Tree {
   }
 
   async #addDirectory(path: string, { mode, mtime }: Attributes): Promise<void> {
-    if ((this.#pathsLength += path.length) > longestPaths) throw refused('it has too many directories');
+    if ((this.#pathsLength += path.length) > maxPathsLength) throw refused('it has too many directories');
     if (!(await lstat(path).catch(() => undefined))?.isDirectory()) {
       await mkdir(path, { mode: 0o700 });
       this.#created.push([path, { mode, mtime }]);

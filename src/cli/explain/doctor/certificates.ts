@@ -87,7 +87,7 @@ async function certificateOf(
     const [leaf, issuer] = chain.map((bytes) => new X509Certificate(bytes));
     if (!leaf) return undefined;
     const notBefore = leaf.validFromDate.getTime();
-const notAfter = leaf.validToDate.getTime();
+    const notAfter = leaf.validToDate.getTime();
     const verdict = verifyPeer(chain, {
       anchors,
       clusterId: identity.clusterId,

@@ -185,13 +185,13 @@ test('a key that other users can read fails with exit code 1, in text output too
     const { code, findings } = await ask('cert');
     assert.equal(code, 1);
     assert.deepEqual(troubles(findings), ['key_files fail', 'assignment warn']);
-    const people = testContext({ store: context.store });
-    assert.equal(await ctl(people, 'doctor', 'cert', '--agent-config', agentConfig, '--ca-dir', caDir), 1);
+    const operators = testContext({ store: context.store });
+    assert.equal(await ctl(operators, 'doctor', 'cert', '--agent-config', agentConfig, '--ca-dir', caDir), 1);
     assert.match(
-      people.printed.out,
+      operators.printed.out,
       new RegExp(`^FAIL  key_files +${serviceKey}: other users .* \\(mode 0644\\)\\n +do: chmod 600 ${serviceKey}`),
     );
-    assert.match(people.printed.out, /\nPASS  certificate +each certificate has a chain/);
+    assert.match(operators.printed.out, /\nPASS  certificate +each certificate has a chain/);
   } finally {
     chmodSync(serviceKey, 0o600);
   }
@@ -279,7 +279,7 @@ test('only a local store with --same-user counts as a store for one user', async
     return port;
   };
   const own = await start('own', '--same-user');
-const open = await start('open');
+  const open = await start('open');
   assert.equal(await servesOneUser([`http://127.0.0.1:${own}`]), true);
   for (const other of [`http://127.0.0.1:${open}`, `http://10.0.0.1:${own}`, `https://127.0.0.1:${own}`])
     assert.equal(await servesOneUser([`http://127.0.0.1:${own}`, other]), false, other);

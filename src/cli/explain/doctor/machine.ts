@@ -10,7 +10,7 @@ import type { DockerdFacts, MachineFacts } from '#plan/explain/doctor/facts.ts';
 import { missingLimits } from '#plan/apps/instances/engine-limits.ts';
 import { runcVersionOf } from '#plan/grants/runc.ts';
 import { askEngine, readEngineVersion } from '#platform/system/engine-request.ts';
-import { listTable } from '#platform/system/packet-filter.ts';
+import { listTable } from '#platform/system/nftables.ts';
 import { listensAt } from '#platform/system/procfs.ts';
 import { known } from '#ops/store/known.ts';
 

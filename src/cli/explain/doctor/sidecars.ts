@@ -4,7 +4,7 @@ import { exchange } from '#platform/net/http-request.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { pathsOf } from '#model/nodes/node-files.ts';
 
-const bounds = { timeoutMs: 5000, largestAnswer: 64 * 1024 * 1024 };
+const bounds = { timeoutMs: 5000, maxAnswerBytes: 64 * 1024 * 1024 };
 
 /**
  * Returns the answer of each sidecar to a GET request. Throws `not_found` if no sidecar runs, or the error of a failed

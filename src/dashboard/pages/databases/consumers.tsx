@@ -3,7 +3,7 @@
 // closes.
 import { type ComponentProps, useState } from 'react';
 import { Link } from 'wouter';
-import { useOwnStack } from '#dashboard/api/person.ts';
+import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useRecords, useServers } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -68,8 +68,8 @@ export function CreateDatabase(given: { service?: Service; server?: string }) {
   const isLimited = useOwnStack() !== undefined;
   const server = given.server ?? (values.server || (names.length === 1 && !isLimited ? names.join() : ''));
   const service = given.service?.name ?? values.service;
-const name = values.name || undefined;
-const { env } = values;
+  const name = values.name || undefined;
+  const { env } = values;
   const hint = `${[...names, 'a server that an operator has opened to your stack'].join(', or ')}.`;
   return (
     <Action

@@ -1,6 +1,6 @@
 // The database servers with their databases, and the form that creates a server.
 import { Link, useLocation, useParams } from 'wouter';
-import { useOwnStack } from '#dashboard/api/person.ts';
+import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useServers } from '#dashboard/api/queries.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -81,7 +81,7 @@ function CreateServer({ isFirst }: { isFirst: boolean }) {
   const { bind, reset, set, values } = useFields(blank);
   const { cpu, engine, memory, name } = values;
   const image = values.image.trim();
-const stack = values.stack || undefined;
+  const stack = values.stack || undefined;
   const server = stack === undefined ? name : `${stack}-${name}`;
   const notes = ['its data is in a volume, with daily backups if the cluster has a backup target'];
   return (

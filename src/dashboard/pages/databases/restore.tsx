@@ -89,9 +89,15 @@ const copy = '+';
 function changeFor(server: Server, scope: string, as: string): Change {
   const target = server.stack === undefined ? as : `${server.stack}-${as}`;
   if (scope === copy)
-    return { subject: `service/${target}`, action: 'create', notes: [`${server.server} and its apps stay as they are`] };
+    return {
+      subject: `service/${target}`,
+      action: 'create',
+      notes: [`${server.server} and its apps stay as they are`],
+    };
   const consumers =
-    scope === whole ? consumersOf(server) : (server.databases.find(({ database }) => database === scope)?.services ?? []);
+    scope === whole
+      ? consumersOf(server)
+      : (server.databases.find(({ database }) => database === scope)?.services ?? []);
   const notes = [
     scope === whole
       ? 'the server restarts; its present data is kept as another volume'
@@ -127,7 +133,7 @@ function Restore(listed: Server) {
       : [{ path: 'data as of', after: new Date(at).toLocaleString(undefined, { timeZoneName: 'longOffset' }) }];
   const mayBeLost = scope === whole && state !== 'ready';
   const as = scope === copy ? values.as : undefined;
-const database = scope === whole || scope === copy ? undefined : scope;
+  const database = scope === whole || scope === copy ? undefined : scope;
   const isMachineOff = mayBeLost && isOff;
   const scopes = [
     { value: '', label: 'Choose…' },

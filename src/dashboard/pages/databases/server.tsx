@@ -44,7 +44,8 @@ function Details(server: Server) {
   const { data: all, error } = useOperation('listProblems', {});
   const names = new Set<unknown>([name, ...databases.map(({ job }) => job)]);
   // `Change` shows a failed change, with its output.
-  const problems = all?.filter((problem) => names.has(serviceOf(problem)) && problem.reason !== 'database_change_failed') ?? [];
+  const problems =
+    all?.filter((problem) => names.has(serviceOf(problem)) && problem.reason !== 'database_change_failed') ?? [];
   return (
     <>
       {error && <Failure error={error} />}
@@ -177,7 +178,7 @@ function ServerActions(listed: Server) {
 function AddReplicas({ image, server, stack }: Server) {
   const { bind, reset, values } = useFields({ count: '3' });
   const name = stack === undefined ? server : server.slice(stack.length + 1);
-const replicas = Number(values.count);
+  const replicas = Number(values.count);
   const notes = [
     'a node installs Patroni and etcd into the image, so it must reach the package mirrors. Then the server restarts once, with its data',
     'afterwards, the number of members cannot be reduced',

@@ -10,7 +10,7 @@ export interface ComposeFile {
 type Bundle = InputOf<'deployStack'>['bundle'];
 
 const directory = '/uploaded';
-const largestBytes = 262_144;
+const maxBytes = 262_144;
 
 const isOverride = (path: string): boolean => /\.override\.ya?ml$/.test(path);
 
@@ -41,7 +41,7 @@ export function withFile(files: readonly ComposeFile[], added: ComposeFile): Com
 
 export async function readFile(file: File): Promise<ComposeFile> {
   try {
-    if (file.size > largestBytes) throw new RangeError();
+    if (file.size > maxBytes) throw new RangeError();
     return { path: file.name, text: new TextDecoder('utf-8', { fatal: true }).decode(await file.arrayBuffer()) };
   } catch (cause) {
     const advice = 'To send directories and other files, use photoncloud-ctl stack deploy';

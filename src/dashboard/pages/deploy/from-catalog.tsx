@@ -125,7 +125,7 @@ function CatalogActions({ name }: { name: string }) {
 function AddCatalog() {
   const { values, bind, reset } = useFields({ url: '', name: '' });
   const url = values.url.trim();
-const name = values.name.trim();
+  const name = values.name.trim();
   return (
     <Action
       label="Add a catalog"

@@ -2,7 +2,7 @@
 // secrets.
 import { useState } from 'react';
 import { useLocation, useSearchParams } from 'wouter';
-import { useOwnStack } from '#dashboard/api/person.ts';
+import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, TextField } from '#dashboard/ui/fields.tsx';
 import { Review, useDryRun } from '#dashboard/ui/review.tsx';

@@ -3,7 +3,7 @@ import { useState } from 'react';
 import { Link, useSearchParams } from 'wouter';
 import type { RequestError } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
-import { useOwnStack } from '#dashboard/api/person.ts';
+import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useRecords } from '#dashboard/api/queries.ts';
 import type { InputOf, RecordOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -55,7 +55,7 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   const [variables, setVariables] = useState<Variables>([]);
   const [prune, setPrune] = useState(false);
   const url = values.url.trim();
-const host = hostOf(values.host);
+  const host = hostOf(values.host);
   const isSsh = url !== '' && !/^https?:/.test(url);
   const given = (field: keyof typeof values): string | undefined => values[field].trim() || undefined;
   const routes = [

@@ -10,7 +10,7 @@ const Install = lazy(() => import('./install.tsx'));
 export function Deploy() {
   const [search] = useSearchParams();
   const from = search.get('from');
-const app = search.get('app');
+  const app = search.get('app');
   if (from === 'repository') return <FromRepository />;
   if (from === 'catalog') return app ? <Install key={app} template={app} /> : <FromCatalog />;
   return <FromFile />;

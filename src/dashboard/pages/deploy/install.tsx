@@ -1,6 +1,6 @@
 // One app of a catalog: what it runs, what it asks for, and its installation.
 import { type ReactNode, useState } from 'react';
-import { useOwnStack } from '#dashboard/api/person.ts';
+import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -22,7 +22,7 @@ export default function Install({ template }: { template: string }) {
   const [variables, setVariables] = useState<Record<string, string>>({});
   const [seed] = useState(newSeed);
   const stack = values.stack.trim();
-const host = hostOf(values.host);
+  const host = hostOf(values.host);
   const { page, callbacks } = useProgress(stack);
   const form = ({ missing, routes }: Shown) => (
     <Section title="Install">

@@ -8,7 +8,7 @@ import { Failure, Notice, Page } from '#dashboard/ui/layout.tsx';
 import { count, QuietButton } from '#dashboard/ui/text.tsx';
 import { TimeRangePicker, useTimeRange } from '#dashboard/ui/time-range.tsx';
 import { LogLine } from './line.tsx';
-import { download, mostLines, type Selection, useLines } from './lines.ts';
+import { download, maxLines, type Selection, useLines } from './lines.ts';
 
 interface LogsProps {
   /** Of the service, the stack or the node. */
@@ -19,7 +19,7 @@ interface LogsProps {
 }
 
 const liveTail = 300;
-const mostMissing = 5;
+const maxMissing = 5;
 const limits = 'By default, nodes keep the last 16 to 32 MB of an instance, and for three days after its end.';
 
 export function ServiceLogs({ service: { name } }: { service: { name: string } }) {
@@ -50,7 +50,7 @@ function Logs({ name, subject, parts }: LogsProps) {
   const [parameters, setParameters] = useSearchParams();
   const [range] = useTimeRange();
   const grep = parameters.get('search') ?? '';
-const part = parameters.get(kind) ?? '';
+  const part = parameters.get(kind) ?? '';
   const set = (key: string, value: string): void => {
     const entries = Object.entries({ ...Object.fromEntries(parameters), [key]: value });
     setParameters(new URLSearchParams(entries.filter(([, chosen]) => chosen !== '')), { replace: true });
@@ -106,8 +106,8 @@ const part = parameters.get(kind) ?? '';
 function Lines({ selection, prefix }: { selection: Selection; prefix: string }) {
   const { grep = '', previous, since, until } = selection;
   const follow = until === undefined && !previous;
-const isSearch = grep !== '' || (since ?? until) !== undefined;
-  const { lines, missing, isDone, error } = useLines({ ...selection, follow, tail: isSearch ? mostLines : liveTail });
+  const isSearch = grep !== '' || (since ?? until) !== undefined;
+  const { lines, missing, isDone, error } = useLines({ ...selection, follow, tail: isSearch ? maxLines : liveTail });
   const view = useRef<HTMLDivElement>(null);
   const isAtEnd = useRef(true);
   useLayoutEffect(() => {
@@ -119,10 +119,10 @@ const isSearch = grep !== '' || (since ?? until) !== undefined;
       {error && <Failure error={error} />}
       {missing.length > 0 && (
         <Notice tone="warn" title="Some output is missing">
-          {missing.slice(0, mostMissing).map((message) => (
+          {missing.slice(0, maxMissing).map((message) => (
             <p key={message}>{message}</p>
           ))}
-          {missing.length > mostMissing && <p>And {missing.length - mostMissing} more. The download lists them all.</p>}
+          {missing.length > maxMissing && <p>And {missing.length - maxMissing} more. The download lists them all.</p>}
         </Notice>
       )}
       <div
@@ -136,7 +136,7 @@ const isSearch = grep !== '' || (since ?? until) !== undefined;
           (isAtEnd.current = element.scrollHeight - element.scrollTop - element.clientHeight < 20)
         }
       >
-        {lines.length >= (isSearch ? mostLines : liveTail) && (
+        {lines.length >= (isSearch ? maxLines : liveTail) && (
           <p className="muted">These are the last lines. For earlier ones, choose a time range or download them.</p>
         )}
         {lines.map((line) => (

@@ -9,19 +9,19 @@ import type { Line } from './lines.ts';
 // oxlint-disable-next-line no-control-regex -- the sequences that set colours
 const colourSequence = /(\u001b\[[0-9;]{0,64}m)/;
 /** A line with more colours or matches is shown without them. */
-const mostParts = 100;
+const maxParts = 100;
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' });
 
 function Marked({ text, search }: { text: string; search: string }) {
   const parts = search ? text.split(search) : [text];
-  return parts.length > mostParts
+  return parts.length > maxParts
     ? text
     : parts.flatMap((part, at) => (at === 0 ? [part] : [<mark key={at}>{search}</mark>, part]));
 }
 
 function Coloured({ text, search }: { text: string; search: string }) {
-  const parts = text.split(colourSequence, 2 * mostParts + 1);
-  if (parts.length === 1 || parts.length > 2 * mostParts) return <Marked text={printable(text)} search={search} />;
+  const parts = text.split(colourSequence, 2 * maxParts + 1);
+  if (parts.length === 1 || parts.length > 2 * maxParts) return <Marked text={printable(text)} search={search} />;
   const clean = parts.map((part, at) => (at % 2 === 1 ? part : printable(part))).join('');
   return Anser.ansiToJson(clean, { remove_empty: true }).map(({ bg, content, decorations, fg }, at) => {
     const colour = bg || fg;

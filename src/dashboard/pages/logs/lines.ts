@@ -23,7 +23,7 @@ interface Reading {
   error?: Error;
 }
 
-export const mostLines = 2000;
+export const maxLines = 2000;
 const drawMs = 100;
 /** Also lets a user finish a word of a search. */
 const startMs = 250;
@@ -43,23 +43,23 @@ export function useLines(input: Selection): Reading {
   useEffect(() => {
     const stop = new AbortController();
     let lines = [] as Line[];
-let missing = [] as string[];
+    let missing = [] as string[];
     let number = 0;
-let drawn = 0;
+    let drawn = 0;
     const draw = (end?: Partial<Reading>): void => {
       drawn = number;
-      setState({ lines: lines.slice(-mostLines), missing: [...missing], ...end });
+      setState({ lines: lines.slice(-maxLines), missing: [...missing], ...end });
     };
     const onProgress = (event: ProgressOf<'readLogs'>): void => {
       const line = lineOf(event);
       if (!line) return;
       if (isMissing(event)) missing.push(line.text);
-      else if (lines.push({ ...line, number }) > 2 * mostLines) lines = lines.slice(-mostLines);
+      else if (lines.push({ ...line, number }) > 2 * maxLines) lines = lines.slice(-maxLines);
       number++;
     };
     const read = (): void => {
       lines = [];
-missing = [];
+      missing = [];
       draw();
       call('readLogs', input, { onProgress, signal: stop.signal }).then(
         () => stop.signal.aborted || draw({ isDone: true }),
@@ -101,10 +101,10 @@ export async function download(
     hasGap ||= event.type === 'dropped';
     if (
       !line ||
-      texts.push(`${line.from ? `${line.from.time} ${line.from.instance}` : '#'} ${printable(line.text)}\n`) < mostLines
+      texts.push(`${line.from ? `${line.from.time} ${line.from.instance}` : '#'} ${printable(line.text)}\n`) < maxLines
     )
       return;
-    onCount(mostLines * parts.push(new Blob(texts.splice(0))));
+    onCount(maxLines * parts.push(new Blob(texts.splice(0))));
   };
   // Only a search includes previous instances.
   const { failed } = await call(

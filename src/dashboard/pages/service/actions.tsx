@@ -1,4 +1,4 @@
-// What a person can do to a service.
+// What a user can do to a service.
 import { useState } from 'react';
 import { useLocation } from 'wouter';
 import type { ResultOf } from '#dashboard/api/types.ts';

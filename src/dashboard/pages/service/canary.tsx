@@ -54,7 +54,9 @@ export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
               columns={[
                 {
                   title: 'Revision',
-                  cell: (revision) => <strong>{`${nameOf(revision.revision)} (${revision.is_canary ? 'canary' : 'old'})`}</strong>,
+                  cell: (revision) => (
+                    <strong>{`${nameOf(revision.revision)} (${revision.is_canary ? 'canary' : 'old'})`}</strong>
+                  ),
                 },
                 {
                   title: 'Instances',
@@ -68,7 +70,8 @@ export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
                 {
                   title: 'Calls',
                   kind: 'number',
-                  cell: (revision) => (revision.unknown < revision.instances ? revision.calls.toLocaleString('en') : '–'),
+                  cell: (revision) =>
+                    revision.unknown < revision.instances ? revision.calls.toLocaleString('en') : '–',
                 },
                 {
                   title: 'Error rate',

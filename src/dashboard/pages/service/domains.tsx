@@ -1,6 +1,6 @@
 // The routes of a service, with the DNS and the certificate of each host name.
 import { Link } from 'wouter';
-import { useMay } from '#dashboard/api/person.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Urls } from '#dashboard/pages/subjects.tsx';
@@ -91,7 +91,8 @@ function Dns({ host }: { host: string }) {
 /** `all`: one for each ingress node. */
 function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>; isSecure: boolean }) {
   const certificate = all.find(({ state }) => state !== 'valid') ?? all[0];
-  if (!certificate) return <Status tone="idle">{isSecure ? 'No certificate yet' : 'HTTP only, without a certificate'}</Status>;
+  if (!certificate)
+    return <Status tone="idle">{isSecure ? 'No certificate yet' : 'HTTP only, without a certificate'}</Status>;
   const [tone, label] = certificateStates[certificate.state];
   return (
     <>
@@ -114,7 +115,7 @@ function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>;
 function Add({ service: { name, stack } }: OfService) {
   const { values, bind, reset } = useFields({ host: '', port: '' });
   const host = hostOf(values.host);
-const port = Number(values.port) || undefined;
+  const port = Number(values.port) || undefined;
   const settled = useSettled(host);
   return (
     <Action

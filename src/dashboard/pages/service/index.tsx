@@ -58,7 +58,9 @@ export function Service() {
       actions={service && rollsOut(service) && <ServiceActions service={service} />}
     >
       {error && <Failure error={error} />}
-      {problems && <Why name={name} service={service} problem={problems.find((problem) => serviceOf(problem) === name)} />}
+      {problems && (
+        <Why name={name} service={service} problem={problems.find((problem) => serviceOf(problem) === name)} />
+      )}
       <Loaded query={records}>
         {() =>
           service ? (

@@ -1,6 +1,6 @@
 // The revisions of a service, what each changed, and the way back.
 import { useState } from 'react';
-import { useMay } from '#dashboard/api/person.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Differences } from '#dashboard/ui/changes.tsx';
@@ -38,7 +38,12 @@ export function Revisions({ service }: OfService) {
             {showValues && values.error && <Failure error={values.error} />}
             <ol className="card list" aria-label="Revisions">
               {found.map((revision) => (
-                <Row key={revision.revision} service={service} one={revision} changed={(withValues(revision) ?? revision).from_previous} />
+                <Row
+                  key={revision.revision}
+                  service={service}
+                  one={revision}
+                  changed={(withValues(revision) ?? revision).from_previous}
+                />
               ))}
             </ol>
           </>

@@ -5,7 +5,7 @@ import { Terminal } from '@xterm/xterm';
 import '@xterm/xterm/css/xterm.css';
 import { relayPath } from '#api/agent-protocol.ts';
 import { type DebugEnd, debugPath, type DebugRequest, parseDebugEnd } from '#api/debug-protocol.ts';
-import { sessionKeyProtocol } from '#api/people-protocol.ts';
+import { sessionKeyProtocol } from '#api/user-protocol.ts';
 import { request as requestApi, sessionKey } from '#dashboard/api/client.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 

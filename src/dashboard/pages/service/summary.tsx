@@ -32,7 +32,9 @@ export function Summary({ service }: OfService) {
   const instances = useRecords('instance', service.name);
   const revisions = useRecords('revision', service.name).data;
   const nameOf: NameOf = (revision) =>
-    revisions ? String(revisions.find((candidate) => candidate.revision === revision)?.number ?? revision?.slice(0, 8) ?? '') : '…';
+    revisions
+      ? String(revisions.find((candidate) => candidate.revision === revision)?.number ?? revision?.slice(0, 8) ?? '')
+      : '…';
   return (
     <>
       {rollsOut(service) && instances.data && <Rollout service={service} instances={instances.data} nameOf={nameOf} />}
@@ -56,7 +58,9 @@ export function Summary({ service }: OfService) {
             {
               title: 'Address',
               kind: 'detail',
-              cell: (instance) => <span className="muted">{instance.has_no_port ? instance.ip : `${instance.ip}:${instance.port}`}</span>,
+              cell: (instance) => (
+                <span className="muted">{instance.has_no_port ? instance.ip : `${instance.ip}:${instance.port}`}</span>
+              ),
             },
             { title: 'Created', kind: 'detail', cell: ({ registered_at: at }) => <Time at={at} /> },
             { title: 'Revision', kind: 'detail', cell: ({ revision }) => nameOf(revision) },
@@ -70,7 +74,7 @@ export function Summary({ service }: OfService) {
   );
 }
 
-const mostMarks = 60;
+const maxMarks = 60;
 
 function Rollout({ service, instances, nameOf }: OfService & { instances: readonly Instance[]; nameOf: NameOf }) {
   const [status] = useRecords('service-status', service.name).data ?? [];
@@ -100,8 +104,8 @@ function Rollout({ service, instances, nameOf }: OfService & { instances: readon
           <Status tone={rolloutTones[state]}>{wordsOf(state)}</Status>
         </div>
         <span className="marks">
-          {Array.from({ length: Math.min(mostMarks, desired) }, (_, at) => (
-            <i key={at} className={tones[Math.floor(at * Math.max(1, desired / mostMarks))]} />
+          {Array.from({ length: Math.min(maxMarks, desired) }, (_, at) => (
+            <i key={at} className={tones[Math.floor(at * Math.max(1, desired / maxMarks))]} />
           ))}
         </span>
         {message && <Paragraph className="muted" text={message} />}

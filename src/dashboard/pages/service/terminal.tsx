@@ -1,4 +1,4 @@
-// A shell beside an instance, or in its container. Nothing starts until the person opens it.
+// A shell beside an instance, or in its container. Nothing starts until the user opens it.
 import { useEffect, useRef, useState } from 'react';
 import type { DebugEnd } from '#api/debug-protocol.ts';
 import { useRecords } from '#dashboard/api/queries.ts';

@@ -26,7 +26,9 @@ function useFindings(name: string, problem: Problem | undefined) {
     { service: name },
     { watch, enabled: enabled && from !== undefined },
   ).data;
-  const previous = revisions?.find((revision) => revision.revision === from && !revision.failed && revision.to_return.length > 0);
+  const previous = revisions?.find(
+    (revision) => revision.revision === from && !revision.failed && revision.to_return.length > 0,
+  );
   return { problem, error, why: statusOf(error) === 404 ? undefined : why, output, previous };
 }
 

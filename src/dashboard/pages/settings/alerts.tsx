@@ -113,7 +113,7 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
   const { bind, reset, values } = useFields(blank);
   const { format, minutes, name } = values;
   const url = values.url.trim();
-const delayS = Math.round(Number(minutes) * 60);
+  const delayS = Math.round(Number(minutes) * 60);
   const { from, to } = format === 'email' ? { from: values.from, to: values.to.split(/[ ,]+/).filter(Boolean) } : {};
   const before = channels.find((channel) => channel.name === name);
   const change = changeOf(`alert-channel/${name}`, before, {

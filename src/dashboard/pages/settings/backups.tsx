@@ -3,7 +3,7 @@ import { useQuery } from '@tanstack/react-query';
 import { useState } from 'react';
 import { Link } from 'wouter';
 import { call } from '#dashboard/api/client.ts';
-import { useMay } from '#dashboard/api/person.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -251,7 +251,8 @@ function ClusterBackup({
   const failed = backups.find((backup) => backup.failed)?.failed;
   if (failed) return <Status tone="bad">A controller could not {failed} it</Status>;
   const saved = backups.find(({ copied }) => targets.some(({ name }) => name === copied?.target));
-  const { at = '', copied } = saved ?? backups.find((backup) => backup.copied && backup.copied.target === undefined) ?? {};
+  const { at = '', copied } =
+    saved ?? backups.find((backup) => backup.copied && backup.copied.target === undefined) ?? {};
   if (!copied) return <Status tone="warn">Not at an S3 or SFTP target yet</Status>;
   const tone = Date.now() - Date.parse(at) < oldestMs ? 'good' : 'warn';
   return (

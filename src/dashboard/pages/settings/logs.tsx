@@ -6,7 +6,7 @@ import { SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Facts, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { ctl, Paragraph, Time } from '#dashboard/ui/text.tsx';
 
-const mostProblems = 20;
+const maxProblems = 20;
 
 export function LogForwarding() {
   const status = useOperation('logForwardingStatus', {}, { watch: ['cluster', 'node', 'liveness'] });
@@ -24,12 +24,12 @@ export function LogForwarding() {
           receiver ? (
             <div className="column">
               <Facts facts={{ Receiver: receiver.host, 'Turned on': <Time at={receiver.since} /> }} />
-              {problems.slice(0, mostProblems).map(({ message, node_id: id }) => (
+              {problems.slice(0, maxProblems).map(({ message, node_id: id }) => (
                 <Notice key={id + message} tone="warn" title={<Link href={`/nodes/${id}`}>{id}</Link>}>
                   <Paragraph text={message} />
                 </Notice>
               ))}
-              {problems.length > mostProblems && <p className="muted">And {problems.length - mostProblems} more.</p>}
+              {problems.length > maxProblems && <p className="muted">And {problems.length - maxProblems} more.</p>}
             </div>
           ) : (
             <Empty title="Logs stay on their nodes">To keep them longer, forward them to Loki or VictoriaLogs.</Empty>

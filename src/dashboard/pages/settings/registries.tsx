@@ -1,5 +1,5 @@
 // The logins for private registries.
-import { useOwnStack } from '#dashboard/api/person.ts';
+import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -87,7 +87,7 @@ function AddLogin({ logins }: { logins: readonly Login[] }) {
   const own = useOwnStack();
   const { bind, reset, values } = useFields({ registry: '', stack: own ?? '', username: '', password: '' });
   const registry = values.registry.trim().replaceAll(/^https?:\/\/|\/$/g, '');
-const stack = values.stack || undefined;
+  const stack = values.stack || undefined;
   const exists = logins.some((login) => login.registry === registry && login.stack === stack);
   const notes = [
     `it is for the images of ${stack === undefined ? 'all stacks without a login of their own' : `the stack ${stack}`}`,

@@ -5,7 +5,7 @@ import { call, statusOf } from '#dashboard/api/client.ts';
 import { Failure, Loading } from '#dashboard/ui/layout.tsx';
 import { Output } from '#dashboard/ui/text.tsx';
 
-const mostLines = 5000;
+const maxLines = 5000;
 
 /** `isRunning`: the build has begun, or is about to. Until then, its builder has only the log of an earlier attempt. */
 export function BuildLog({ stack, commit, isRunning = false }: { stack: string; commit: string; isRunning?: boolean }) {
@@ -15,7 +15,7 @@ export function BuildLog({ stack, commit, isRunning = false }: { stack: string; 
     queryKey: ['buildLog', stack, commit, isRunning],
     async queryFn({ signal }) {
       const all: string[] = [];
-      const onProgress = ({ text }: { text: string }) => setLines(all.slice(Math.max(0, all.push(text) - mostLines)));
+      const onProgress = ({ text }: { text: string }) => setLines(all.slice(Math.max(0, all.push(text) - maxLines)));
       await call('buildLog', { stack, commit, follow: true, running: isRunning }, { signal, onProgress });
       return true;
     },
@@ -32,7 +32,7 @@ export function BuildLog({ stack, commit, isRunning = false }: { stack: string; 
   return (
     <div ref={frame} className="column">
       {lines.length > 0 || isSuccess ? <Output label="Build log" text={lines.join('\n')} /> : !error && <Loading />}
-      {lines.length === mostLines && <small className="muted">These are its last {mostLines} lines.</small>}
+      {lines.length === maxLines && <small className="muted">These are its last {maxLines} lines.</small>}
       {error && <Failure error={error} />}
     </div>
   );

@@ -13,7 +13,7 @@ interface Point {
 const box = { width: 160, height: 56 };
 const label = { width: 112, height: 20, labelpos: 'c' } as const;
 /** A wider map scrolls, so that its text stays readable. */
-const leastZoom = 0.75;
+const minZoom = 0.75;
 
 function arrange(names: readonly string[], pairs: readonly (readonly [string, string])[]) {
   const graph = new Graph().setGraph({ rankdir: 'LR', nodesep: 20, ranksep: 72, marginx: 24, marginy: 24 });
@@ -67,12 +67,12 @@ export default function CallMap({
   }, []);
   return (
     <div ref={measure} className="card map" role="group" aria-label="Map of calls" tabIndex={0}>
-      <div style={{ ...size, zoom: Math.max(leastZoom, Math.min(1, room / size.width)) }}>
+      <div style={{ ...size, zoom: Math.max(minZoom, Math.min(1, room / size.width)) }}>
         <svg {...size} aria-hidden="true">
           {calls.map((call, at) => {
             const edge = edges[at];
-const from = places.get(call.source);
-const to = places.get(call.target);
+            const from = places.get(call.source);
+            const to = places.get(call.target);
             if (!edge || !from || !to) return null;
             const side = Math.sign(to.x - from.x);
             return (

@@ -1,6 +1,6 @@
 // The deployments of a stack: their author and origin, what each changed, and the rollback to one.
 import { useState } from 'react';
-import { useMay } from '#dashboard/api/person.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
@@ -25,7 +25,7 @@ const tones: Partial<Record<string, 'bad' | 'good' | 'idle' | 'warn'>> = {
   superseded: 'idle',
   cancelled: 'idle',
 };
-const mostServices = 10;
+const maxServices = 10;
 
 export default function Deployments({ stack, record }: OfStack) {
   const enabled = (record?.deployment ?? record?.deployments) !== undefined;
@@ -36,7 +36,13 @@ export default function Deployments({ stack, record }: OfStack) {
       {(found) => (
         <ol className="card list" aria-label="Deployments">
           {found.map((deployment, at) => (
-            <Row key={deployment.number} stack={stack} record={record} deployment={deployment} later={found.slice(0, at)} />
+            <Row
+              key={deployment.number}
+              stack={stack}
+              record={record}
+              deployment={deployment}
+              later={found.slice(0, at)}
+            />
           ))}
         </ol>
       )}
@@ -73,8 +79,8 @@ function Row(props: RowProps) {
       <p className="muted">{printable(deployment.summary)}</p>
       <div className="row">
         <span className="muted grow">
-          Services: <ServiceLinks names={services.slice(0, mostServices)} />
-          {services.length > mostServices && ` and ${services.length - mostServices} more`}
+          Services: <ServiceLinks names={services.slice(0, maxServices)} />
+          {services.length > maxServices && ` and ${services.length - maxServices} more`}
         </span>
         {Object.entries(views).map(
           ([label, exists]) =>

@@ -1,7 +1,7 @@
 // The repository or the template that a stack comes from, and the progress of its latest commit.
 import { useState } from 'react';
 import { Link } from 'wouter';
-import { useMay } from '#dashboard/api/person.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';

@@ -14,7 +14,7 @@ const CallMap = lazy(() => import('./call-map.tsx'));
 const Source = lazy(() => import('./source.tsx'));
 
 /** The layout of more takes seconds, and is no longer readable. */
-const mostOnMap = 60;
+const maxOnMap = 60;
 
 export function Summary({ stack, services, record }: OfStack) {
   const calls = useOperation('listCalls', { stack }, { watch: ['service', 'policy', 'calls', 'cluster', 'instance'] });
@@ -34,7 +34,7 @@ export function Summary({ stack, services, record }: OfStack) {
             {(known) => (
               <>
                 <Suspense fallback={<Loading />}>
-                  {services.length <= mostOnMap && known.length <= 3 * mostOnMap && (
+                  {services.length <= maxOnMap && known.length <= 3 * maxOnMap && (
                     <CallMap stack={stack} services={services} calls={known} />
                   )}
                 </Suspense>

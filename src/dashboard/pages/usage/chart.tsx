@@ -114,7 +114,7 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
   const isDark = useSyncExternalStore(onScheme, () => dark.matches);
   const times = points.map(({ at }) => Date.parse(at));
   const firstMs = times[0] ?? 0;
-const lastMs = (times.at(-1) ?? 0) + stepS * 1000;
+  const lastMs = (times.at(-1) ?? 0) + stepS * 1000;
   const select = useEffectEvent((plot: Plot) => {
     const { left, width } = plot.select;
     if (width > 0) onSelect(plot.posToVal(left, 'x'), plot.posToVal(left + width, 'x'));

@@ -21,7 +21,7 @@ interface UsageProps {
 const fallback = '24h';
 /** Of events. Each mark is an element in each chart. */
 const limit = 1000;
-const leastPoints = 12;
+const minPoints = 12;
 const { cpu_millicores: cores, memory_bytes: bytes } = units;
 const number = (amount: number): string => amount.toLocaleString('en');
 const milliseconds = (ms: number): string => (ms < 1000 ? `${number(ms)} ms` : `${number(ms / 1000)} s`);
@@ -144,7 +144,7 @@ function Charts({
   const first = all.findIndex(
     ({ at, ...figures }) => Object.values(figures).some(Boolean) || Date.parse(at) + stepS * 1000 > markedMs,
   );
-  const start = hasEnd ? 0 : Math.max(0, Math.min(first, all.length - leastPoints));
+  const start = hasEnd ? 0 : Math.max(0, Math.min(first, all.length - minPoints));
   const points = useMemo(() => all.slice(start), [all, start]);
   const known = charts.filter(({ lines }) => points.some((point) => lines.some((of) => point[of] !== undefined)));
   return (

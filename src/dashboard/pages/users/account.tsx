@@ -1,7 +1,7 @@
 // The caller's own password, passkeys, personal tokens and sessions.
 import { statusOf } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
-import { describeRoles, useLoginMethods, usePerson } from '#dashboard/api/person.ts';
+import { describeRoles, useLoginMethods, useCurrentUser } from '#dashboard/api/current-user.ts';
 import { UserLogin } from '#dashboard/pages/login.tsx';
 import { Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { Command, ctl } from '#dashboard/ui/text.tsx';
@@ -11,11 +11,11 @@ import { AddPasskey, PasswordForm, useAccount } from './own-login.tsx';
 const refresh = (): void => noteChanges();
 
 export function Account() {
-  const { data: person } = usePerson();
+  const { data: principal } = useCurrentUser();
   const { data: methods } = useLoginMethods();
   const account = useAccount();
-  if (!person) return null;
-  const { name, roles } = person;
+  if (!principal) return null;
+  const { name, roles } = principal;
   return (
     <Page title="Account" summary={`${name}: ${describeRoles(roles)}`}>
       <div className="logins">

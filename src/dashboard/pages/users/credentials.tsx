@@ -1,7 +1,7 @@
 // The tables of sessions, passkeys and API tokens, and the form for a new token.
 import { type ReactNode, useState } from 'react';
 import { Link } from 'wouter';
-import { describeRoles, type Roles } from '#dashboard/api/person.ts';
+import { describeRoles, type Roles } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -94,7 +94,9 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
             rows={shown ?? []}
             first={10}
             keyOf={({ id }) => id}
-            textOf={(credential) => `${credential.user} ${credential.name} ${credential.created_by} ${describeRoles(credential.roles)}`}
+            textOf={(credential) =>
+              `${credential.user} ${credential.name} ${credential.created_by} ${describeRoles(credential.roles)}`
+            }
             empty={<Empty title={`No ${type}s yet`}>{children}</Empty>}
             columns={[
               ...names,
@@ -109,7 +111,9 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
                 cell: (credential) => (
                   <>
                     <Time at={credential.created_at} />
-                    {credential.created_by && credential.created_by !== credential.user && ` by ${printable(credential.created_by)}`}
+                    {credential.created_by &&
+                      credential.created_by !== credential.user &&
+                      ` by ${printable(credential.created_by)}`}
                   </>
                 ),
               },

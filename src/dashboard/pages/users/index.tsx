@@ -1,6 +1,6 @@
 // The users of the cluster, and all tokens, sessions and passkeys. Only an admin changes users.
 import { useState } from 'react';
-import { describeRoles, type Roles, usePerson } from '#dashboard/api/person.ts';
+import { describeRoles, type Roles, useCurrentUser } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -18,7 +18,7 @@ const tones = { active: 'good', invited: 'busy', expired: 'warn', disabled: 'idl
 const endsLogin = 'the password, passkeys, sessions and personal tokens end at once';
 
 export function Users() {
-  const { data: person } = usePerson();
+  const { data: principal } = useCurrentUser();
   // The stream of changes has no users.
   const users = useOperation('listUsers', {}, { watch: [], everyMs: 5000 });
   return (
@@ -42,7 +42,7 @@ export function Users() {
           {
             title: 'Actions',
             kind: 'actions',
-            cell: (user) => <UserActions user={user} isOwn={user.name === person?.name} />,
+            cell: (user) => <UserActions user={user} isOwn={user.name === principal?.name} />,
           },
         ]}
       />

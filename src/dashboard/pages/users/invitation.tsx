@@ -1,7 +1,7 @@
 // The page of an invitation's link. Opening it changes nothing, so a reload or a scanner of links does not use the
 // invitation up.
 import { useSyncExternalStore } from 'react';
-import { useLoginMethods } from '#dashboard/api/person.ts';
+import { useLoginMethods } from '#dashboard/api/current-user.ts';
 import { Loaded } from '#dashboard/ui/layout.tsx';
 import { Logo } from '#dashboard/ui/logo.tsx';
 import { AddPasskey, PasswordForm, useAccount } from './own-login.tsx';

@@ -11,7 +11,7 @@ import {
   type BrowserSession,
   type NewPassword,
   passwordLength,
-} from '#api/people-protocol.ts';
+} from '#api/user-protocol.ts';
 import { deviceSecret, send, sessionKey } from '#dashboard/api/client.ts';
 import { CheckField, CopyField, SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure } from '#dashboard/ui/layout.tsx';

@@ -1,5 +1,5 @@
 // What a user or a token has created, after it has lost its login or a role.
-import { describeRoles } from '#dashboard/api/person.ts';
+import { describeRoles } from '#dashboard/api/current-user.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Notice } from '#dashboard/ui/layout.tsx';
 import { Command, ctl } from '#dashboard/ui/text.tsx';

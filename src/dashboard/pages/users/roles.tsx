@@ -1,6 +1,6 @@
 // Edits the roles of a user.
 import { useId } from 'react';
-import type { Roles } from '#dashboard/api/person.ts';
+import type { Roles } from '#dashboard/api/current-user.ts';
 import { useRecords } from '#dashboard/api/queries.ts';
 import { SelectField, TextField } from '#dashboard/ui/fields.tsx';
 import { QuietButton } from '#dashboard/ui/text.tsx';

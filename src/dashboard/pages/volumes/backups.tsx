@@ -97,12 +97,12 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
   const [chosen, setChosen] = useState<string>();
   const { damaged = [], incomplete, snapshots, stack } = backups;
   const slots = slotOf(backups);
-const snapshot = chosen ?? snapshots[0]?.id;
+  const snapshot = chosen ?? snapshots[0]?.id;
   const skipDamaged = damaged.some(({ id }) => id === snapshot);
   const common = (note: string) => ({
     stack,
     changes: [{ subject: `backups of ${slots}`, action: 'update', notes: [note] }] as const,
-    // A backup that ends while the dialog is open must not replace the one that the person has seen.
+    // A backup that ends while the dialog is open must not replace the one that the user has seen.
     onOpen: () => setChosen(snapshot),
     onClose: () => setChosen(undefined),
   });

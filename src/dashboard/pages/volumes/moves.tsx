@@ -119,7 +119,7 @@ export function StartMove({ name, from }: { name: string; from: string }) {
         },
       ]}
       command={ctl('volume', 'move', name, '--to', to)}
-      // A node that becomes active while the dialog is open must not replace the one that the person has seen.
+      // A node that becomes active while the dialog is open must not replace the one that the user has seen.
       onOpen={() => setChosen(to)}
       onClose={() => setChosen(undefined)}
     >

@@ -101,7 +101,8 @@ export function missingData(
   // The controller lets a member clone its primary without a decision. In a rollout, that has the previous revision.
   const { service, slot } = lacking;
   const { run } = mirroredEntry(clusterId, mirror, 'service', service)?.record ?? {};
-  if (replicatedVolumeOf(run) && staying.some((instance) => instance.state === 'ready' && instance.slot !== slot)) return undefined;
+  if (replicatedVolumeOf(run) && staying.some((instance) => instance.state === 'ready' && instance.slot !== slot))
+    return undefined;
 
   const meta = mirroredEntry(clusterId, mirror, 'cluster')?.record;
   const backups = mirroredEntries(clusterId, mirror, 'backup').map(({ record }) => record);

@@ -56,7 +56,7 @@ export function serviceRows({ clusterId }: OpContext, targets: readonly Target[]
     const { service } = target;
     const crashLoop = crashLoopChecker(clusterId, service, names);
     const checkStarts = startChecker();
-const checkImage = imageChecker(clusterId, service);
+    const checkImage = imageChecker(clusterId, service);
     const evaluate = (mirror: Mirror): Progress => {
       const observed = observe(clusterId, mirror, service);
       const { instances, status } = observed;

@@ -101,7 +101,7 @@ async function gatherIngress(
 async function gatherStore(context: OpContext, nodeId: string | undefined): Promise<Omit<StoreFacts, 'isOwn'>> {
   const broken: string[] = [];
   const access = inspectStore(context, (store) => store.state());
-  const people = inspectStore(context, (store) => store.people(context.operator));
+  const operators = inspectStore(context, (store) => store.operators(context.operator));
   const masterKeys = known(() => recordOf(context, 'master-keys'));
   const all = <K extends Kind>(kind: K, ...ids: string[]): Promise<Known<RecordByKind[K][]>> =>
     known(async () => {
@@ -150,7 +150,7 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
     ...records,
     format: isKnown(format) ? format.value : undefined,
     access: await access,
-    people: await people,
+    operators: await operators,
     masterKeys: await masterKeys,
     backupTargets: await backupTargets,
   };

@@ -10,7 +10,7 @@ export const tour: Tour = async (ops, cluster) => {
     created_at: '2026-12-01T00:00:00Z',
   });
   assert.deepEqual(await ops.whoAmI(cluster), { name: 'anna@ops-1', roles: [{ role: 'admin' }] });
-  const context = { ...cluster, person: { name: 'bob', roles: [{ role: 'deployer', stack: 'shop' }] } } as const;
+  const context = { ...cluster, principal: { name: 'bob', roles: [{ role: 'deployer', stack: 'shop' }] } } as const;
   assert.deepEqual(await ops.canI(context, { operation: 'deploy-stack', stack: 'shop' }), { allowed: true });
   assert.deepEqual(await ops.canI(context, { operation: 'deployStack', stack: 'blog' }), {
     allowed: false,

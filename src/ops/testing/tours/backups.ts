@@ -37,7 +37,7 @@ export const tour: Tour = async (ops, context) => {
   await ops.addBackupTarget(context, { ...target, minRetentionDays: 30 });
   await ops.addBackupTarget(context, target);
   const kept = { name: 'far', location: target.location, keepKeys: true };
-const keys = await readRecords(context, 'secret');
+  const keys = await readRecords(context, 'secret');
   await ops.addBackupTarget(context, { ...kept, region: 'eu' });
   assert.deepEqual(await readRecords(context, 'secret'), keys);
   const regionAfter = async (input: Parameters<typeof ops.addBackupTarget>[1]) => {
@@ -74,7 +74,7 @@ const keys = await readRecords(context, 'secret');
   const [listed, ...others] = await ops.listBackups(context, { slots: 'deleted/0' });
   assert.deepEqual([listed?.snapshots, listed?.verified_backup_at, others], [snapshots, at, []]);
   const own = await ops.readBackupAccess(context, { slots: 'db' });
-const other = await ops.readBackupAccess(context, { slots: 'deleted' });
+  const other = await ops.readBackupAccess(context, { slots: 'deleted' });
   assert.equal(own.repository, 's3:https://s3.example/bucket/demo/_/db/0');
   assert.notEqual(own.password, other.password);
   assert.ok(!JSON.stringify(await context.store.list('')).includes(own.password));

@@ -18,7 +18,7 @@ export const tour: Tour = async (ops, cluster) => {
   const [old = '', revision = ''] = ['app:1', 'app:2'].map((image) => revisionOf(specOf(image)));
   for (const [at, id] of [old, revision].entries()) {
     const spec = specOf(`app:${at + 1}`);
-const node = `n${at + 1}`;
+    const node = `n${at + 1}`;
     const record: Service = { name: service, ...spec, update: { canary: 1 } };
     await putAs(context, keyOf('demo', 'service', service), record);
     await putAs(context, keyOf('demo', 'revision', service, id), {

@@ -9,8 +9,8 @@ import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, cluster) => {
   const git = new MemoryGit();
-const url = 'https://git.example.org/ada/apps.git';
-const name = 'ada-apps';
+  const url = 'https://git.example.org/ada/apps.git';
+  const name = 'ada-apps';
   const context = { ...cluster, directories: noDirectories, openAgents: new MemoryAgents({ n1: { git } }).openAgents };
   await putAs(context, keyOf('demo', 'cluster'), {
     cluster_id: 'demo',

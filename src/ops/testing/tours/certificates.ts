@@ -14,7 +14,7 @@ export const tour: Tour = async (ops, context) => {
   const now = context.clock.now();
   const authorities = createAuthorities({ clusterId: 'demo', now });
   const first = generationFacts(authorities);
-const next = generationFacts(createAuthorities({ clusterId: 'demo', now }));
+  const next = generationFacts(createAuthorities({ clusterId: 'demo', now }));
   await ops.checkNoCa(context);
   await assert.rejects(
     ops.addFirstCa(context, { ...first, root: { ...first.root, fingerprint_sha256: 'x' } }),

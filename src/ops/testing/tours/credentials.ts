@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import type { CredentialsContext } from '#ops/access/logins.ts';
 import type { Tour } from '#ops/testing/tour.ts';
-import type { PersonRole } from '#plan/access/person.ts';
+import type { UserRole } from '#plan/access/principal.ts';
 import { Credentials } from '#store/access/credentials.ts';
 
 export const tour: Tour = async (ops, context) => {
   const credentials = new Credentials(context);
-  const holderOf = (role: PersonRole) => ({ user: role, roles: [{ role }], sources: [] });
-  const as = (role: PersonRole): CredentialsContext => ({
+  const holderOf = (role: UserRole) => ({ user: role, roles: [{ role }], sources: [] });
+  const as = (role: UserRole): CredentialsContext => ({
     ...context,
     logins: { credentials, holder: holderOf(role), urls: () => Promise.resolve(['https://ops-1:8443']) },
   });

@@ -8,9 +8,9 @@ import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, cluster) => {
   const git = new MemoryGit();
-const stack = 'shop';
-const url = 'git@git.example:shop.git';
-const since = '2026-12-01T00:00:00Z';
+  const stack = 'shop';
+  const url = 'git@git.example:shop.git';
+  const since = '2026-12-01T00:00:00Z';
   const context = {
     ...cluster,
     directories: noDirectories,

@@ -7,7 +7,7 @@ import { shareText } from '#plan/secrets/master-key-shares.ts';
 
 export const tour: Tour = async (ops, cluster) => {
   const old = 'a'.repeat(16);
-const id = 'b'.repeat(16);
+  const id = 'b'.repeat(16);
   const share = shareText({ keyId: id, data: '1'.repeat(66) });
   const context: KeysContext = {
     ...cluster,

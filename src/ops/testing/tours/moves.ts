@@ -52,7 +52,7 @@ export const tour: Tour = async (ops, context) => {
   await assert.rejects(ops.startUnchecked(context, { slots: 'db' }), /no node has seen a database of db/);
   await assert.rejects(ops.startEmpty(context, { slots: '/srv/a' }), /no restore of the cluster waits for \/srv\/a/);
   const ids = { service: 'mail', instance_id: 'mail-0', node_id: 'n3', slot: 0 };
-const copies = { mails: 'a', keys: 'b' };
+  const copies = { mails: 'a', keys: 'b' };
   const reason = {
     reason_code: 'copy_missing',
     reason_details: { problem: 'missing', volumes: ['mails', 'foreign', '/srv/lists'] },

@@ -76,7 +76,7 @@ export const tour: Tour = async (ops, context) => {
     ...context,
     inspector: {
       state: () => Promise.resolve(state),
-      people: () => Promise.resolve([]),
+      operators: () => Promise.resolve([]),
       voters: () => Promise.resolve([]),
     },
   };

@@ -20,7 +20,11 @@ export const tour: Tour = async (ops, cluster) => {
   }
   const image = (before: string, after: string) => [{ path: '$.run.image', before, after }];
   assert.deepEqual(
-    (await ops.compareRevisions(context, { service })).map((revision) => [revision.number, revision.from_previous, revision.to_return]),
+    (await ops.compareRevisions(context, { service })).map((revision) => [
+      revision.number,
+      revision.from_previous,
+      revision.to_return,
+    ]),
     [
       [2, image('app:1', 'app:2'), []],
       [1, undefined, image('app:2', 'app:1')],

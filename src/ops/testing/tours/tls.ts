@@ -7,7 +7,7 @@ import type { Tour } from '#ops/testing/tour.ts';
 export const tour: Tour = async (ops, context) => {
   const now = context.clock.now();
   const past = timestamp(now - 1000);
-const future = timestamp(now + 1000);
+  const future = timestamp(now + 1000);
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: past });
   const failed = { problem: 'refused', addresses: ['192.0.2.1'] };
   const reports = {

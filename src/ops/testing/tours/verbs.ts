@@ -7,7 +7,7 @@ import type { Tour } from '#ops/testing/tour.ts';
 
 export const tour: Tour = async (ops, context) => {
   const stack = 'shop';
-const name = 'shop-db';
+  const name = 'shop-db';
   const spec = { ports: {}, protocol: 'tcp', run: { image: 'db:1' } } as const;
   await putAs(context, keyOf('demo', 'cluster'), {
     cluster_id: 'demo',

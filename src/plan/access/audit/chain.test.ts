@@ -88,7 +88,7 @@ test('verification finds exactly the records that were removed, changed or reord
       const here = at % records.length;
       const there = (here + 1 + (to % (records.length - 1))) % records.length;
       const one = records[here];
-const two = records[there];
+      const two = records[there];
       assert.ok(one && two);
       const changed = [...records];
       let expected = [`changed ${one.seq}`];

@@ -9,13 +9,13 @@ export interface ChangedField {
   after?: unknown;
 }
 
-const mostChanges = 32;
+const maxChanges = 32;
 const longest = 256;
 const hidden = '(hidden)';
 
 /** Returns the changes as short texts, limited in number, and without the values of environment variables. */
 export function auditedChanges(fields: readonly ChangedField[]): AuditedChanges {
-  const changes = fields.slice(0, mostChanges).map(({ path, before, after }) => {
+  const changes = fields.slice(0, maxChanges).map(({ path, before, after }) => {
     const text = (value: unknown): string => {
       const isVariable = /\.env[.[]/.test(path) || (path.endsWith('.env') && isVariables('env', value));
       return shortened(JSON.stringify(withoutVariables(value, isVariable)));
@@ -26,7 +26,7 @@ export function auditedChanges(fields: readonly ChangedField[]): AuditedChanges 
       ...(after !== undefined && { after: text(after) }),
     };
   });
-  return { changes, ...(fields.length > mostChanges && { more_changes: fields.length - mostChanges }) };
+  return { changes, ...(fields.length > maxChanges && { more_changes: fields.length - maxChanges }) };
 }
 
 /** Checks whether a field holds environment variables. A label may be named `env` too, but its value is a text. */
@@ -39,7 +39,10 @@ function withoutVariables(value: unknown, isVariable: boolean): unknown {
   if (typeof value !== 'object' || value === null) return isVariable ? hidden : value;
   if (Array.isArray(value)) return value.map((value) => withoutVariables(value, isVariable));
   return Object.fromEntries(
-    Object.entries(value).map(([name, value]) => [name, withoutVariables(value, isVariable || isVariables(name, value))]),
+    Object.entries(value).map(([name, value]) => [
+      name,
+      withoutVariables(value, isVariable || isVariables(name, value)),
+    ]),
   );
 }
 

@@ -4,7 +4,7 @@ import type { OperationRule } from '#model/access/operation-rules.ts';
 import type { ErrorCode } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
 import { type AccessFacts, stackScopeOf } from '#plan/access/authorize.ts';
-import { type Person, roleIn } from '#plan/access/person.ts';
+import { type Principal, roleIn } from '#plan/access/principal.ts';
 
 export interface FailedOperation {
   rule: OperationRule;
@@ -27,7 +27,7 @@ const subjectFields = {
  * Returns the subject of the audit record; undefined if the failure is no refusal, or only that of a list for viewers.
  */
 export function refusedSubject(
-  person: Person,
+  principal: Principal,
   { code, input, rule }: FailedOperation,
   facts: AccessFacts,
 ): string | undefined {
@@ -37,9 +37,9 @@ export function refusedSubject(
       return name === undefined ? [] : [{ kind, name }];
     }),
   );
-  const scope = stackScopeOf(person, 'viewer', facts);
+  const scope = stackScopeOf(principal, 'viewer', facts);
   const isSeen = ({ kind, name }: { kind: string; name: string }): boolean =>
-    roleIn(person) !== undefined ||
+    roleIn(principal) !== undefined ||
     (kind === 'volume' ? scope.hasVolume(name) : scope.hasStack(name) || scope.hasService(name));
   const hidden = named.find((subject) => !isSeen(subject));
   const isDenied = code === 'api_denied' || code === 'store_denied';

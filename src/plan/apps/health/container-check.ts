@@ -10,9 +10,9 @@ import { firstProbeState, runKey } from './readiness-and-crashes.ts';
 import { lastOutputLine } from './last-output.ts';
 
 /** Each check starts a process in the container, which takes the engine about 100 ms of processor time. */
-const leastStartIntervalS = 1;
+const minStartIntervalS = 1;
 /** A started app waits at most this long for its first check. It is Docker's default for `start_interval`. */
-export const mostStartIntervalS = 5;
+export const maxStartIntervalS = 5;
 
 /** Returns the check that Docker runs in a new container; undefined if the agent probes the app from outside. */
 export function containerCheckOf({
@@ -25,7 +25,7 @@ export function containerCheckOf({
   });
   if (type !== 'command' && type !== 'image') return undefined;
   const early =
-    start_interval_s ?? Math.min(interval_s, mostStartIntervalS, Math.max(leastStartIntervalS, interval_s / 10));
+    start_interval_s ?? Math.min(interval_s, maxStartIntervalS, Math.max(minStartIntervalS, interval_s / 10));
   const times = { intervalMs: 1000 * interval_s, timeoutMs: 1000 * timeout_s, startPeriodMs: 1000 * start_period_s };
   return { ...(command && { command }), ...times, startIntervalMs: 1000 * early, retries: unhealthy_after };
 }

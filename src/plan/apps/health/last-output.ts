@@ -1,12 +1,12 @@
 // Shortens the output of a program for reasons and events. Pure.
 
-const mostLines = 5;
-const mostCharacters = 800;
+const maxLines = 5;
+const maxCharacters = 800;
 
 /** Returns the last lines of an output, joined into one; empty if there is none. */
 export function lastOutputLine(printed: string): string {
   // Removes colour codes together with their escape character.
   const lines = printed.split('\n').map((line) => line.replaceAll(/\p{Cc}(?:\[[\d;]*m)?/gu, ' ').trim());
-  const last = lines.filter((line) => line !== '').slice(-mostLines);
-  return last.join(' | ').slice(-mostCharacters);
+  const last = lines.filter((line) => line !== '').slice(-maxLines);
+  return last.join(' | ').slice(-maxCharacters);
 }

@@ -48,7 +48,10 @@ export function mainPortDueInMs(
   if (memory.listening?.some((port) => port === app?.container_port)) return undefined;
   const published = run?.publish ?? [];
   // Only TCP ports are observed.
-  if (published.length > 0 && published.every((publication) => publication.protocol !== 'udp' && !memory.listening?.includes(publication.port)))
+  if (
+    published.length > 0 &&
+    published.every((publication) => publication.protocol !== 'udp' && !memory.listening?.includes(publication.port))
+  )
     return undefined;
   return Math.max(0, found.startedAt + 1000 * (memory.listening ? passes * intervalS : startS) - nowMs);
 }

@@ -65,7 +65,7 @@ export function besideSpecOf(
 }
 
 /** A container takes the engine much more work than a check in the app's own. */
-const leastPauseMs = 2000;
+const minPauseMs = 2000;
 
 /**
  * Returns the check that the agent runs itself until an app passes for the first time; undefined if the engine checks
@@ -74,8 +74,8 @@ const leastPauseMs = 2000;
  */
 export function earlyCheckOf(snapshot: NodeSnapshot, work: LocalInstance): EarlyCheckTarget | undefined {
   const unit = joinableUnitOf(work);
-const driver = driverOf(work.assignment);
-const check = containerCheckOf(work.assignment);
+  const driver = driverOf(work.assignment);
+  const check = containerCheckOf(work.assignment);
   const { late } = unit?.health ?? {};
   if (!unit || !late || !driver || !check || work.memory.probe?.ready) return undefined;
   const ageMs = snapshot.nowMs - (unit.startedAt ?? snapshot.nowMs);
@@ -84,6 +84,6 @@ const check = containerCheckOf(work.assignment);
     driver,
     spec: besideSpecOf(snapshot, work, unit, 'check', late.command),
     timeoutMs: late.timeoutMs,
-    pauseMs: Math.max(leastPauseMs, check.startIntervalMs, ageMs / 2),
+    pauseMs: Math.max(minPauseMs, check.startIntervalMs, ageMs / 2),
   };
 }

@@ -16,7 +16,9 @@ const patienceMs = 300_000;
 
 /** Returns the services whose records decide whether an instance starts. */
 export function awaitedServices(work: readonly LocalInstance[]): string[] {
-  return [...new Set(work.flatMap((instance) => (isWaiting(instance) ? dependenciesOf(instance.assignment) : [])))].sort();
+  return [
+    ...new Set(work.flatMap((instance) => (isWaiting(instance) ? dependenciesOf(instance.assignment) : []))),
+  ].sort();
 }
 
 function isWaiting(work: LocalInstance): boolean {
@@ -73,7 +75,11 @@ function isMet(
   const needsReady = after.includes(service);
   // A job has done its work before the boot.
   const here = all.filter(
-    (instance) => instance.assignment.service === service && !instance.assignment.job && !isLeaving(instance) && instance.outage === 'none',
+    (instance) =>
+      instance.assignment.service === service &&
+      !instance.assignment.job &&
+      !isLeaving(instance) &&
+      instance.outage === 'none',
   );
   const elsewhere = views.filter(
     ({ record }) => record.node_id !== snapshot.nodeId && !record.job && desiredOf(record) === 'running',

@@ -99,7 +99,7 @@ test('the agent joins no target of another stack, of the machine, with its own n
 
 test('if one of the two has a grant, the agent starts the joiner only if both have one', () => {
   const strongVpn = inStack('s-vpn', { privileged: true });
-const strongApp = inStack('s-app', { join, privileged: true });
+  const strongApp = inStack('s-app', { join, privileged: true });
   const next = (assignments: Assignment[], grants: Grant[]): string =>
     nextOf(nodeOf(assignments, [vpnUnit(), appUnit({ state: 'exited' })], { grants }));
   assert.match(next([strongVpn, app], [grantOf(strongVpn)]), /namespaces:s-vpn/);
@@ -116,7 +116,7 @@ const strongApp = inStack('s-app', { join, privileged: true });
 
 test('a granted joiner waits until a joiner without a grant has stopped', () => {
   const strongApp = inStack('s-app', { join, privileged: true });
-const spy = inStack('s-spy', { join }, { desired: 'draining' });
+  const spy = inStack('s-spy', { join }, { desired: 'draining' });
   const grants = [vpn, strongApp].map((assignment) => grantOf(assignment, ['s-vpn']));
   const units = [vpnUnit(), unit('s-spy', { joined: 'u-s-vpn', startedAt: 2 }, 's-spy')];
   assert.match(nextOf(nodeOf([vpn, strongApp, spy], units, { grants })), /s-spy must stop first/);

@@ -27,7 +27,8 @@ export function withJoins<One extends Local>(work: One[], nowMs: number, isGrant
   return work.map((instance) => {
     const join = instance.assignment.run?.join;
     if (!join || !instance.unit.known) return instance;
-    const found = (isGranted(instance) && intruderBeside(instance, work, nowMs)) || joinTargetOf(instance, join.service, work);
+    const found =
+      (isGranted(instance) && intruderBeside(instance, work, nowMs)) || joinTargetOf(instance, join.service, work);
     const isLost = hasLost(instance, work, nowMs);
     if (typeof found !== 'string') return { ...instance, joining: { target: found, isLost } };
     // As `Local`: the compiler cannot intersect all reasons with all reasons.
@@ -49,7 +50,7 @@ function joinTargetOf(joiner: Local, service: string, work: readonly Local[]): U
     .filter((instance) => unitOf(instance)?.state === 'running')
     .sort((a, b) => isJoined(b) - isJoined(a) || (a.assignment.slot ?? 0) - (b.assignment.slot ?? 0));
   const unit = found && unitOf(found);
-const other = found?.assignment.run ?? {};
+  const other = found?.assignment.run ?? {};
   if (!found || !unit) return 'it has no running container on this node';
   if (stack === undefined || found.assignment.stack !== stack) return 'it belongs to another stack';
   if (found.refusal?.code === 'grant_missing') return 'no grant covers it';
@@ -76,7 +77,9 @@ function intruderBeside(joiner: Local, work: readonly Local[], nowMs: number): s
       (instance.assignment.stack ?? stack) !== stack
     )
       return false;
-    return instance.refusal?.code === 'grant_missing' || !instance.assignment.run?.join || hasLost(instance, work, nowMs);
+    return (
+      instance.refusal?.code === 'grant_missing' || !instance.assignment.run?.join || hasLost(instance, work, nowMs)
+    );
   });
   return found && `${found.assignment.instance_id} must stop first`;
 }

@@ -290,7 +290,10 @@ function startsOf(
   lives: readonly (number | 'hangs')[],
   chance: () => number,
 ): { starts: number[]; failures: number[]; creates: number } {
-  const assigned = assignment('a', { ...none, health: { type: 'http', path: '/', start_period_s: 1, restart_after_s: 1 } });
+  const assigned = assignment('a', {
+    ...none,
+    health: { type: 'http', path: '/', start_period_s: 1, restart_after_s: 1 },
+  });
   let now: NodeSnapshot = {
     ...running(assigned),
     engines: {

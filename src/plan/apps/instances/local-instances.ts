@@ -126,7 +126,8 @@ function inShutdown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Loc
   const neededBy = (service: string): Set<string> => {
     const needed = new Set([service]);
     for (const name of needed)
-      for (const instance of byService.get(name) ?? []) for (const next of dependenciesOf(instance.assignment)) needed.add(next);
+      for (const instance of byService.get(name) ?? [])
+        for (const next of dependenciesOf(instance.assignment)) needed.add(next);
     return needed;
   };
   const needs = new Map([...byService.keys()].map((service) => [service, neededBy(service)]));
@@ -188,5 +189,7 @@ export function instancesUsing(
   work: readonly LocalInstance[],
   source: string,
 ): string[] {
-  return work.filter((instance) => usesCopy(instance.assignment, source) && mayRun(snapshot, instance)).map(({ name }) => name);
+  return work
+    .filter((instance) => usesCopy(instance.assignment, source) && mayRun(snapshot, instance))
+    .map(({ name }) => name);
 }

@@ -95,7 +95,7 @@ export function desiredStateAfter(
   const sinceThen = new Set(before?.untouched);
   const untouched = [...seen.assignments, ...leaving.values()].flatMap((assignment) => {
     const driver = driverOf(assignment);
-const name = instanceName(assignment);
+    const name = instanceName(assignment);
     return driver && !drivers.has(driver) && (!known.has(name) || sinceThen.has(name)) ? [name] : [];
   });
   return {
@@ -118,7 +118,9 @@ const name = instanceName(assignment);
 
 function atRest(assignments: readonly Assignment[]): Record<string, null> {
   return Object.fromEntries(
-    assignments.filter((assignment) => driverOf(assignment) && !assignment.job).map((assignment) => [instanceName(assignment), null]),
+    assignments
+      .filter((assignment) => driverOf(assignment) && !assignment.job)
+      .map((assignment) => [instanceName(assignment), null]),
   );
 }
 
@@ -176,7 +178,8 @@ export function withInterrupted(
 ): DesiredState {
   const { interrupted: before = [], ...rest } = desired;
   const tasks = work.filter(
-    (instance) => instance.assignment.job && (before.includes(instance.name) || phaseOf(instance, monotonicMs) === 'halting'),
+    (instance) =>
+      instance.assignment.job && (before.includes(instance.name) || phaseOf(instance, monotonicMs) === 'halting'),
   );
   const interrupted = tasks.map(({ name }) => name);
   if (sameJson(interrupted, before)) return desired;

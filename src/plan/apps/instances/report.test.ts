@@ -472,7 +472,7 @@ test('a reason that another version of the agent wrote is kept until another rea
   for (const reason of previous) {
     const before = record('unhealthy', reason);
     const snapshot = at({ engines });
-const probed = at({}, probe({ ready: true }));
+    const probed = at({}, probe({ ready: true }));
     const after = (now: NodeSnapshot): ServiceInstance => {
       const [work] = localInstancesOf(now);
       assert.ok(work);

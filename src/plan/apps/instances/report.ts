@@ -25,7 +25,7 @@ import { timestamp } from '#model/core/time.ts';
 import type { Unit } from '#plan/core/unit.ts';
 import { isTransientFailure, lastingAttempts } from '#plan/core/backoff.ts';
 import { type ConditionView, mergeConditions } from '#plan/core/conditions.ts';
-import { mostSources } from '#model/volumes/slot-volumes.ts';
+import { maxSources } from '#model/volumes/slot-volumes.ts';
 import { sameJson } from '#model/core/json.ts';
 import { closedStreams, servedStreams } from '#plan/network/sidecars/streams.ts';
 import { isSlow, observedPart, withListeningPorts } from '#plan/core/observed-instance.ts';
@@ -332,7 +332,7 @@ export function instanceAfter(
   if (facts.copies) next.copies = facts.copies;
   if (facts.databases) next.databases = facts.databases;
   if (facts.hasImageVolumes) next.has_image_volumes = true;
-  if (facts.writtenVolumes?.length) next.written_volumes = facts.writtenVolumes.slice(0, mostSources);
+  if (facts.writtenVolumes?.length) next.written_volumes = facts.writtenVolumes.slice(0, maxSources);
   if (facts.imageDigest !== undefined) next.image_digest = facts.imageDigest;
   return Object.assign(next, endFacts(verdict.state, facts.taskEnd));
 }
@@ -369,7 +369,7 @@ export interface NodeFacts {
   containerEngine?: string | undefined;
   /** Port of the agent's API; absent if it serves none. */
   apiPort?: number;
-  /** Ids of the images that people have pushed. */
+  /** Ids of the images that users have pushed. */
   images?: readonly string[];
   pools?: NodeReport['pools'];
   localNames?: NodeReport['local_names'] | undefined;
@@ -544,7 +544,7 @@ export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): Condit
   return found;
 }
 
-const mostConditions = 40;
+const maxConditions = 40;
 
 /**
  * Returns the report of the node; undefined if nothing has changed and no heartbeat is due. `facts` has all conditions
@@ -558,7 +558,7 @@ export function nodeReport(
 ): NodeReport | undefined {
   const since = timestamp(snapshot.nowMs);
   const now = facts.conditions.map((condition) => ({ ...condition, since }));
-  const conditions = mergeConditions(before.conditions ?? [], now, () => true).slice(0, mostConditions);
+  const conditions = mergeConditions(before.conditions ?? [], now, () => true).slice(0, maxConditions);
   const moved = movedAddress(facts.address);
   const applied = appliedNow(snapshot, before.ingress_revision);
   const caddy = caddyNow(snapshot, before.caddy);

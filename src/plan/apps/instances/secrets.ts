@@ -50,7 +50,7 @@ function positionOf(snapshot: NodeSnapshot, work: LocalInstance): Position | und
 /** Adds the steps that an instance's secrets need to `steps`, and removes a start that must wait for them. */
 export function withSecrets(snapshot: NodeSnapshot, work: LocalInstance, steps: Steps): Steps {
   const at = positionOf(snapshot, work);
-const driver = driverOf(work.assignment);
+  const driver = driverOf(work.assignment);
   const isDesired =
     snapshot.trustLevel !== 'waiting' && !work.refusal && phaseOf(work, snapshot.monotonicMs) === 'desired';
   if (!at || !driver || !isDesired) return steps;
@@ -183,7 +183,9 @@ export function planSecretRemovals(snapshot: NodeSnapshot, work: readonly LocalI
 export function keptSecrets(snapshot: NodeSnapshot, work: readonly LocalInstance[]): readonly SecretVersionId[] {
   const { cached } = snapshot.secrets;
   if (snapshot.trustLevel !== 'trusted' || cached.length === 0) return cached;
-  const used = work.flatMap((instance) => (phaseOf(instance, snapshot.monotonicMs) === 'gone' ? [] : secretsOf(instance.assignment)));
+  const used = work.flatMap((instance) =>
+    phaseOf(instance, snapshot.monotonicMs) === 'gone' ? [] : secretsOf(instance.assignment),
+  );
   const isUsed = (id: SecretVersionId): boolean =>
     used.some((use) => isSame(id, use) && (id.version === use.version || !isCached(snapshot, use)));
   return [...cached.filter(isUsed), ...usedRouteSecrets(snapshot)];

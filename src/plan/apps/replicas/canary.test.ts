@@ -147,7 +147,9 @@ for (const fault of ['drained', 'lost'])
     else web.put('node', { ...(web.node(id) ?? assert.fail('no node')), intent: 'draining' });
     for (const seconds of [1, 40, 40]) web.wait(seconds);
     assert.deepEqual([web.images, web.rollout?.state], ['v1 v1 v1 v2', 'paused']);
-    assert.ok(web.assignments('web').every((assignment) => assignment.node_id !== id || assignment.desired !== 'running'));
+    assert.ok(
+      web.assignments('web').every((assignment) => assignment.node_id !== id || assignment.desired !== 'running'),
+    );
   });
 
 test('a pause starts no canary and keeps those that run; without update.canary the rollout continues', () => {
@@ -201,7 +203,8 @@ test('a third revision waits for its promotion although the service is stopped',
 
 test('no canary starts beside an instance that writes to the volumes of its image', () => {
   const web = new Web({ replicas: 1, run: { image: 'v1', image_volumes: 'web' } });
-  for (const instance of web.instances('web')) web.put('instance', { ...instance, container_id: 'c1', has_image_volumes: true });
+  for (const instance of web.instances('web'))
+    web.put('instance', { ...instance, container_id: 'c1', has_image_volumes: true });
   web.deploy('v2');
   assert.deepEqual([web.images, web.status('web')?.blocked[0]?.reason], ['v1', 'canary_impossible']);
 });

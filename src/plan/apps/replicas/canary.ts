@@ -18,7 +18,7 @@ export function splitOffCanaries(managed: ManagedService): { replicas: ManagedSe
   const spec = rollout.canary && revisionSpecOf(service);
   if (!rollout.canary || !spec) return { replicas: managed };
   const old = membersOf(managed, (of) => of !== revision);
-const own = membersOf(managed, (of) => of === revision);
+  const own = membersOf(managed, (of) => of === revision);
   const { instances } = rollout.canary;
   // A pause keeps the canaries that run, and adds none.
   const count =

@@ -22,7 +22,9 @@ class Scene extends ModelCluster {
     this.addNode('a');
     this.registry = () => (this.tag === 'down' ? { problem: 'timed out' } : { digest: `app@${this.tag}` });
     this.becomesReady = ({ instance_id: id }) =>
-      !this.assignments('web').some((assignment) => assignment.instance_id === id && assignment.image_digest?.includes('bad'));
+      !this.assignments('web').some(
+        (assignment) => assignment.instance_id === id && assignment.image_digest?.includes('bad'),
+      );
     this.service = serviceOf('web', {
       ...more,
       update: { deadline_s: 60, follow: { schedule: `${hourS}` }, ...more.update },

@@ -1,7 +1,7 @@
 // `update.follow`: asks the registry on a schedule, and records a new revision if the tag has moved
 // (requested-revision.ts).
 // Guarantees: no update of a service with data without a backup that has just succeeded, none beyond a grant, and none
-// to an image that has failed. A check that is due waits for the end of a rollout. An image that a person has undone
+// to an image that has failed. A check that is due waits for the end of a rollout. An image that a user has undone
 // stays undone until the tag moves again.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { ServiceRevision, ServiceStatus } from '#model/core/generated.ts';

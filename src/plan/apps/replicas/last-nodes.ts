@@ -33,7 +33,7 @@ export interface Binding {
 type Observed = Pick<Recording, 'context' | 'decision'> & { service: Service; lastNodes: LastNodes };
 
 /** As many as a status can have. */
-const mostStored = 1000;
+const maxStored = 1000;
 
 const occupies = ({ gone, isEnding }: InstanceView): boolean => !isEnding && !gone;
 
@@ -104,7 +104,7 @@ export function storedNodesOf(lastNodes: LastNodes): Stored {
   return [...lastNodes]
     .filter(([, { isBound, isVacant, left }]) => isBound || isVacant || left)
     .sort(([a], [b]) => a - b)
-    .slice(0, mostStored)
+    .slice(0, maxStored)
     .map(([slot, { isBound, left, node }]) => ({
       slot,
       node_id: node,
@@ -117,7 +117,7 @@ export function storedNodesOf(lastNodes: LastNodes): Stored {
 export function bindingOf({ context, decision, lastNodes, service }: Observed, slot: number): Binding | undefined {
   const { run } = decision.target.spec;
   const last = lastNodes.get(slot);
-const use = machineUseOf(run);
+  const use = machineUseOf(run);
   // A joiner runs where its target does.
   if (!last?.isBound || use === undefined || run.join || whyReleased(context, service, last.node) !== undefined)
     return undefined;

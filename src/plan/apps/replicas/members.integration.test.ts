@@ -28,7 +28,7 @@ const serverOf = (image = 'app:2', source = 'data'): Service => ({
 class Members extends RestoringCluster {
   elects = true;
   readonly events: string[] = [];
-  fewestReady = Infinity;
+  minReady = Infinity;
   /** The slots whose members have started as the seed. */
   readonly seeded: unknown[] = [];
   /** Sees each action before it is applied. */
@@ -39,7 +39,7 @@ class Members extends RestoringCluster {
     this.put('service', serverOf());
     this.settle();
     this.events.length = 0;
-    this.fewestReady = Infinity;
+    this.minReady = Infinity;
   }
 
   override apply(action: ClusterAction): boolean {
@@ -56,9 +56,9 @@ class Members extends RestoringCluster {
   /** Makes the present members of these slots unhealthy for good. */
   damage(...slots: number[]): void {
     const before = this.becomesReady;
-const ids = this.instances('db')
-        .filter(({ slot = 0 }) => slots.includes(slot))
-        .map(({ instance_id: id }) => id);
+    const ids = this.instances('db')
+      .filter(({ slot = 0 }) => slots.includes(slot))
+      .map(({ instance_id: id }) => id);
     this.becomesReady = (instance) => !ids.includes(instance.instance_id) && before(instance);
     for (const slot of slots) this.change(slot, { state: 'unhealthy', started: true });
   }
@@ -74,13 +74,16 @@ const ids = this.instances('db')
     for (const [at, instance] of all.entries())
       if (instance.state === 'gone' && before[at]?.state !== 'gone') this.events.push(`stop ${instance.slot}`);
     const ready = all.filter(({ node_id: id, state }) => state === 'ready' && this.tables.liveness.has(id));
-    this.fewestReady = Math.min(this.fewestReady, ready.length);
+    this.minReady = Math.min(this.minReady, ready.length);
     if (this.elects && ready[0] && !ready.some(({ subset }) => subset))
       this.change(ready[0].slot, { subset: 'primary' });
   }
 
   change(slot: number | undefined, fields: Partial<ServiceInstance>): void {
-    this.put('instance', { ...(this.instances('db').find((instance) => instance.slot === slot) ?? assert.fail()), ...fields });
+    this.put('instance', {
+      ...(this.instances('db').find((instance) => instance.slot === slot) ?? assert.fail()),
+      ...fields,
+    });
     if (fields.subset) this.events.push(`primary ${slot}`);
   }
 
@@ -104,7 +107,7 @@ test('slot 0 of a single server is the seed, and the others start only once it i
     [cluster.seeds(), cluster.placesOf(), cluster.reasons()],
     [[0], ['n0'], ['member_waits', 'member_waits']],
   );
-  assert.equal(cluster.fewestReady, 0);
+  assert.equal(cluster.minReady, 0);
 });
 
 test('a first replicated revision that fails does not return to the single server', () => {
@@ -137,7 +140,7 @@ test('an update replaces one member at a time, the primary last, and none is a s
   cluster.put('service', serverOf('app:3'));
   cluster.settle();
   assert.deepEqual(
-    [cluster.events, cluster.fewestReady, cluster.seeds()],
+    [cluster.events, cluster.minReady, cluster.seeds()],
     [['stop 1', 'stop 2', 'stop 0', 'primary 1'], 2, []],
   );
   cluster.events.length = 0;
@@ -149,7 +152,7 @@ test('an update replaces one member at a time, the primary last, and none is a s
 test('without a spare, a drain stops a member and copies nothing; a second drain waits for its return', () => {
   const cluster = new Members(3);
   const one = cluster.nodeOf(1);
-const two = cluster.nodeOf(2);
+  const two = cluster.nodeOf(2);
   cluster.intend(one, 'draining');
   cluster.intend(two, 'draining');
   assert.deepEqual(
@@ -157,7 +160,7 @@ const two = cluster.nodeOf(2);
     [['stop 1'], [], ['member_absent', 'member_needed']],
   );
   cluster.intend(one, 'active');
-  assert.deepEqual([cluster.events, cluster.nodeOf(1), cluster.fewestReady], [['stop 1', 'stop 2'], one, 2]);
+  assert.deepEqual([cluster.events, cluster.nodeOf(1), cluster.minReady], [['stop 1', 'stop 2'], one, 2]);
 });
 
 test('a drained member starts empty on a spare node, unless the drain leaves its data', () => {
@@ -442,7 +445,7 @@ function checkLaws(cluster: Members, { key, kind, reason, writes }: ClusterActio
 test('the guarantees hold under random faults, releases and updates, and the server recovers', () => {
   for (let seed = 1; seed <= 10; seed++) {
     const cluster = new Members(3 + (seed % 2));
-const random = seededRandom(seed);
+    const random = seededRandom(seed);
     const pick = <T>(all: readonly T[]): T | undefined => all[Math.floor(random.next() * all.length)];
     const nodes = [...cluster.tables.nodes.keys()];
     const faults: ((node: string, step: number) => unknown)[] = [
@@ -465,7 +468,9 @@ const random = seededRandom(seed);
       cluster.wait(pick([0, 60, 600]) ?? 0);
       for (const { slot } of runningOf(cluster).filter((instance) => !cluster.copies().includes(String(instance.slot))))
         assert.ok(
-          cluster.status('db')?.blocked.some((obstacle) => obstacle.slot === slot && obstacle.reason === 'member_needed'),
+          cluster
+            .status('db')
+            ?.blocked.some((obstacle) => obstacle.slot === slot && obstacle.reason === 'member_needed'),
           `seed ${seed}`,
         );
     }
@@ -488,7 +493,7 @@ test('only slot 0 is backed up; its restore stops all members, and makes it the 
   assert.deepEqual(cluster.placesOf(), []);
   cluster.asleep.clear();
   cluster.settle();
-  assert.deepEqual([cluster.fewestReady, cluster.seeded, cluster.status('db')?.ready], [0, [0, 0], 3]);
+  assert.deepEqual([cluster.minReady, cluster.seeded, cluster.status('db')?.ready], [0, [0, 0], 3]);
   assert.ok(
     [1, 2].every((slot) => (cluster.tables.volumes.get('db')?.get(String(slot))?.record.created_at ?? '') > restoredAt),
   );

@@ -48,7 +48,7 @@ const readyOf = (managed: ManagedService): InstanceView[] =>
 /** Checks whether a member runs on a copy that no record names. An unreadable record may name it. */
 function isReleased({ context, service }: ManagedService, view: InstanceView): boolean {
   const { invalid, volumes } = context.snapshot.tables;
-const slot = String(view.record.slot);
+  const slot = String(view.record.slot);
   const isRecorded = volumes.get(service.name)?.get(slot)?.record.node_id === view.node.id;
   return isMember(view) && !isRecorded && !invalid.has(context.key('volume', service.name, slot));
 }
@@ -155,7 +155,9 @@ export function turnToStop(
 ): 'now' | 'later' | undefined {
   const { context, decision, parts, replicas, service } = managed;
   if (view.failedWithNode || (!isMember(view) && sourceOf(managed) === undefined)) return undefined;
-  const others = parts.instances.filter((instance) => instance !== view && !instance.stranded && instance.node.health === 'alive');
+  const others = parts.instances.filter(
+    (instance) => instance !== view && !instance.stranded && instance.node.health === 'alive',
+  );
   const rankOf = (view: InstanceView): number =>
     isReleased(managed, view)
       ? Number(isPrimary(view)) - 2
@@ -221,7 +223,7 @@ export function rebuildMember(managed: ManagedService, hasSpare: (slot: number) 
   );
   for (const entry of records) {
     const slot = Number(entry.record.slot);
-const node = context.nodes.get(entry.record.node_id);
+    const node = context.nodes.get(entry.record.node_id);
     if (
       !hasPrimary(managed, slot) ||
       context.moves.underWay.some((move) => concerns(move, { service: service.name, slot }))

@@ -28,7 +28,9 @@ test('if a rollout replaces another one at full surge, the slot with two instanc
   for (let second = 0; second < 120 && cluster.status('web')?.rollout?.state !== 'complete'; second++) {
     for (const action of cluster.plan().actions) {
       if (!cluster.apply(action)) continue;
-      const ready = cluster.instances('web').filter((instance) => instance.state === 'ready' && instance.desired === 'running');
+      const ready = cluster
+        .instances('web')
+        .filter((instance) => instance.state === 'ready' && instance.desired === 'running');
       assert.ok(ready.length >= 3, `${ready.length} are ready after ${action.kind} ${action.key}`);
     }
     cluster.runAgents();

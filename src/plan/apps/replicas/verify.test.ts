@@ -77,7 +77,8 @@ class ProbingCluster extends ModelCluster {
   serving(): (string | undefined)[] {
     const ready = this.instances('shop-web').filter(({ desired, state }) => state === 'ready' && desired === 'running');
     return ready.map(
-      ({ instance_id: id }) => this.assignments('shop-web').find((assignment) => assignment.instance_id === id)?.run?.image,
+      ({ instance_id: id }) =>
+        this.assignments('shop-web').find((assignment) => assignment.instance_id === id)?.run?.image,
     );
   }
 

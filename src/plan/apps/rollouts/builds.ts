@@ -23,7 +23,7 @@ import type { InstanceSpec, RevisionSpec } from './spec.ts';
 import { mayWrite } from '#plan/volumes/placement.ts';
 
 /** A second node shows whether the first one is the cause of a failure. */
-const mostBuilders = 2;
+const maxBuilders = 2;
 /**
  * A report changes with each attempt, and in a queue with each build before it. The margin is for the pause and the
  * cleanup.
@@ -90,14 +90,14 @@ function advanceBuild(
     .filter(({ record }) => lost === undefined || record.status?.image !== lost)
     .sort((a, b) => a.createRevision - b.createRevision);
   const orders = entries.map(({ key }) => key);
-const tried = entries.map((entry) => checkedOrder(context, entry));
+  const tried = entries.map((entry) => checkedOrder(context, entry));
   const hopeful = tried.filter(({ status }) => status?.problem === undefined);
   const open = hopeful.find(({ status }) => status?.image !== undefined) ?? hopeful[0];
   if (open) return { wait: followOrder(context, recorded, open), orders };
   const [failed] = tried.map(({ node_id: node, status }) =>
     explain('build_failed', { node, problem: status?.problem ?? '', attempt: status?.attempt }),
   );
-  if (failed && tried.length >= mostBuilders) return { wait: failed, orders };
+  if (failed && tried.length >= maxBuilders) return { wait: failed, orders };
   const node = chooseBuilder(context, request, tried);
   if (typeof node !== 'string') return { wait: failed ?? node, orders };
   orderBuild(context, service, recorded.record, { node_id: node, owner });
@@ -133,8 +133,8 @@ function chooseBuilder(
   tried: readonly VolumeOrder[],
 ): string | Explained {
   const { tables } = context.snapshot;
-const { run, service } = request;
-const fleet = context.fleet();
+  const { run, service } = request;
+  const fleet = context.fleet();
   const isNew = (node: string): boolean => !tried.some(({ node_id: id }) => id === node);
   const withData = [
     ...movesOf(tables).flatMap(({ record }) => (record.service === service && !record.ended_at ? record.to : [])),
@@ -189,7 +189,7 @@ function orderBuild(
   };
   const id = `build-${sha256Hex(`${context.snapshot.nonce}/${at.owner}`).slice(0, 16)}`;
   const key = context.key('volume-order', at.node_id, id);
-const record = { ...at, order_id: id, task: 'build' as const, volumes: [], app };
+  const record = { ...at, order_id: id, task: 'build' as const, volumes: [], app };
   planAction(context, 'build_advance', key, `no node has the image of ${at.owner}`, [{ key, record, expect: 0 }]);
 }
 

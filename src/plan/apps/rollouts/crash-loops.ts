@@ -27,7 +27,7 @@ export interface CrashMemory {
 }
 
 /** Compose files often have a short start period, and a server without a health check may count as ready too early. */
-const leastStartPeriodS = 30;
+const minStartPeriodS = 30;
 
 /**
  * Checks whether an app may need another service in order to start. Most apps do not declare that. `isChangedToo`: by
@@ -48,7 +48,8 @@ export function findCrashLoop(
   const others = needed.filter((service) => isStarting(service, own.service));
   const starting = others.map(({ service }) => service.name).join();
   const all = [own, ...others].flatMap(({ instances }) => instances);
-  const byId = (value: (instance: ServiceInstance) => number) => new Map(all.map((instance) => [instance.instance_id, value(instance)]));
+  const byId = (value: (instance: ServiceInstance) => number) =>
+    new Map(all.map((instance) => [instance.instance_id, value(instance)]));
   const memory: CrashMemory = {
     past: byId(
       ({ instance_id: id, restarts = 0, state }) => before?.past.get(id) ?? (state === 'ready' ? restarts : 0),
@@ -69,7 +70,8 @@ export function isStarting({ instances, service, status }: ServiceRecords, calle
   if (!service.run) return false;
   if (!status) return true;
   // It runs, and may itself wait for the caller.
-  if (instances.some(failsVerify) && instances.every((instance) => instance.state === 'ready' || failsVerify(instance))) return false;
+  if (instances.some(failsVerify) && instances.every((instance) => instance.state === 'ready' || failsVerify(instance)))
+    return false;
   // What it waits for decides.
   if (instances.length === 0 && status.blocked.some(({ reason }) => reason === 'waiting_for_dependency')) return false;
   if (service.kind === 'job') return instances.length > 0;
@@ -84,7 +86,7 @@ function loopingIn(
   { instances, service, status }: ServiceRecords,
   { atChange, past }: CrashMemory,
 ): ServiceInstance | undefined {
-  const least = restartsWithin(Math.max(leastStartPeriodS, healthOf(service).start_period_s));
+  const least = restartsWithin(Math.max(minStartPeriodS, healthOf(service).start_period_s));
   return instances.find((instance) => {
     const { instance_id: id, reason_code: code = '', restarts = 0 } = instance;
     if (

@@ -95,7 +95,9 @@ export function progressOf(target: Target, observed: Observed): Progress {
     };
   }
   const lasting = ['not_restarted', 'post_start_failed', 'database_new', 'database_unchecked'];
-  const ended = instances.find((instance) => lasting.includes(instance.reason_code ?? '') && !isOther(instance, status));
+  const ended = instances.find(
+    (instance) => lasting.includes(instance.reason_code ?? '') && !isOther(instance, status),
+  );
   if (ended) return failedProgressOf(ended, counts);
   if (rollout?.canary && observed.replicas !== 0) {
     const { instances: canaries, ready_at: readyAt } = rollout.canary;
@@ -106,7 +108,7 @@ export function progressOf(target: Target, observed: Observed): Progress {
       old === desired &&
       status.updated === canaries &&
       instances.length === desired + canaries;
-    // Only a person can continue, so a longer wait would always time out.
+    // Only a user can continue, so a longer wait would always time out.
     if (isReady)
       return { state: 'done', text: `${text}; next: ${adviceOn('canary_waiting', { service: target.service })}` };
     return { state: 'waiting', text, ...advice };
@@ -192,7 +194,9 @@ export function obstaclesOf(service: string, status: ServiceStatus, instances: r
   if (blocked) {
     const { slot } = blocked;
     const held =
-      slot === undefined ? undefined : instances.find((instance) => instance.slot === slot && desiredOf(instance) === 'running');
+      slot === undefined
+        ? undefined
+        : instances.find((instance) => instance.slot === slot && desiredOf(instance) === 'running');
     found.push({
       ...blocked,
       what: slot === undefined ? '' : `slot ${slot}: `,

@@ -35,7 +35,7 @@ export function replacementOf(
   now: { replicas?: number; isUnmanaged?: boolean },
 ): string | undefined {
   const { revision } = request;
-const { replicas } = now;
+  const { replicas } = now;
   if (revision !== undefined && now.isUnmanaged) return 'a service without run';
   // An image that `update.follow` has added belongs to the same spec.
   if (

@@ -68,7 +68,7 @@ export function nextPlace(
   revisions: readonly ServiceRevision[],
 ): Pick<ServiceRevision, 'based_on' | 'number' | 'order'> {
   const number = 1 + Math.max(0, ...revisions.map((revision) => revision.number ?? 0));
-const order = nextOrder(service, revisions);
+  const order = nextOrder(service, revisions);
   const last = revisions.toSorted((a, b) => orderOf(b) - orderOf(a))[0]?.number;
   return {
     number,

@@ -116,7 +116,10 @@ test('a higher restart counter replaces every instance within the limits; undo r
   const first = cluster.status('web')?.revision;
   cluster.put('service', web('app:1', { restart: 1 }));
   cluster.settle(200, () => {
-    assert.ok(cluster.instances('web').filter((instance) => instance.state === 'ready' && instance.desired === 'running').length >= 3);
+    assert.ok(
+      cluster.instances('web').filter((instance) => instance.state === 'ready' && instance.desired === 'running')
+        .length >= 3,
+    );
   });
   assert.ok(idsOf(cluster).every((id) => !before.includes(id)));
   assert.deepEqual(imagesOf(cluster), ['app:1', 'app:1', 'app:1']);

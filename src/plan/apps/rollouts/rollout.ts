@@ -167,7 +167,8 @@ function hasBegunReplicas(
   { revisions, running }: RolloutInput,
   { from_revision: previous, revision }: RolloutState,
 ): boolean {
-  const isReplicated = (hash: string): boolean => replicatedVolumeOf(revisions?.get(hash)?.record.spec.run) !== undefined;
+  const isReplicated = (hash: string): boolean =>
+    replicatedVolumeOf(revisions?.get(hash)?.record.spec.run) !== undefined;
   return previous !== undefined && !isReplicated(previous) && isReplicated(revision) && running.includes(revision);
 }
 
@@ -294,7 +295,9 @@ function wrongChecksAtMs(
   rollout: RolloutState,
 ): number | undefined {
   if (emptySubset === undefined || service.record.update?.auto_rollback === false) return undefined;
-  const [before, after] = [rollout.from_revision, rollout.revision].map((hash = '') => revisions?.get(hash)?.record.spec);
+  const [before, after] = [rollout.from_revision, rollout.revision].map(
+    (hash = '') => revisions?.get(hash)?.record.spec,
+  );
   if (!before || !after || sameJson(before.subsets, after.subsets) || !sameJson(before.run, after.run))
     return undefined;
   const sinceMs = timeOf(status?.record.conditions.find(({ type }) => type === 'subset_empty')?.since);

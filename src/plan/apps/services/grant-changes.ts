@@ -102,7 +102,7 @@ export function reservedAfter(
 export function grantsDuring(grants: readonly Grant[], services: readonly Service[], laterRevisions: boolean): Grant[] {
   const current = grants.map(({ previous: _previous, ...grant }) => grant);
   const before = reservedBy(current);
-const after = reservedAfter(current, services, laterRevisions);
+  const after = reservedAfter(current, services, laterRevisions);
   const isKept = (access: string): boolean => isReserved(access, before) || !isReserved(access, after);
   return grants.map((grant) => (grant.later_revisions ? { ...grant, access: grant.access.filter(isKept) } : grant));
 }
@@ -117,7 +117,7 @@ export interface ServiceChange extends Requested {
   laterRevisions: boolean;
   /** A deployer may have written part of `after`: it is a recorded revision, or comes from kept files. */
   hasUntrustedInput: boolean;
-  /** The versions in `after` whose values another person has chosen. */
+  /** The versions in `after` whose values another user has chosen. */
   othersSecrets: readonly OthersSecret[];
 }
 
@@ -244,7 +244,8 @@ function allTermsOf(grant: Grant | undefined): NonNullable<Grant['previous']> {
  */
 function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, runs }: InUse): Workload[] {
   const { after, before, grant, reserved, revisions } = change;
-  const isCovered = (workload: Workload): boolean => workload.access.length > 0 && runGap(grant, workload) === undefined;
+  const isCovered = (workload: Workload): boolean =>
+    workload.access.length > 0 && runGap(grant, workload) === undefined;
   const isConfirmed = grantVerdict(change) === 'ask';
   const running = assignments.flatMap((assignment) => {
     const workload = workloadOfAssignment(assignment, reserved);

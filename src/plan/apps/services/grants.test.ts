@@ -89,7 +89,8 @@ describe('a service with host access', () => {
     assert.equal(cluster.tables.grants.get('web')?.record.image, digest('1'));
     cluster.registry = () => ({ digest: digest('2') });
     const restarted = { ...web, replicas: 2, restart: 1 };
-    const running = (): unknown[] => cluster.assignments('web').map((assignment) => [assignment.revision, assignment.image_digest]);
+    const running = (): unknown[] =>
+      cluster.assignments('web').map((assignment) => [assignment.revision, assignment.image_digest]);
     const expected = [0, 1].map(() => [revisionOf(restarted), digest('1')]);
     change(cluster, restarted);
     assert.deepEqual(running(), expected);
@@ -122,7 +123,9 @@ describe('a service with host access', () => {
     cluster.put('grant', grantOf(next, { previous: [{ access, spec_sha256, image: digest('1') }] }));
     cluster.put('service', next);
     cluster.settle(200, () =>
-      assert.ok(cluster.instances('web').some((instance) => instance.state === 'ready' && instance.desired === 'running')),
+      assert.ok(
+        cluster.instances('web').some((instance) => instance.state === 'ready' && instance.desired === 'running'),
+      ),
     );
     change(cluster, web);
     assert.deepEqual(
@@ -225,7 +228,9 @@ describe('a job with host access', () => {
       tasks: [{ index: 0, state: 'running', attempts: 1, instance_id: 'task-0-abcdef', node_id: 'a' }],
     });
     assert.deepEqual(
-      cluster.assignments('task').map((assignment) => [assignment.desired, workloadOfAssignment(assignment, nothingReserved).access]),
+      cluster
+        .assignments('task')
+        .map((assignment) => [assignment.desired, workloadOfAssignment(assignment, nothingReserved).access]),
       [['draining', []]],
     );
   });
@@ -377,7 +382,8 @@ describe('an instance that is registered at a loopback address', () => {
     const cluster = register(db);
     cluster.asleep.add('a');
     const refusal = reasonFields(reasonOf('policy_refused', { rule: 'host_access', value: 'loopback:5432' }));
-    for (const instance of cluster.instances('db')) cluster.put('instance', { ...instance, state: 'unhealthy', ...refusal });
+    for (const instance of cluster.instances('db'))
+      cluster.put('instance', { ...instance, state: 'unhealthy', ...refusal });
     cluster.settle();
     assert.deepEqual(lacksOf(cluster, 'db'), ['policy_refused']);
   });

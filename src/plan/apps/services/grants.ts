@@ -57,7 +57,7 @@ export function admitRequest(context: PlanContext, { record: service }: Entry<Se
   const wait = grantWait(context, service.name, requested, (grant) => requestGap(grant, service, requested));
   const { grants, revisions } = context.snapshot.tables;
   const grant = grants.get(service.name);
-const tag = service.run?.image;
+  const tag = service.run?.image;
   if (wait || !grant || requested.access.length === 0 || tag === undefined) return wait;
   const revision = requestedIn(context.snapshot.tables, service);
   // The id of a revision is short: a deployer can find another spec with the same one.
@@ -126,7 +126,7 @@ export function isUngranted(context: PlanContext, assignment: Assignment): boole
 }
 
 /** A deployer chooses `drain_s`, and could keep a revoked instance running with it. */
-const longestDrainS = drainSecondsOf({});
+const maxDrainS = drainSecondsOf({});
 
 /** Ends the managed instances that have lost their grant. Returns whether it planned anything. */
 export function endUngranted(context: PlanContext, name: string): boolean {
@@ -138,15 +138,13 @@ export function endUngranted(context: PlanContext, name: string): boolean {
   for (const view of servicePartsOf(context, name, 0).instances) {
     const { assignment } = view;
     if (!assignment || !isLost(assignment)) continue;
-    const drainS = assignment.record.drain_s ?? longestDrainS;
+    const drainS = assignment.record.drain_s ?? maxDrainS;
     const reason = 'no grant covers its access to the machine';
     // The instances of a deleted service end after its routes. The run of a task records its end on a failed node.
     if (mayEnd(view) && !isDeleted && !(view.record.job && view.failedWithNode))
-      endInstance(context, view, reason, Math.min(drainS, longestDrainS));
-    else if (view.isEnding && !view.gone && drainS > longestDrainS)
-      planAction(context, 'instance_drain', view.entry.key, reason, [
-        drainAssignment(context, assignment, longestDrainS),
-      ]);
+      endInstance(context, view, reason, Math.min(drainS, maxDrainS));
+    else if (view.isEnding && !view.gone && drainS > maxDrainS)
+      planAction(context, 'instance_drain', view.entry.key, reason, [drainAssignment(context, assignment, maxDrainS)]);
   }
   return context.actions.length > before;
 }

@@ -53,7 +53,7 @@ test('an assignment is not written if its run spec was deleted after the plan', 
 test('a run spec that is deleted or edited by hand is written again, and no instance changes', () => {
   const cluster = clusterWith(web('first'));
   const before = cluster.instances('web');
-const keys = holders(cluster, 'first');
+  const keys = holders(cluster, 'first');
   const [deleted = '', edited = ''] = keys;
   cluster.delete(deleted);
   cluster.putText(edited, cluster.store.get(edited)?.value.replace('first', 'other') ?? '');
@@ -64,7 +64,7 @@ const keys = holders(cluster, 'first');
 test('a new controller leaves the assignments of a lost run spec alone, and repairs all once one of them is deleted', () => {
   const cluster = clusterWith(web('first'));
   const before = cluster.instances('web');
-const keys = holders(cluster, 'first');
+  const keys = holders(cluster, 'first');
   cluster.delete(keys[0] ?? '');
   restart(cluster);
   cluster.settle();

@@ -103,7 +103,8 @@ function presentWait(context: PlanContext, { assignment, node, record }: Instanc
   const service = context.snapshot.tables.services.get(record.service)?.record;
   const extra = (record.extra_ports ?? []).map(({ app_port: port }) => port);
   const access = new Set(loopbackAccessOf(record.ip, record.port, extra));
-  if (assignment) for (const needed of workloadOfAssignment(assignment.record, context.reserved).access) access.add(needed);
+  if (assignment)
+    for (const needed of workloadOfAssignment(assignment.record, context.reserved).access) access.add(needed);
   else if (service && !service.run)
     for (const needed of registeredAccessOf(
       { ...service, extra_ports: [], upstreams: [] },
@@ -136,8 +137,13 @@ function countReady(parts: ServiceParts): Pick<ServiceReport, 'desired' | 'ready
 /** Returns the extra ports of a registered instance: its app listens where the service says. */
 function registeredPorts(service: Service, { extra_ports: before = [] }: ServiceInstance): InstancePort[] {
   return extraPortsOf(service).map((extraPort) => {
-    const own = meshModeOf(service) === 'none' ? undefined : before.find(({ port }) => port === extraPort.port)?.mesh_port;
-    return { ...extraPort, app_port: extraPort.host_port ?? extraPort.port, ...(own !== undefined && { mesh_port: own }) };
+    const own =
+      meshModeOf(service) === 'none' ? undefined : before.find(({ port }) => port === extraPort.port)?.mesh_port;
+    return {
+      ...extraPort,
+      app_port: extraPort.host_port ?? extraPort.port,
+      ...(own !== undefined && { mesh_port: own }),
+    };
   });
 }
 

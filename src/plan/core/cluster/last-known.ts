@@ -15,8 +15,8 @@ export class LastKnownRecords implements LastKnown {
   around(tables: ClusterTables, key: string, change: () => void): void {
     const parsed = parseKey(tables.clusterId, key);
     const service = parsed?.ids['service'] ?? '';
-const id = parsed?.ids['instance_id'] ?? '';
-const node = parsed?.ids['node_id'] ?? '';
+    const id = parsed?.ids['instance_id'] ?? '';
+    const node = parsed?.ids['node_id'] ?? '';
     if (parsed?.kind === 'instance') {
       const stood = (): ServiceInstance | undefined => tables.instances.get(service)?.get(id)?.record;
       const before = stood() ?? this.instances.get(key);

@@ -6,7 +6,7 @@ import type { OrderStatus } from '#model/volumes/orders.ts';
 import { observedPart } from '#plan/core/observed-instance.ts';
 
 /** As JSON. */
-const mostBytes = {
+const maxBytes = {
   capacity: 256,
   names: 18_432,
   policy: 16_384,
@@ -33,18 +33,18 @@ export function boundedNodeReport({
   pools,
   ...rest
 }: NodeReport): NodeReport {
-  let left = mostBytes.conditions;
+  let left = maxBytes.conditions;
   const bySize = (conditions ?? [])
     .map((condition) => ({ condition, bytes: sizeOf(condition) }))
     .sort((a, b) => a.bytes - b.bytes);
   const kept = new Set(bySize.flatMap(({ condition, bytes }) => ((left -= bytes) >= 0 ? [condition] : [])));
   return {
     ...rest,
-    ...(capacity && sizeOf(capacity) <= mostBytes.capacity && { capacity }),
-    ...(names && sizeOf(names) <= mostBytes.names && { local_names: names }),
-    ...(policy && sizeOf(policy) <= mostBytes.policy && { policy }),
-    ...(pools && sizeOf(pools) <= mostBytes.pools && { pools }),
-    ...(marked && sizeOf(marked) <= mostBytes.marked && { marked_volumes: marked }),
+    ...(capacity && sizeOf(capacity) <= maxBytes.capacity && { capacity }),
+    ...(names && sizeOf(names) <= maxBytes.names && { local_names: names }),
+    ...(policy && sizeOf(policy) <= maxBytes.policy && { policy }),
+    ...(pools && sizeOf(pools) <= maxBytes.pools && { pools }),
+    ...(marked && sizeOf(marked) <= maxBytes.marked && { marked_volumes: marked }),
     ...(conditions && { conditions: conditions.filter((condition) => kept.has(condition)) }),
   };
 }
@@ -57,13 +57,13 @@ export function boundedInstanceReport(report: InstanceReport): InstanceReport {
   const { copies, reason_details: details, ...rest } = observedPart(report);
   return {
     ...rest,
-    ...(details && sizeOf(details) <= mostBytes.details && { reason_details: details }),
-    ...(copies && sizeOf(copies) <= mostBytes.copies && { copies }),
+    ...(details && sizeOf(details) <= maxBytes.details && { reason_details: details }),
+    ...(copies && sizeOf(copies) <= maxBytes.copies && { copies }),
     reported_at: report.reported_at,
   };
 }
 
 /** Returns the status in the report of an order; undefined if it is too large. */
 export function boundedOrderStatus({ status }: OrderReport): OrderStatus | undefined {
-  return sizeOf(status) <= mostBytes.order ? status : undefined;
+  return sizeOf(status) <= maxBytes.order ? status : undefined;
 }

@@ -400,8 +400,8 @@ function setRecord(
 ): void {
   touch(tables, kind, ids);
   const single = singleTables[kind];
-const flat = flatTables[kind];
-const nested = nestedTables[kind];
+  const flat = flatTables[kind];
+  const nested = nestedTables[kind];
   const path = Object.values(ids);
   if (single) Object.assign(tables, { [single]: entry });
   else if (flat) setIn(tables[flat], path.join('/'), entry);

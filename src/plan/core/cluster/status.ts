@@ -81,7 +81,7 @@ export function reportStatus(context: CoreContext, name: string, observed: numbe
 /**
  * Characters of the details of blocked entries: a record may have 1.5 MB, and every watcher receives each change of it.
  */
-const mostDetails = 250_000;
+const maxDetails = 250_000;
 const maxBlocked = 200;
 
 function countByReason(blocked: ServiceReport['blocked']): Record<string, number> {
@@ -99,7 +99,7 @@ function withinRecord(blocked: ServiceReport['blocked']): ServiceReport['blocked
   return blocked.slice(0, maxBlocked).map((entry) => {
     const { details, ...rest } = entry;
     length += JSON.stringify(details ?? {}).length;
-    return length <= mostDetails ? entry : rest;
+    return length <= maxDetails ? entry : rest;
   });
 }
 

@@ -25,13 +25,13 @@ export function knownUnits({ engines }: Seen, driver: DriverName | undefined): r
 
 /** Returns the reason `engine_lost` if a unit's engine does not respond and the kernel has no process of the unit. */
 export function whyLost(
-  { alive, engines, packetFilter }: NodeSnapshot,
+  { alive, engines, firewall }: NodeSnapshot,
   driver: DriverName,
   id: string | undefined,
 ): Reason | undefined {
   const engine = engines[driver];
   // An engine without a bridge here may run its units on another machine.
-  const isHere = packetFilter?.lastNetworks?.some(({ bridge }) => bridge !== undefined);
+  const isHere = firewall?.lastNetworks?.some(({ bridge }) => bridge !== undefined);
   if (!isHere || engine?.known !== false || id === undefined || alive?.[driver]?.has(id) !== false) return undefined;
   return reasonOf('engine_lost', { problem: engine.reason, advice: engine.advice });
 }

@@ -6,7 +6,7 @@ export interface StoredImage {
   /** Its tags, and its digests in repositories. */
   names: readonly string[];
   sizeBytes: number;
-  /** A person has pushed it to this node. `names` then has only the agent's own tag. */
+  /** A user has pushed it to this node. `names` then has only the agent's own tag. */
   isPushed?: true;
   /**
    * What needs it now, running or not: containers of this cluster only, or also others, or images that are built on it.

@@ -3,7 +3,7 @@ import type { UnitNetwork } from '#plan/core/unit.ts';
 import type { Cgroup, FirewallRules, UidRange } from '#plan/core/node/firewall-rules.ts';
 
 /** The firewall as the agent read it from the kernel. */
-export interface FilterView {
+export interface FirewallView {
   /**
    * The agent's table in the kernel. `changed`: it is not as this agent wrote it, or another run of the agent wrote it.
    */
@@ -52,10 +52,10 @@ export interface ContainerRanges {
   inOwn?: readonly string[];
 }
 
-/** Everything that `planPacketFilter` reads besides the instances. */
-export interface PacketFilterSnapshot {
+/** Everything that `planFirewall` reads besides the instances. */
+export interface FirewallSnapshot {
   /** Unknown if this agent may not read it, or has no `nft`. */
-  view: { known: true; value: FilterView } | { known: false; reason: string };
+  view: { known: true; value: FirewallView } | { known: false; reason: string };
   /** CIDR of the virtual addresses. */
   range: string;
   agentUid: number;

@@ -19,7 +19,7 @@ import type { SecondWriter, Unit, UnitNetwork, UnitSpec } from '#plan/core/unit.
 import type { Backoff } from '#plan/core/backoff.ts';
 import type { UnusedImage } from './images-view.ts';
 import type { KeepalivedConfig, KeepalivedView } from './keepalived-view.ts';
-import type { PacketFilterSnapshot } from './network-view.ts';
+import type { FirewallSnapshot } from './network-view.ts';
 import type { Action, Plan } from '#plan/core/plan.ts';
 import type { FirewallRules, Port } from '#plan/core/node/firewall-rules.ts';
 import type { SidecarConfig, SidecarFile, SidecarStore } from '#plan/core/node/sidecar-config.ts';
@@ -440,7 +440,7 @@ export interface NodeSnapshot {
   /** DNS server and virtual addresses of services; absent while names do not work on this node. */
   names?: { dns: string; range: string };
   /** Absent if the agent must leave the firewall alone. */
-  packetFilter?: PacketFilterSnapshot;
+  firewall?: FirewallSnapshot;
   /**
    * User of each service's processes, for records that name none; a service without one can't start processes. Absent:
    * they run as the agent's user.
@@ -614,12 +614,8 @@ export interface CaddyWrite {
  * Returns the rules that this run of the agent has written last; undefined if they are unknown. Another program may
  * have changed them since.
  */
-export function writtenRulesOf({
-  packetFilter,
-}: {
-  packetFilter?: PacketFilterSnapshot | undefined;
-}): FirewallRules | undefined {
-  return packetFilter?.view.known ? packetFilter.view.value.written?.rules : undefined;
+export function writtenRulesOf({ firewall }: { firewall?: FirewallSnapshot | undefined }): FirewallRules | undefined {
+  return firewall?.view.known ? firewall.view.value.written?.rules : undefined;
 }
 
 /** Returns the name of an instance on its node. Instance ids are unique only within a service. */

@@ -56,7 +56,7 @@ function holdersOf(held: readonly Held[]): { holders: string[] } {
 function timeTroubles(held: readonly Held[], nowMs: number): Trouble[] {
   const expired = held.filter(({ notAfter }) => nowMs >= notAfter);
   const nodes = expired.filter(({ ofNode }) => ofNode);
-const services = expired.filter(({ ofNode }) => !ofNode);
+  const services = expired.filter(({ ofNode }) => !ofNode);
   const late = held.filter((certificate) => nowMs < certificate.notAfter && nowMs > renewedBy(certificate));
   return [
     ...nodes.map(({ who, nodeId }) =>

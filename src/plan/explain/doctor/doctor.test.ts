@@ -149,7 +149,7 @@ function well(): Facts {
       nodeCertificates: { value: [bound('node-1', 'a'), bound('node-2', 'e')] },
       assigned: { value: new Set(['node-1/web', 'node-2/web']) },
       access: { value: { isOn: true, isFull: false, version: '3.6.14', peerUrls: ['http://a:2380'] } },
-      people: { value: [{ user: 'operator-anna@demo', role: 'operator' }] },
+      operators: { value: [{ user: 'operator-anna@demo', role: 'operator' }] },
       isOwn: false,
       broken: [],
     },
@@ -172,7 +172,7 @@ describe('doctor', () => {
   test("with the rights of a node, one warning replaces the checks that need more, and the node's own problems stay", () => {
     const facts = well();
     const own: Node = { node_id: 'node-1', ip: '10.0.0.1' };
-    const hidden = { alive: denied, issued: denied, nodeCertificates: denied, people: denied };
+    const hidden = { alive: denied, issued: denied, nodeCertificates: denied, operators: denied };
     const resultsWith = (node: Node): string[] =>
       diagnose({ ...facts, store: { ...facts.store, ...hidden, isNode: true, nodes: { value: [node] } } }, topics)
         .filter(({ check, result }) => result !== 'pass' || ['clock', 'certificate_record', 'expiry'].includes(check))

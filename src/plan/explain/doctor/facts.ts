@@ -11,7 +11,7 @@ import type {
   RevokedCertificate,
 } from '#model/core/generated.ts';
 import type { StoreFacts as EtcdFacts } from '#plan/access/etcd-caveats.ts';
-import type { StorePerson } from '#plan/access/user-changes.ts';
+import type { StoreOperator } from '#plan/access/user-changes.ts';
 import type { ShareUsage } from '#plan/store/share-limits.ts';
 import type { Known } from '#plan/core/finding.ts';
 import type { IngressFacts, RouteAnswer } from './ingress.ts';
@@ -112,8 +112,8 @@ export interface StoreFacts {
   /** The configuration of etcd. */
   access: Known<StoreAccessFacts>;
   voters?: Known<readonly Voter[]> | undefined;
-  /** People with access; only this one if it may not list the others. */
-  people: Known<readonly StorePerson[]>;
+  /** Users with access; only this one if it may not list the others. */
+  operators: Known<readonly StoreOperator[]>;
   /** Whether the store refuses all clients except root and processes of its own user. */
   isOwn: boolean;
   /** The client has only the rights of this machine's node: `nodes` has only that one. */

@@ -15,7 +15,9 @@ export function checkNetwork(
 ): Finding[] {
   const untried = trial
     ? troublesOf(trial, (trial) => [
-        'refusal' in trial ? troubleOf(reasonOf('no_network', { problem: trial.refusal, advice: trial.advice })) : undefined,
+        'refusal' in trial
+          ? troubleOf(reasonOf('no_network', { problem: trial.refusal, advice: trial.advice }))
+          : undefined,
       ])
     : [];
   const packets = trial && isKnown(trial) && 'app' in trial.value ? trial.value : undefined;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newerKernel, parseOsFacts } from '#plan/reboots/needs-reboot.ts';
-import { checkPairs, choosePeers, mostPeers, type PathFacts, parsePathFacts } from './pairs.ts';
+import { checkPairs, choosePeers, maxPeers, type PathFacts, parsePathFacts } from './pairs.ts';
 
 const names = (length: number): string[] => Array.from({ length }, (_, at) => `n${at}`);
 const open = (node: string, more: Partial<PathFacts> = {}): PathFacts => ({
@@ -15,7 +15,7 @@ test('up to 32 nodes try all others; more try a bounded sample in which each is 
   for (const size of [1, 2, 3, 32, 33, 400, 5000]) {
     const chosen = [...choosePeers(names(size))];
     const pairs = new Set(chosen.flatMap(([node, peers]) => peers.map((peer) => `${node} ${peer}`)));
-    assert.ok(chosen.every(([node, peers]) => peers.length <= mostPeers && !peers.includes(node)));
+    assert.ok(chosen.every(([node, peers]) => peers.length <= maxPeers && !peers.includes(node)));
     if (size <= 32) assert.equal(pairs.size, size * (size - 1));
     else {
       assert.ok(pairs.size <= Math.max(992, 2 * size));

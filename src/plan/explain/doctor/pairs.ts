@@ -6,8 +6,8 @@ import { checkFindings, notChecked, troubleOf } from './finding.ts';
 import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 
 /** Of one agent in one request. */
-export const mostPeers = 31;
-const mostPairs = mostPeers * (mostPeers + 1);
+export const maxPeers = 31;
+const maxPairs = maxPeers * (maxPeers + 1);
 
 const portStates = { open: '', timeout: 'timed out', refused: 'refused', unreachable: 'no route' };
 const mtuGaps = {
@@ -51,7 +51,7 @@ export function parsePathFacts({ mtu, node_id, ports }: Record<string, unknown>)
  */
 export function choosePeers(nodes: readonly string[]): Map<string, string[]> {
   const others = nodes.length - 1;
-  const each = Math.min(others, Math.max(2, Math.floor(mostPairs / nodes.length)));
+  const each = Math.min(others, Math.max(2, Math.floor(maxPairs / nodes.length)));
   const peersOf = (at: number): string[] =>
     Array.from(
       { length: each },
@@ -82,11 +82,11 @@ export function checkPairs(nodes: PairFacts): Finding[] {
     }
   }
   if (all === 0) gaps.push(notChecked({ unknown: 'there are fewer than two nodes', next: 'nothing' }));
-  if (all > mostPairs)
+  if (all > maxPairs)
     gaps.push(
       notChecked({
         unknown: `only a sample of the ${all} paths between ${nodes.size} nodes is tried`,
-        next: `to try all paths between up to ${mostPeers + 1} nodes, name them with --node`,
+        next: `to try all paths between up to ${maxPeers + 1} nodes, name them with --node`,
       }),
     );
   const closed = tried.flatMap(({ from, node_id: to, ports }) => {

@@ -148,7 +148,7 @@ test('without a load balancer the address is listed, and without routes and ingr
 
 test('a floating address counts once two machines can hold it', () => {
   const cluster = redundant();
-const address = '10.0.0.100';
+  const address = '10.0.0.100';
   changeMeta(cluster, { ingress: undefined, floating_address: address });
   const since = '2026-12-01T00:00:00Z';
   changeNode(cluster, 'a', { floating: { address, state: 'holding', since } });
@@ -164,7 +164,7 @@ const address = '10.0.0.100';
 
 test('a floating address without a holder is listed, also without ingress nodes', () => {
   const cluster = redundant();
-const address = '10.0.0.100';
+  const address = '10.0.0.100';
   changeMeta(cluster, { floating_address: address });
   for (const fields of [
     { floating: { address, state: 'moving', since: '2026-12-01T00:00:00Z' } } as const,
@@ -251,6 +251,8 @@ test('while a machine is off, the advice is to bring it back', () => {
   const { node_id: off } = cluster.instances('web')[0] ?? assert.fail();
   cluster.die(off);
   const points = singlePointsOf(cluster.snapshot(), { value: ['a', 'b', 'c'].map((id) => voter(id, id !== off)) }, []);
-  const advice = points.flatMap((point) => (point.part === 'ingress' ? [] : `${point.part}: ${point.advice.split(';')[0]}`));
+  const advice = points.flatMap((point) =>
+    point.part === 'ingress' ? [] : `${point.part}: ${point.advice.split(';')[0]}`,
+  );
   assert.deepEqual(advice, [`store: bring back ${off}`, `replicas: bring back ${off}`]);
 });

@@ -170,7 +170,7 @@ function certificatePoints(
 
 function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
   const meta = tables.meta?.record;
-const nodes = [...tables.nodes.values()].map(({ record }) => record);
+  const nodes = [...tables.nodes.values()].map(({ record }) => record);
   const state = floatingStateOf(meta, nodes, tables.liveness, nowMs);
   if (!state) {
     if (!nodes.some(isIngress) || meta?.ingress?.trusted_proxies.length) return [];
@@ -252,9 +252,12 @@ function dataPoints(tables: ClusterTables, services: readonly Service[]): Single
 function memberPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
   return services.flatMap((service): SinglePoint[] => {
     const { kind, name } = service;
-const replicas = replicasOf(service);
+    const replicas = replicasOf(service);
     const machines = readyInstancesOf(tables, name).map(({ node_id: id }) => machineOf(tables, id));
-    const fewest = Math.min(machines.length, ...machines.map((lost) => machines.filter((machine) => machine !== lost).length));
+    const fewest = Math.min(
+      machines.length,
+      ...machines.map((lost) => machines.filter((machine) => machine !== lost).length),
+    );
     if (kind === 'job' || replicas === 0) return [];
     const { conditions = [] } = tables.statuses.get(name)?.record ?? {};
     const risks = conditions

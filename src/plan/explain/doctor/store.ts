@@ -19,7 +19,8 @@ export function checkStore(store: StoreFacts): Finding[] {
 export function checkBackups({ controllers }: Pick<StoreFacts, 'controllers'>, nowMs: number): Finding[] {
   const all = isKnown(controllers) ? controllers.value : [];
   const backups = all.flatMap(({ backup }) => backup ?? []);
-  const { at, copied } = backups.find((backup) => backup.copied?.target) ?? backups.find((backup) => backup.copied) ?? {};
+  const { at, copied } =
+    backups.find((backup) => backup.copied?.target) ?? backups.find((backup) => backup.copied) ?? {};
   const troubles = backupProblems(all, nowMs).map((problem) => troubleOf(problem));
   if (isOnlyLocal(all) && troubles.length === 0) troubles.push(troubleOf(reasonOf('backup_not_copied')));
   const how = copied?.target === undefined ? 'copy_command has copied' : `the target ${copied.target} has received`;
@@ -58,14 +59,14 @@ function checkTrust({ controllers, format }: StoreFacts): Finding[] {
   return checkFindings('store_trust', troubles, troubles.length, 'the controllers trust the store');
 }
 
-function checkUse({ access, nodes, people, isOwn, isNode, voters }: StoreFacts): Finding[] {
+function checkUse({ access, nodes, operators, isOwn, isNode, voters }: StoreFacts): Finding[] {
   if (!isKnown(access)) return checkFindings('store_access', [notChecked(access)], 1, '');
   const name = nameOfStore(access.value);
   const versions = voters && isKnown(voters) ? voters.value.flatMap(({ version }) => version ?? []) : [];
   return [
     ...checkSpace(access.value, nodes),
     ...checkAccess(name, access.value, isOwn, versions),
-    ...(access.value.isOn && !isNode ? checkPeople(people) : []),
+    ...(access.value.isOn && !isNode ? checkOperators(operators) : []),
   ];
 }
 
@@ -76,7 +77,7 @@ function checkUse({ access, nodes, people, isOwn, isNode, voters }: StoreFacts):
 function checkSpace(access: StoreAccessFacts, nodes: StoreFacts['nodes']): Finding[] {
   const suspensions = (isKnown(nodes) ? nodes.value : []).map((record) => {
     const node = record.node_id;
-const condition = suspensionOf(record);
+    const condition = suspensionOf(record);
     return (
       condition && {
         result: 'fail' as const,
@@ -110,12 +111,12 @@ export function spaceTroubles(access: StoreAccessFacts): Trouble[] {
 }
 
 /** Lists the users with access to the store, as a finding. Only an administrator may list all of them. */
-function checkPeople(people: StoreFacts['people']): Finding[] {
-  const all = isKnown(people) ? people.value : [];
+function checkOperators(operators: StoreFacts['operators']): Finding[] {
+  const all = isKnown(operators) ? operators.value : [];
   const list = all.map(({ user, role }) => `${user} (${role})`).join(', ');
   return checkFindings(
     'store_users',
-    troublesOf(people, () => []),
+    troublesOf(operators, () => []),
     all.length,
     `users with access that this client may list: ${list}`,
   );

@@ -23,17 +23,18 @@ export function alertTitle(cluster: string, alert: Alert): string {
 }
 
 /** ntfy turns a message of over 4,096 bytes into an attachment. */
-const longestBytes = 3800;
+const maxBytes = 3800;
 
 export function alertText(alert: Alert): string {
   const entries = [
     ...alert.firing.map(
-      (problem) => `${problem.severity} ${problem.subject}, since ${problem.since}: ${problem.message}\n  do: ${problem.advice}\n`,
+      (problem) =>
+        `${problem.severity} ${problem.subject}, since ${problem.since}: ${problem.message}\n  do: ${problem.advice}\n`,
     ),
     ...alert.resolved.map(({ reason, subject }) => `resolved ${subject}: ${reason}\n`),
   ];
   let bytes = 0;
-  const shown = entries.filter((entry) => (bytes += new TextEncoder().encode(entry).length) <= longestBytes);
+  const shown = entries.filter((entry) => (bytes += new TextEncoder().encode(entry).length) <= maxBytes);
   const more = alert.firing_count + alert.resolved_count - shown.length;
   const rest = more > 0 ? `and ${more} more: photoncloud-ctl problems\n` : '';
   return `${isTest(alert) ? 'Alerts reach this channel.\n' : shown.join('')}${rest}id ${alert.id}`;

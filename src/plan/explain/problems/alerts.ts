@@ -77,7 +77,7 @@ function incidentsOf({ channel, nowMs, problems }: AlertInput): Map<string, Firi
   for (const problem of problems) {
     const { advice, message, reason, severity, since = timestamp(nowMs), stack, subject } = problem;
     const key = plainText(incidentKeyOf(problem), 200);
-const count = counts.get(subject) ?? 0;
+    const count = counts.get(subject) ?? 0;
     if (severity === 'notice' || found.has(key) || subject === `alert-channel/${channel.name}`) continue;
     if (subject.startsWith('node/') && count >= most.ofNode) continue;
     counts.set(subject, count + 1);

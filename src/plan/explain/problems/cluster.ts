@@ -69,7 +69,7 @@ export function controllerProblems(facts: ProblemFacts): ClusterProblem[] {
  */
 export function uncopiedProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   const controllers = validRecordsOf(all, 'controller');
-const targets = validRecordsOf(all, 'backup-target');
+  const targets = validRecordsOf(all, 'backup-target');
   if (
     targets.length === 0 ||
     targets.some(isRemote) ||
@@ -149,7 +149,9 @@ export function channelProblems({ all }: ProblemFacts): ClusterProblem[] {
 }
 
 export function dashboardProblems({ all }: ProblemFacts): ClusterProblem[] {
-  const [host] = all.flatMap((entry) => (entry.ok && entry.kind === 'cluster' && entry.entry.record.dashboard_host) || []);
+  const [host] = all.flatMap(
+    (entry) => (entry.ok && entry.kind === 'cluster' && entry.entry.record.dashboard_host) || [],
+  );
   const isServed = all.some((entry) => entry.ok && entry.kind === 'ingress' && entry.entry.record.dashboard);
   return host === undefined || isServed ? [] : [clusterProblemOf('cluster', explain('dashboard_unserved', { host }))];
 }
@@ -157,7 +159,7 @@ export function dashboardProblems({ all }: ProblemFacts): ClusterProblem[] {
 /** Finds a floating address without a holder, or with several. */
 export function floatingProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   const nodes = validRecordsOf(all, 'node');
-const alive = byId(all, 'liveness');
+  const alive = byId(all, 'liveness');
   const state = floatingStateOf(validRecordsOf(all, 'cluster')[0], nodes, alive, nowMs);
   const problem = state && floatingProblemOf(state, nodes, alive);
   return problem ? [clusterProblemOf('cluster', explainReason(problem))] : [];

@@ -74,7 +74,7 @@ test('an instance that waits for its first probe is a problem only after the dea
   ]);
 });
 
-test('a service without a ready instance is critical, and a person of another stack sees nothing', () => {
+test('a service without a ready instance is critical, and a user of another stack sees nothing', () => {
   const cluster = running();
   cluster.put('service', serviceOf('blog-large', { stack: 'blog', placement: { roles: ['gpu'] } }));
   rounds(cluster);
@@ -233,7 +233,7 @@ test('a backup of the cluster that stays on its machine is a notice, if all targ
 test('while a restored cluster is frozen, its silent nodes are no problem', () => {
   const cluster = running();
   const at = timestamp(cluster.nowMs);
-const meta = cluster.tables.meta?.record ?? assert.fail();
+  const meta = cluster.tables.meta?.record ?? assert.fail();
   cluster.die('node-1');
   for (const confirmed of [false, true]) {
     cluster.put('cluster', { ...meta, restore: { backup_at: at, restored_at: at, confirmed } });
@@ -275,8 +275,8 @@ test('a stack that is not wholly on one deployment has a problem, once that depl
 test('damaged backups are a warning, and critical if no other backup of their slot is left', () => {
   const cluster = running();
   const target = 'nas';
-const repository = 'test-uid00000/shop/shop-web/0';
-const at = timestamp(0);
+  const repository = 'test-uid00000/shop/shop-web/0';
+  const at = timestamp(0);
   const ids = ['00000001', '00000002'];
   const linesWith = (damaged: string[]): string[] => {
     const record = {

@@ -89,9 +89,9 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
   const misfit = formatRefusal(formatOf(all.find((entry) => entryKindOf(entry) === 'cluster')));
   if (misfit) return [clusterProblemOf('store', explainReason(misfit))];
   const services = byId(all, 'service');
-const statuses = byId(all, 'service-status');
+  const statuses = byId(all, 'service-status');
   const [meta] = validRecordsOf(all, 'cluster');
-const stackRecords = byId(all, 'stack');
+  const stackRecords = byId(all, 'stack');
   let dataFacts: DataFacts | undefined;
   const data = (): DataFacts => (dataFacts ??= dataFactsIn(facts));
   const found = new Map<string, ClusterProblem>();
@@ -117,7 +117,7 @@ const stackRecords = byId(all, 'stack');
 
 function adviceOnMissingData({ all }: ProblemFacts, service: string, { details, reason }: ClusterProblem): string {
   const [meta] = validRecordsOf(all, 'cluster');
-const backups = validRecordsOf(all, 'backup');
+  const backups = validRecordsOf(all, 'backup');
   return adviceOn(reason, { service, hasNoBackup: hasNoBackup(meta, backups, service) }, details);
 }
 

@@ -57,14 +57,14 @@ function conditionReader({
 /** Finds lost nodes, and the conditions of all nodes. */
 export function nodeProblems(facts: ProblemFacts): ClusterProblem[] {
   const liveness = byId(facts.all, 'liveness');
-const ofCondition = conditionReader(facts);
+  const ofCondition = conditionReader(facts);
   // No agent reports to a frozen cluster, which is a problem of its own.
   const isFrozen = validRecordsOf(facts.all, 'cluster')[0]?.restore?.confirmed === false;
   return validRecordsOf(facts.all, 'node').flatMap((record) => {
     const { conditions = [], node_id: node } = record;
     const subject = `node/${node}`;
-const about = { node, edit: editCommand('node', node) };
-const state = nodeStateOf(record);
+    const about = { node, edit: editCommand('node', node) };
+    const state = nodeStateOf(record);
     const lost = conditions.find(({ type }) => type === 'node_lost');
     const absence = explain(state === 'failed' ? 'node_failed' : lost ? 'node_lost' : 'node_doubt', { node });
     const closing = new Set(faultsOf(record).flatMap(({ closes, condition }) => (closes ? condition : [])));
@@ -107,12 +107,12 @@ const leftShownMs = 86_400_000;
 /** Finds the conditions of services, what blocks them, failed rollouts, and bound slots that have recently moved. */
 export function statusProblems(facts: ProblemFacts): ClusterProblem[] {
   const ofCondition = conditionReader(facts);
-const services = byId(facts.all, 'service');
+  const services = byId(facts.all, 'service');
   return [...byId(facts.all, 'service-status')].flatMap(([service, status]) => {
     if (!status) return [];
     const { blocked, conditions, rollout } = status;
     const subject = `service/${service}`;
-const about = { service, edit: editCommand('service', service) };
+    const about = { service, edit: editCommand('service', service) };
     const found = conditions.flatMap((condition) => ofCondition(subject, condition, about));
     for (const node of leftNodesOf(status))
       if (facts.nowMs - (parseTimestamp(node.since) ?? 0) < leftShownMs)
@@ -121,8 +121,13 @@ const about = { service, edit: editCommand('service', service) };
       'image_building',
     );
     for (const obstacle of blocked.filter(({ reason }) => !isBuilding || reason !== 'member_waits'))
-      if (obstacle.reason !== 'image_pending' && (rollout?.state !== 'progressing' || !rolloutWaits.has(obstacle.reason)))
-        found.push(clusterProblemOf(obstacle.slot === undefined ? subject : `${subject} slot ${obstacle.slot}`, obstacle, about));
+      if (
+        obstacle.reason !== 'image_pending' &&
+        (rollout?.state !== 'progressing' || !rolloutWaits.has(obstacle.reason))
+      )
+        found.push(
+          clusterProblemOf(obstacle.slot === undefined ? subject : `${subject} slot ${obstacle.slot}`, obstacle, about),
+        );
     if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return found;
     if (failedUpdateOf(status)) return found;
     const failure = {
@@ -178,15 +183,17 @@ function outdatedMembers(service: Service): ClusterProblem[] {
  * rollout is not absent.
  */
 export function memberProblems({ all }: ProblemFacts): ClusterProblem[] {
-  const services = validRecordsOf(all, 'service').filter((record) => replicatedVolumeOf(record.run) && replicasOf(record) > 0);
+  const services = validRecordsOf(all, 'service').filter(
+    (record) => replicatedVolumeOf(record.run) && replicasOf(record) > 0,
+  );
   if (services.length === 0) return [];
   const silent = silentNodes(all);
-const statuses = byId(all, 'service-status');
-const backups = byId(all, 'backup');
+  const statuses = byId(all, 'service-status');
+  const backups = byId(all, 'backup');
   const instancesOf = Map.groupBy(validRecordsOf(all, 'instance'), ({ service }) => service);
   return services.flatMap((record) => {
     const { name: service, stack } = record;
-const members = replicasOf(record);
+    const members = replicasOf(record);
     const instances = instancesOf.get(service) ?? [];
     const ready = instances.filter(({ node_id: id, state }) => state === 'ready' && !silent.has(id));
     const absent = [
@@ -252,7 +259,7 @@ function startsNormally(record: ServiceInstance, service: Service | undefined, n
 /** Finds why instances are not ready, once for each service and reason. A lost node has a problem of its own. */
 export function instanceProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   const services = byId(all, 'service');
-const statuses = byId(all, 'service-status');
+  const statuses = byId(all, 'service-status');
   const stuck = validRecordsOf(all, 'instance').filter(
     (instance) =>
       ['starting', 'unhealthy'].includes(instance.state) &&
@@ -376,7 +383,11 @@ export function moveProblems({ all }: ProblemFacts): ClusterProblem[] {
 
 /** Finds failed and overdue backups. They have their own subject, so that their alerts hide none about the service. */
 export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
-  const about = (kind: string, { service, slot, stack }: Archive | Backup, reason: ExplainedReason): ClusterProblem => ({
+  const about = (
+    kind: string,
+    { service, slot, stack }: Archive | Backup,
+    reason: ExplainedReason,
+  ): ClusterProblem => ({
     ...clusterProblemOf(`${kind}/${service}/${slot}`, reason),
     ...(stack !== undefined && { stack }),
   });
@@ -396,7 +407,7 @@ export function dataProblems({ all, nowMs }: ProblemFacts): ClusterProblem[] {
   ];
 }
 
-const mostNamed = 5;
+const maxNamed = 5;
 
 /** Finds data without backups. A missing target is one problem of the cluster. */
 export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[] {
@@ -407,7 +418,7 @@ export function unsavedProblems({ all, stacks }: ProblemFacts): ClusterProblem[]
     !stacks && first?.reason === 'no_backup_target' ? 'ofCluster' : 'own',
   );
   const names = ofCluster.map(([name]) => name).sort();
-  const text = `${names.slice(0, mostNamed).join(', ')}${names.length > mostNamed ? ` and ${names.length - mostNamed} more` : ''}`;
+  const text = `${names.slice(0, maxNamed).join(', ')}${names.length > maxNamed ? ` and ${names.length - maxNamed} more` : ''}`;
   return [
     ...(names.length > 0 ? [clusterProblemOf('cluster', explain('no_backup_target', { services: text }))] : []),
     ...own.flatMap(([name, reasons]) => {

@@ -45,8 +45,8 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
   const { all, leader, revision } = facts;
   const [meta] = validRecordsOf(all, 'cluster');
   const nodes = byId(all, 'node');
-const services = byId(all, 'service');
-const statuses = byId(all, 'service-status');
+  const services = byId(all, 'service');
+  const statuses = byId(all, 'service-status');
   for (const [name, service] of services) if (service && isInternalJob(service)) services.delete(name);
   const liveness = byId(all, 'liveness');
   const silent = silentNodes(all);
@@ -57,7 +57,7 @@ const statuses = byId(all, 'service-status');
     silent.has(id) ? 'unknown' : 'known',
   );
   const knownOf = Map.groupBy(known, ({ service }) => service);
-const unsure = new Set(unknown.map(({ service }) => service));
+  const unsure = new Set(unknown.map(({ service }) => service));
   const misfit = formatRefusal(formatOf(all.find((entry) => entryKindOf(entry) === 'cluster')));
   return {
     meta: misfit ? 'unsupported' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',

@@ -63,7 +63,7 @@ test('replicas are added, a service that moves counts once, and an hour that has
 
 test('while the node that counts the requests is down, they are unknown, even if another node measures', () => {
   const idle = { minutes: 1 };
-const busy = { minutes: 1, requests: 6 };
+  const busy = { minutes: 1, requests: 6 };
   const { points } = merge(
     3 * minuteMs,
     nodeWith(minuteMs, busy, undefined, idle),
@@ -80,7 +80,10 @@ test('an average is of the time in which the service ran, on one node, on two at
   const ran = (minutes: number): Sums => ({ minutes: 60, running_minutes: minutes, memory_bytes: 10 * minutes });
   const memoryOf = (...nodes: Sums[][]) => {
     const histories = nodes.map((steps) => nodeWith(hourMs, ...steps));
-    const answers = histories.map((history) => ({ ...history, series: history.series.filter(({ sums }) => sums.running_minutes) }));
+    const answers = histories.map((history) => ({
+      ...history,
+      series: history.series.filter(({ sums }) => sums.running_minutes),
+    }));
     const { points, rows } = merge(3 * hourMs, ...answers);
     return [rows[0]?.memory_bytes, points[1]?.memory_bytes];
   };

@@ -24,7 +24,7 @@ import {
   type RunLoad,
   runsBetween,
   type Sample,
-  shortestRunMs,
+  minRunMs,
 } from './usage.ts';
 
 export const minuteMs = 60_000;
@@ -75,15 +75,15 @@ export interface NodeHistory {
   series: SeriesSums[];
 }
 
-export const mostPoints = 750;
+export const maxPoints = 750;
 /** Of one minute, and of a response. */
-export const mostSeries = 5000;
+export const maxSeries = 5000;
 
 export const floorTo = (ms: number, stepMs: number): number => Math.floor(ms / stepMs) * stepMs;
 
 /** Returns the finest step that shows a range in a few hundred points. */
 export function stepFor(rangeMs: number): number {
-  return resolutions.find(({ stepMs }) => rangeMs / stepMs <= mostPoints / 2)?.stepMs ?? hourMs;
+  return resolutions.find(({ stepMs }) => rangeMs / stepMs <= maxPoints / 2)?.stepMs ?? hourMs;
 }
 
 /**
@@ -95,7 +95,7 @@ export function queryFor(firstMs: number, lastMs: number, nowMs: number): Histor
   const within = (ms: number): number =>
     Math.round(Math.min(Math.max(ms, nowMs - historyMs, 0), floorTo(nowMs, minuteMs)));
   const sinceMs = within(firstMs);
-const untilMs = within(lastMs);
+  const untilMs = within(lastMs);
   return { sinceMs, untilMs, stepMs: stepFor(untilMs - sinceMs) };
 }
 
@@ -109,13 +109,13 @@ function addSums(total: Sums, more: Sums): Sums {
 export function addSeries(totals: Map<string, SeriesSums>, more: SeriesSums): void {
   const key = `${more.stack} ${more.service} ${more.route}`;
   const total = totals.get(key);
-  if (!total && totals.size >= mostSeries) return;
+  if (!total && totals.size >= maxSeries) return;
   const first = amountsIn(total, ['first_ms']);
   totals.set(key, { ...more, ...first, sums: addSums(total?.sums ?? {}, more.sums) });
 }
 
 /** Limits the size of a row. */
-const longestRoute = 150;
+const maxRouteLength = 150;
 
 type MinuteLoad = Load & Pick<NodeLoad, 'disks'> & { runs: readonly RunLoad[] };
 
@@ -167,7 +167,7 @@ export function seriesOfMinute({ load, requests, restarted, routes, stacks }: Mi
     const route = routes.get(total.route);
     addSeries(totals, {
       ...total,
-      route: route?.service === total.service ? (route.host + route.path).slice(0, longestRoute) : '',
+      route: route?.service === total.service ? (route.host + route.path).slice(0, maxRouteLength) : '',
     });
   }
   return [...totals.values()];
@@ -188,7 +188,7 @@ function sumsIn(value: unknown, names: readonly (keyof Sums)[], most: number): S
 function seriesIn(fields: Fields, sums: Sums): SeriesSums | undefined {
   const { stack, service, route } = fields;
   const isName = (value: unknown): value is string => typeof value === 'string' && /^[a-z0-9-]{0,63}$/.test(value);
-  const isRoute = typeof route === 'string' && route.length <= longestRoute && /^[\x21-\x7e]*$/.test(route);
+  const isRoute = typeof route === 'string' && route.length <= maxRouteLength && /^[\x21-\x7e]*$/.test(route);
   if (!isName(stack) || !isName(service) || !isRoute) return undefined;
   return { stack, service, route, sums, ...amountsIn(fields, ['first_ms', 'last_ms']) };
 }
@@ -258,7 +258,7 @@ function figuresOf(sums: Sums, minutes: number): Figures {
     if (latency !== undefined) figures[`latency_p${percent}_ms`] = latency;
   }
   if (minutes < 1) return figures;
-  const runningMinutes = Math.max(shortestRunMs / minuteMs, Math.min(sums.running_minutes ?? minutes, minutes));
+  const runningMinutes = Math.max(minRunMs / minuteMs, Math.min(sums.running_minutes ?? minutes, minutes));
   for (const name of gaugeNames) if (sums[name] !== undefined) figures[name] = Math.round(sums[name] / runningMinutes);
   return requests === undefined
     ? figures

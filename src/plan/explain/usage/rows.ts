@@ -63,7 +63,9 @@ function compare(a: Load, b: Load, name: keyof Load): number {
 
 /** Sums up loads. A value is absent if one of its parts is. */
 function sumOfLoads(all: readonly Load[]): Load {
-  const sums = loadNames.map((name) => [name, all.reduce((sum, amounts) => sum + (amounts[name] ?? Number.NaN), 0)] as const);
+  const sums = loadNames.map(
+    (name) => [name, all.reduce((sum, amounts) => sum + (amounts[name] ?? Number.NaN), 0)] as const,
+  );
   return Object.fromEntries(sums.filter(([, sum]) => !Number.isNaN(sum)));
 }
 

@@ -39,7 +39,7 @@ test('the rates of a new or restarted instance are unknown, not zero, and a remo
 
 test('without time between two readings, or after a counter that fell, there is no rate', () => {
   const one = reading({ cpuS: 1 });
-const two = reading({ cpuS: 2 });
+  const two = reading({ cpuS: 2 });
   assert.deepEqual(loadsOf(sample(5000, { a: one }), sample(5000, { a: two })), { a: {} });
   assert.deepEqual(loadsOf(sample(5000, { a: one }), sample(4000, { a: two })), { a: {} });
   assert.deepEqual(loadsOf(sample(0, { a: two }), sample(2000, { a: one })), { a: {} });

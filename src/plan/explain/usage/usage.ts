@@ -48,8 +48,8 @@ export function continueReading(before: Reading | undefined, run: string, read: 
   if (before?.run !== run) return { run, read, usage };
   for (const name of counters) {
     const total = before.usage[name];
-const last = before.read[name];
-const now = read[name];
+    const last = before.read[name];
+    const now = read[name];
     if (total !== undefined && last !== undefined && now !== undefined) usage[name] = total + Math.max(0, now - last);
   }
   return { run, read, usage };
@@ -113,7 +113,7 @@ export function nodeLoadBetween(before: Sample, after: Sample, resources: Resour
 }
 
 /** Limits the rates of a run that has just begun, as its start time is not exact. */
-export const shortestRunMs = 1000;
+export const minRunMs = 1000;
 
 /** The usage of an instance while it ran. */
 export interface RunLoad extends Load {
@@ -130,14 +130,16 @@ export function runsBetween(before: Sample, after: Sample): RunLoad[] {
   const elapsedMs = after.atMs - before.atMs;
   return [...after.instances].flatMap(([name, instance]) => {
     const earlier = before.instances.get(name);
-    const ageMs = Math.max(instance.ageMs ?? Infinity, shortestRunMs);
+    const ageMs = Math.max(instance.ageMs ?? Infinity, minRunMs);
     // Twice the time: the agent may have seen the start only after the earlier sample.
     const isNew = earlier?.run !== instance.run && ageMs < 2 * elapsedMs;
     const network = instance.sharesNetwork ? {} : { receivedBytes: 0, sentBytes: 0 };
     const start = { ...instance, usage: { cpuS: 0, readBytes: 0, writtenBytes: 0, ...network } };
     const load = isNew ? loadBetween(start, instance, ageMs) : loadBetween(earlier, instance, elapsedMs);
     const isMeasured = (instance.usage.cpuS === undefined ? load.memory_bytes : load.cpu_millicores) !== undefined;
-    return isMeasured ? [{ ...load, service: instance.service, share: isNew ? Math.min(1, ageMs / elapsedMs) : 1 }] : [];
+    return isMeasured
+      ? [{ ...load, service: instance.service, share: isNew ? Math.min(1, ageMs / elapsedMs) : 1 }]
+      : [];
   });
 }
 
@@ -164,7 +166,12 @@ export function parseNodeLoad(answer: Fields): NodeLoad {
       const { instance_id, service } = instance;
       if (!isName(instance_id) || !isName(service)) return [];
       return [
-        { service, instance_id, resources: amountsIn(instance['resources'], resourceNames), ...amountsIn(instance, loadNames) },
+        {
+          service,
+          instance_id,
+          resources: amountsIn(instance['resources'], resourceNames),
+          ...amountsIn(instance, loadNames),
+        },
       ];
     }),
   };

@@ -79,7 +79,9 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
       for (const row of rows.values())
         if (withoutSlot(row.volume) === source && (nodes?.has(row.node_id) ?? true)) row.services.push(name);
     }
-  const backupsBySlot = new Map(recordsIn(tables.backups).map((record) => [`${record.service}/${record.slot}`, record]));
+  const backupsBySlot = new Map(
+    recordsIn(tables.backups).map((record) => [`${record.service}/${record.slot}`, record]),
+  );
   for (const row of rows.values()) {
     // A service without a record may start beside any other copy.
     if (isLeftBehind(row) && row.data_of.length === 0) row.services = [];

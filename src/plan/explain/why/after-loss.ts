@@ -23,7 +23,7 @@ const ofData = new Set<string>([
   'data_on_failed_node',
   'local_volume',
 ] satisfies ReasonCode[]);
-const mostNamed = 4;
+const maxNamed = 4;
 
 /**
  * Returns the advice for a reason: first a copy that the restored records do not know, then a lost image, else the
@@ -58,12 +58,12 @@ function describeCopies(facts: DataFacts, name: string): string[] {
     const [condition, flag] = why === 'silent' ? [`, and ${record.node_id} is off`, ' --machine-is-off'] : ['', ''];
     return facts.liveNodes.flatMap((node) => {
       const volumes = adoptableOn(facts, record, node);
-const id = node.node_id;
+      const id = node.node_id;
       const command = `photoncloud-ctl volume bind ${name}/${record.slot} ${id}${flag}`;
       return volumes.length === 0
         ? []
         : `node ${id} reports ${volumes.join(', ')}. If the app last ran on that copy${condition}: ${command}`;
     });
   });
-  return texts.slice(0, mostNamed);
+  return texts.slice(0, maxNamed);
 }

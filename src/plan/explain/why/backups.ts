@@ -11,7 +11,7 @@ import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { unsavedData } from '#plan/backups/unsaved.ts';
 import { recordsOf, type Why } from './parts.ts';
 
-const mostSlots = 8;
+const maxSlots = 8;
 
 export function explainBackups(why: Why, name: string): void {
   const { answer, tables } = why;
@@ -27,7 +27,8 @@ export function explainBackups(why: Why, name: string): void {
   for (const window of windowsOf(archives, tables))
     answer.actual.push(`it can be restored to any time ${describeWindow(window)}`);
   for (const archive of archives)
-    for (const finding of archiveFindings(archive, archives, nowMs)) why.block(`archive of ${name}/${archive.slot}`, finding);
+    for (const finding of archiveFindings(archive, archives, nowMs))
+      why.block(`archive of ${name}/${archive.slot}`, finding);
   const ageOf = (at: string | undefined): string =>
     at === undefined ? 'none' : `${age(nowMs - (parseTimestamp(at) ?? nowMs))} old`;
   for (const [index, record] of records.entries()) {
@@ -37,7 +38,7 @@ export function explainBackups(why: Why, name: string): void {
     if (obstacle !== undefined && !findings.some(({ details }) => details?.['problem'] === obstacle))
       findings.push(explain('data_backup_waits', { slot, problem: obstacle }));
     for (const finding of findings) why.block(`backups of ${slot}`, finding);
-    if (index >= mostSlots) continue;
+    if (index >= maxSlots) continue;
     const {
       backup_at: last,
       backup_content: content,

@@ -33,8 +33,8 @@ export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedC
     policies: validRecordsOf(all, 'policy'),
   };
   const services = byId(all, 'service');
-const nodes = byId(all, 'node');
-const instances = validRecordsOf(all, 'instance');
+  const nodes = byId(all, 'node');
+  const instances = validRecordsOf(all, 'instance');
   const places = new Set(instances.map(({ node_id: node, service }) => `${node}/${service}`));
   const containers = new Map(instances.map((instance) => [instance.container_address, instance]));
   const found = new Map<string, DeniedCall>();
@@ -62,7 +62,7 @@ const instances = validRecordsOf(all, 'instance');
         !mayCallLocally({ ...query, target }, source) ||
         nodes.get(node)?.policy?.local_calls === false;
       const from = nodes.get(node);
-const to = nodes.get(other);
+      const to = nodes.get(other);
       const inMesh =
         from && to && obstacleOnNodes({ node: from, service: source }, { node: to, service: target })
           ? 'node'

@@ -10,7 +10,7 @@ import { recordsOf, type Why } from './parts.ts';
 /** Returns sentences about what a service asks for and what is granted; none if it is confined and has no grant. */
 export function grantLines(why: Why, name: string): string[] {
   const service = why.tables.services.get(name)?.record;
-const grant = why.tables.grants.get(name)?.record;
+  const grant = why.tables.grants.get(name)?.record;
   const { access = [], spec } = service ? workloadOfService(service, why.context.reserved) : {};
   const asked = [
     ...access.map((access) => `asks for ${describeHostAccess(access)}`),

@@ -20,8 +20,8 @@ type Seen = TlsReport['hosts'][number];
 /** Returns the state of each host's HTTPS certificate on each ingress node, sorted by host, then by node. */
 export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): HostCertificate[] {
   const reports = byId(all, 'tls-report');
-const liveness = byId(all, 'liveness');
-const tables = byId(all, 'ingress');
+  const liveness = byId(all, 'liveness');
+  const tables = byId(all, 'ingress');
   const own = new Set(validRecordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (tables.has(id) ? [ip] : [])));
   for (const { address, endpoint } of validRecordsOf(all, 'peer'))
     if (endpoint !== undefined && own.has(address)) own.add(endpoint);

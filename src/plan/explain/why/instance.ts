@@ -263,7 +263,7 @@ function timesText(count: number): string {
 function aboutInstance(why: Why, record: ServiceInstance): Omit<About, 'run'> {
   const { instance_id: id, node_id: node, service } = record;
   const edit = editCommand('service', service);
-const release = releaseCommandOf(why, record);
+  const release = releaseCommandOf(why, record);
   return {
     node,
     service,

@@ -19,7 +19,7 @@ import { checkMeshPath } from '#model/network/reasons.ts';
 import { explainTurn, rebootFailure } from '#plan/reboots/advance.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
 
-const mostLeft = 12;
+const maxLeft = 12;
 
 /** Adds the node to the answer; false if it has no record. */
 export function explainNode(why: Why, id: string): boolean {
@@ -147,7 +147,7 @@ function blockDrain(why: Why, view: NodeView): void {
       answer.actual.push(`drained: ${emptyText(tables, view.id)}`);
     return;
   }
-  for (const leftover of left.slice(0, mostLeft)) {
+  for (const leftover of left.slice(0, maxLeft)) {
     const holder = whyStillOnNode(tables, leftover);
     if (holder.reason === 'moving') continue;
     const service = tables.services.get(leftover.service)?.record;
@@ -168,6 +168,6 @@ function blockDrain(why: Why, view: NodeView): void {
       },
     );
   }
-  if (left.length > mostLeft) answer.actual.push(`${left.length} instances left`);
+  if (left.length > maxLeft) answer.actual.push(`${left.length} instances left`);
   why.follow('the drain is done', 'when no instance is left');
 }

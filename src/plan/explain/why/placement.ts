@@ -18,7 +18,7 @@ import { activeRun, dependencyAdvice, isBound, recordsOf, releaseCommandOf, type
 import { type NodeSearch, refusingFilters, remedyOf } from './remedy.ts';
 import { sendersFor } from '#plan/images/sources.ts';
 
-const mostNodes = 10;
+const maxNodes = 10;
 
 /** Adds a blocked entry of a service's status. */
 export function blockWaiting(why: Why, what: string, blocked: ServiceStatus['blocked'][number], name: string): void {
@@ -63,7 +63,7 @@ function revertAdvice(
     revertCommand(`${service}/${slot}`, node),
   );
   if (commands.length === 0) return undefined;
-  return `make sure that the machine of ${home} is off, and revert to an outdated copy, without the later writes: ${commands.slice(0, mostNodes).join('; or ')}`;
+  return `make sure that the machine of ${home} is off, and revert to an outdated copy, without the later writes: ${commands.slice(0, maxNodes).join('; or ')}`;
 }
 
 /**
@@ -114,9 +114,9 @@ export function whyNoNode(
     if (filter === 'resources' && why.snapshot.isPartial) continue;
     if (filter !== undefined && use) texts.push(lackText(why.context, filter, use, request));
   }
-  const more = texts.length > mostNodes ? [`and ${texts.length - mostNodes} more nodes do not fit`] : [];
+  const more = texts.length > maxNodes ? [`and ${texts.length - maxNodes} more nodes do not fit`] : [];
   const fits = [...refusals.values()].includes(undefined);
-  const text = tie || texts.length === 0 ? '' : ` (${[...texts.slice(0, mostNodes), ...more].join('; ')})`;
+  const text = tie || texts.length === 0 ? '' : ` (${[...texts.slice(0, maxNodes), ...more].join('; ')})`;
   return { text, advice: fits ? undefined : remedyOf(why, search, refusals), fits };
 }
 
@@ -155,6 +155,10 @@ export function blockStart(why: Why, what: string, service: Service): boolean {
 function boundIn(why: Why, service: string, slot: number): ServiceInstance | undefined {
   const records = recordsOf(why.tables.instances.get(service));
   return records.find(
-    (instance) => instance.slot === slot && instance.job === undefined && isBound(why, instance) && why.tables.nodes.has(instance.node_id),
+    (instance) =>
+      instance.slot === slot &&
+      instance.job === undefined &&
+      isBound(why, instance) &&
+      why.tables.nodes.has(instance.node_id),
   );
 }

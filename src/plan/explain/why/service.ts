@@ -45,8 +45,8 @@ import {
 import { accountsFault } from './route-faults.ts';
 import { streamStates } from './streams.ts';
 
-const mostInstances = 8;
-const mostRuns = 3;
+const maxInstances = 8;
+const maxRuns = 3;
 
 /**
  * Returns a service's recorded status if the leading controller has seen the last change: the controller knows more
@@ -76,7 +76,7 @@ export function explainService(why: Why, name: string): boolean {
   answer.actual.push(
     ...instanceLines(why, instances),
     ...siteLines(why, instances),
-    ...runs.slice(0, mostRuns).map(runLine),
+    ...runs.slice(0, maxRuns).map(runLine),
   );
   if (entry) answer.actual.push(...limitLines(why, entry.record, instances), ...boundLines(entry.record, status));
   if (broken) blockBroken(why, `service ${name}`, broken, editCommand('service', name), 'its instances do not change');
@@ -204,14 +204,16 @@ function statusLines(status: ServiceStatus, service: Service | undefined): strin
 const rolloutState = (state: string): string => state.replace('_', ' ');
 
 function instanceLines(why: Why, instances: readonly ServiceInstance[]): string[] {
-  const shown = instances.slice(0, mostInstances).map((record) => instanceLine(why, record));
+  const shown = instances.slice(0, maxInstances).map((record) => instanceLine(why, record));
   const more = instances.length - shown.length;
   return more > 0 ? [...shown, `and ${more} more`] : shown;
 }
 
 function siteLines({ tables }: Why, instances: readonly ServiceInstance[]): string[] {
   const sites = sitesOf(tables);
-  const ready = instances.filter((instance) => instance.state === 'ready' && desiredOf(instance) === 'running' && !instance.has_no_port);
+  const ready = instances.filter(
+    (instance) => instance.state === 'ready' && desiredOf(instance) === 'running' && !instance.has_no_port,
+  );
   const own = new Set(ready.flatMap(({ node_id: id }) => sites.get(id) ?? []));
   return own.size === 0
     ? []
@@ -228,7 +230,7 @@ function boundLines({ run }: Service, status: ServiceStatus | undefined): string
   return [
     ...bound,
     ...leftNodesOf(status)
-      .slice(0, mostInstances)
+      .slice(0, maxInstances)
       .map(({ message }) => message),
   ];
 }
@@ -420,7 +422,7 @@ function explainDatabaseChange(why: Why, name: string): void {
   const change = why.tables.databaseChanges.get(name)?.record;
   if (!change) return;
   const failure = changeFailure(change, why.snapshot.nowMs);
-const text = describeChange(change, why.snapshot.nowMs);
+  const text = describeChange(change, why.snapshot.nowMs);
   if (failure) why.block(`service ${name}`, { ...failure, since: change.since });
   if (text !== undefined) why.answer.actual.push(text);
   if (change.outcome === undefined)

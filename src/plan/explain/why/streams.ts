@@ -42,7 +42,8 @@ export function streamStates(
         states.served.push(`${hostPort(ip, stream.listen)}/${stream.protocol}`);
       else if (refused.length === 0) {
         const reason =
-          own.find((condition) => isAbout(condition, stream)) ?? explain('routes_pending', { node, ...placeOfStream(stream) });
+          own.find((condition) => isAbout(condition, stream)) ??
+          explain('routes_pending', { node, ...placeOfStream(stream) });
         states.missing.push({ node, reason });
       }
     }

@@ -52,7 +52,8 @@ function ask(
     { kind, ids },
   );
   assert.ok(answer, `${kind} ${ids.join('/')} is not known`);
-  for (const obstacle of answer.blocked) assert.ok(obstacle.advice.length > 10, `${obstacle.reason} comes without advice`);
+  for (const obstacle of answer.blocked)
+    assert.ok(obstacle.advice.length > 10, `${obstacle.reason} comes without advice`);
   assert.ok(answer.next.length > 0, 'no next step is reported');
   assert.doesNotMatch(JSON.stringify(answer), /undefined/);
   return answer;
@@ -809,7 +810,9 @@ test('a crash loop is reported while the app runs, until it is stable', () => {
     }
     cluster.pass(600);
     assert.ok(
-      !ask(cluster, 'service', ['web'], { events: [killed] }).blocked.some((obstacle) => obstacle.reason === 'out_of_memory'),
+      !ask(cluster, 'service', ['web'], { events: [killed] }).blocked.some(
+        (obstacle) => obstacle.reason === 'out_of_memory',
+      ),
     );
   }
 });

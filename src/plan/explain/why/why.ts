@@ -43,7 +43,7 @@ import {
 import { explainRun } from './run.ts';
 import { explainService } from './service.ts';
 
-const mostHistory = 8;
+const maxHistory = 8;
 
 /** Answers `why` for a subject of events; undefined if neither a record nor an event is left of it. */
 export function explain(input: WhyInput, subject: WhySubject): Explanation | undefined {
@@ -100,7 +100,7 @@ function begin(input: WhyInput): Why {
   const corrected = (name: string | undefined, reason: string, advice: string): string => {
     const service = tables.services.get(name ?? '')?.record;
     const meta = tables.meta?.record;
-const stack = tables.stacks.get(service?.stack ?? '')?.record;
+    const stack = tables.stacks.get(service?.stack ?? '')?.record;
     return service
       ? adviceAfterLoss({ meta, service, stack, data: () => dataFactsOf(tables) }, reason, advice)
       : advice;
@@ -117,7 +117,11 @@ const stack = tables.stacks.get(service?.stack ?? '')?.record;
       { reason, details, message, ...reported },
       { since = reported.since, retryAt = reported.retry_at, advice, about } = {},
     ) => {
-      if (answer.blocked.some((obstacle) => obstacle.subject === subject && obstacle.reason === reason && obstacle.message === message))
+      if (
+        answer.blocked.some(
+          (obstacle) => obstacle.subject === subject && obstacle.reason === reason && obstacle.message === message,
+        )
+      )
         return;
       answer.blocked.push({
         subject,
@@ -202,7 +206,7 @@ function historyOf(events: readonly Entry<Event>[], subject: WhySubject): Event[
       (record.kind === subject.kind && record.id === id) || (subject.kind === 'service' && record.service === id),
   );
   about.sort((a, b) => (eventTimeMs(a.record) ?? 0) - (eventTimeMs(b.record) ?? 0) || a.modRevision - b.modRevision);
-  return about.slice(-mostHistory).map(({ record }) => record);
+  return about.slice(-maxHistory).map(({ record }) => record);
 }
 
 /**

@@ -24,7 +24,7 @@ export function settleFloatingAddress(
   if (address === undefined || ownerOfAddress(address, records) !== undefined) return new Map();
   const isClaimed = nodes.some(({ entry, id }) => {
     const published = publishedOn(id);
-const reported = entry?.record.floating;
+    const reported = entry?.record.floating;
     return (
       (published?.address === address && published.is_claimed) ||
       (reported?.address === address && reported.state === 'holding')

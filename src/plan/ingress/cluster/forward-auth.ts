@@ -42,8 +42,8 @@ function networksOf({ addresses, services }: ClusterTables, name: string): reado
   const service = services.get(name)?.record;
   if (service) return joinedNetworksOf(service);
   return (
-    networksInAddresses([...addresses.values()].map(({ record }) => record).filter((address) => address.service === name)).get(
-      name,
-    ) ?? []
+    networksInAddresses(
+      [...addresses.values()].map(({ record }) => record).filter((address) => address.service === name),
+    ).get(name) ?? []
   );
 }

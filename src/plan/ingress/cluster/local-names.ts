@@ -12,7 +12,7 @@ import { siteOf } from '#plan/network/sidecars/sites.ts';
 import type { Reported } from './streams.ts';
 
 /** Each is in the record of the announcing node, and takes a second to probe. */
-const mostNames = 64;
+const maxNames = 64;
 
 interface Claim {
   host: string;
@@ -32,7 +32,7 @@ function namesWithinShares(
     stack: stackOfService(context, service),
     isInUse: published.has(host),
   });
-  const shareOfStack = (stack: string | undefined): number => shareOf('local_names', mostNames, stack, quotas);
+  const shareOfStack = (stack: string | undefined): number => shareOf('local_names', maxNames, stack, quotas);
   const { beyond, within } = splitByShare([...byHost.values()], describe, shareOfStack);
   for (const [service, own] of Map.groupBy(beyond, (claim) => claim.service)) {
     const stack = stackOfService(context, service);
@@ -69,7 +69,7 @@ export function settleLocalNames(
   // New names must not displace those in use.
   const hosts = namesWithinShares(context, claims, published, reported)
     .sort((a, b) => Number(published.has(b)) - Number(published.has(a)))
-    .slice(0, mostNames)
+    .slice(0, maxNames)
     .sort();
   if (hosts.length + published.size === 0) return new Map();
   const unreadable = [...context.invalid.nodes.keys()].map((id) => ({ node_id: id }));

@@ -11,7 +11,7 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { type Claim, keptClaimOf } from './claim.ts';
 
 /** The rest of a transaction is for the other fields of the table, and for the assignment of its sidecar. */
-const mostBytes = 1280 * 1024;
+const maxBytes = 1280 * 1024;
 /** Only stacks with at most `smallStackBytes` get the last part of the space, so a large one cannot keep them out. */
 const largeStackLimitBytes = 1024 * 1024;
 const smallStackBytes = 16 * 1024;
@@ -101,17 +101,19 @@ export function fitIntoTable(
   let ofLarge = ranked.reduce((sum, { isSmall, keptBytes }) => sum + (isSmall ? 0 : keptBytes), 0);
   for (const { bytes, isServed, isSmall, keptBytes, service } of ranked) {
     const growth = bytes - keptBytes;
-const most = isSmall ? mostBytes : largeStackLimitBytes;
+    const most = isSmall ? maxBytes : largeStackLimitBytes;
     // Served routes do not give way to small stacks, but their secrets may have grown.
     const used = isServed && !isSmall ? ofLarge : total;
-    if (growth > 0 && (used + growth > most || total + growth > mostBytes))
+    if (growth > 0 && (used + growth > most || total + growth > maxBytes))
       refused.set(service, explain('routes_too_large', { service, bytes, most }));
     else {
-total = total + growth;
-ofLarge = ofLarge + (isSmall ? 0 : growth);
-}
+      total = total + growth;
+      ofLarge = ofLarge + (isSmall ? 0 : growth);
+    }
   }
-  const kept = ranked.flatMap((service) => (refused.has(service.service) ? closeOutdated(service.kept, service.own) : []));
+  const kept = ranked.flatMap((service) =>
+    refused.has(service.service) ? closeOutdated(service.kept, service.own) : [],
+  );
   // If another service now claims the path of a kept route, it gets the path.
   const all = [...kept, ...claims.filter(({ service }) => !refused.has(service))];
   return { claims: [...new Map(all.map((claim) => [placeOf(claim), claim])).values()], refused };

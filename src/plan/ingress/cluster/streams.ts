@@ -6,7 +6,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, Service, StreamRoute } from '#model/core/generated.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { describeShare, shareOf, splitByShare } from '#model/placement/shares.ts';
-import { mostStreams, placeOfStream, type Stream, streamName, streamsOf } from '#model/ingress/routes.ts';
+import { maxStreams, placeOfStream, type Stream, streamName, streamsOf } from '#model/ingress/routes.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { runGap, workloadWithRoute } from '#plan/grants/grants.ts';
 import { accessBeyond, streamAccessOf } from '#plan/grants/host-access.ts';
@@ -87,10 +87,10 @@ export function planStreams(context: PlanContext, reported: Reported): StreamsOf
   const { conflicts, granted } = settleStreams(within, (name) => published.get(name)?.service);
   for (const { at, conflict, key, stream } of conflicts)
     report(reported, stream, { type: 'route_conflict', ...conflict, key, path: `$.routes[${at}]` });
-  for (const { stream } of granted.splice(mostStreams))
+  for (const { stream } of granted.splice(maxStreams))
     reportClosed(reported, stream, {
       cause: 'limit',
-      problem: `the cluster has ${mostStreams} TCP and UDP routes already`,
+      problem: `the cluster has ${maxStreams} TCP and UDP routes already`,
     });
   const routes = granted.map(({ stream }) => {
     const { generation = 0, service } = published.get(streamName(stream)) ?? {};
@@ -115,7 +115,7 @@ function withinShares(
     stack: stackOfService(context, stream.service),
     isInUse: published.get(streamName(stream))?.service === stream.service,
   });
-  const shareOfStack = (stack: string | undefined): number => shareOf('port_routes', mostStreams, stack, quotas);
+  const shareOfStack = (stack: string | undefined): number => shareOf('port_routes', maxStreams, stack, quotas);
   const { beyond, within } = splitByShare(claims, describe, shareOfStack);
   for (const claim of beyond) {
     const { stack } = describe(claim);
@@ -162,7 +162,7 @@ function isGranted(context: PlanContext, stream: Stream, published: StreamRoute 
 /** Takes a route's port on a node; returns false and reports it if an instance has the port on the node's machine. */
 function takePort(context: PlanContext, node: string, route: StreamRoute, reported: Reported): boolean {
   const use = context.fleet().use(node);
-const port = machinePortOf(route);
+  const port = machinePortOf(route);
   if (!use) return false;
   const isFree = use.ports.isFree(port.addr, portKeyOf(port));
   if (isFree) use.ports.take(port.addr, portKeyOf(port));

@@ -13,7 +13,7 @@ import type { CaddySnapshot } from '#plan/core/node/snapshot.ts';
 export type AccountSource = Partial<Pick<CaddySnapshot, 'running' | 'secrets'>>;
 type Check = { handler: object } | { problem: string };
 
-const mostAccounts = 100;
+const maxAccounts = 100;
 
 /** Has the accounts of a route in the handlers after the one that `passwordChecks` returns. */
 export const accountsPlaceholder = '{http.vars.accounts}';
@@ -25,7 +25,7 @@ function checkOf(id: string, text: string): Check {
     const [, username] = accountLine.exec(line) ?? [];
     if (!username) return { problem: `line ${at + 1} is not USER:HASH, with bcrypt and a cost of 14 at most` };
     if (accounts.has(username)) return { problem: `line ${at + 1} repeats a user` };
-    if (accounts.size === mostAccounts) return { problem: `it has more than ${mostAccounts} users` };
+    if (accounts.size === maxAccounts) return { problem: `it has more than ${maxAccounts} users` };
     accounts.set(username, line);
   }
   if (accounts.size === 0) return { problem: 'it has no user' };
@@ -52,7 +52,7 @@ export function passwordChecks(
     if (name === undefined) return undefined;
     const key = secretKey({ scope: secretScopeOf(stack), name });
     const id = `photoncloud-${route}-${sha256Hex(key).slice(0, 16)}`;
-const text = secrets?.get(key);
+    const text = secrets?.get(key);
     if (text !== undefined) return checkOf(id, text);
     if (!table.secrets?.some((secret) => secretKey(secret) === key)) return { problem: 'it does not exist' };
     const handler = (loaded ??= handlersIn(running?.known && running.value)).get(id);

@@ -234,7 +234,7 @@ test('hundreds of unusable routes of one service do not hide those of other serv
   const routeOf = (service: string, id: string) => ({ ...(table.routes[0] ?? assert.fail()), id, host: id, service });
   const many = Array.from({ length: 200 }, (_, at) => ({ ...routeOf('many', `many-${at}`), basic_auth: 'none' }));
   const secured = routeOf('secured', 'secured');
-const locked = { ...routeOf('locked', 'locked'), basic_auth: 'none' };
+  const locked = { ...routeOf('locked', 'locked'), basic_auth: 'none' };
   const https = { hosts: [...many, secured].map(({ host }) => ({ host, tls: 'internal' as const })), peers: [] };
   const large = { ...table, https, routes: [...many, secured, locked, routeOf('plain', 'plain')] };
 

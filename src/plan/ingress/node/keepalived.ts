@@ -125,7 +125,7 @@ export function keepalivedProblem(
   snapshot: NodeSnapshot,
 ): Reason<'floating_command_failed' | 'floating_failed' | 'floating_in_use'> | undefined {
   const desired = desiredOf(snapshot);
-const { keepalived, waits } = snapshot;
+  const { keepalived, waits } = snapshot;
   const address = snapshot.caddy.table?.floating?.address;
   if (!desired || 'outside' in desired || address === undefined || !keepalived?.process.known) return undefined;
   if ('problem' in desired) return reasonOf('floating_failed', { address, problem: desired.problem });
@@ -145,7 +145,7 @@ const { keepalived, waits } = snapshot;
 /** Returns the part `floating` of the node's report. While the processes are unknown, it stays. */
 export function floatingReport(snapshot: NodeSnapshot, before: NodeReport['floating']): NodeReport['floating'] {
   const desired = desiredOf(snapshot);
-const { keepalived } = snapshot;
+  const { keepalived } = snapshot;
   const address = snapshot.caddy.table?.floating?.address;
   if (!desired || !keepalived || address === undefined) return undefined;
   if (!keepalived.process.known) return before;

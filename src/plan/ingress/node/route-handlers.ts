@@ -269,7 +269,7 @@ function forwardAuth(
 ): object[] {
   const copies = names.map(canonical).flatMap((name, at) => {
     const source = `{http.reverse_proxy.header.${name}}`;
-const isSet = `{photoncloud.copied.${at}}`;
+    const isSet = `{photoncloud.copied.${at}}`;
     return [
       { handler: 'map', source, destinations: [isSet], mappings: [{ input_regexp: '.', outputs: ['yes'] }] },
       when([{ vars: { [isSet]: ['yes'] } }], { handler: 'headers', request: { set: { [name]: [source] } } }),

@@ -163,7 +163,7 @@ function isFor({ names }: RouteCertificate, { host }: SecuredHost): boolean {
 export function certificateProblem({ caddy, waits }: NodeSnapshot, host: SecuredHost): string | undefined {
   if (caddy.mode !== 'managed') return `tls ${host.tls} needs a managed Caddy`;
   const failed = waits.get(actionKey(certificateId(host)));
-const cached = cachedCertificate(caddy, host);
+  const cached = cachedCertificate(caddy, host);
   if (!host.secret) return failed?.message;
   const title = secretTitle(host.secret);
   if (failed) return `${title}: ${failed.message}`;

@@ -5,7 +5,7 @@ import { parseTimestamp } from '#model/core/time.ts';
 
 export type HostReport = TlsReport['hosts'][number];
 
-const mostHosts = 2000;
+const maxHosts = 2000;
 
 /** Truncates a problem to the length that a report has room for. */
 export const shortProblem = (problem: string | undefined): string | undefined => problem?.slice(0, 400);
@@ -58,7 +58,8 @@ export function checkAgainInMs({ expires_at: expiresAt = '', problem }: HostRepo
 
 /** Builds a node's report about certificates. If there are too many hosts, it keeps those with a problem. */
 export function tlsReport(nodeId: string, hosts: readonly HostReport[], isHttpOnly: boolean): TlsReport {
-  const isFine = (report: HostReport): number => Number(report.problem === undefined && report.expires_at !== undefined);
-  const kept = hosts.toSorted((a, b) => isFine(a) - isFine(b)).slice(0, mostHosts);
+  const isFine = (report: HostReport): number =>
+    Number(report.problem === undefined && report.expires_at !== undefined);
+  const kept = hosts.toSorted((a, b) => isFine(a) - isFine(b)).slice(0, maxHosts);
   return { node_id: nodeId, ...(isHttpOnly && { is_http_only: true }), hosts: kept };
 }

@@ -72,7 +72,9 @@ export function unknownWorkloads(
   const known = new Set(
     assignments.filter(({ desired, node_id: id }) => id === nodeId && desired === 'running').map(keyOf),
   );
-  return workloads.filter((workload) => !known.has(keyOf(workload))).map(({ instance_id: id, service }) => `${service}/${id}`);
+  return workloads
+    .filter((workload) => !known.has(keyOf(workload)))
+    .map(({ instance_id: id, service }) => `${service}/${id}`);
 }
 
 /**
@@ -112,7 +114,8 @@ export function readNodeState(output: string): NodeState | undefined {
   const isName = (name: unknown): boolean => typeof name === 'string' && /^[\w.-]{1,253}$/.test(name);
   try {
     const state = JSON.parse(output.trim().split('\n').at(-1) ?? '') as NodeState;
-    return isName(state.node_id) && state.workloads.every((workload) => isName(workload.service) && isName(workload.instance_id))
+    return isName(state.node_id) &&
+      state.workloads.every((workload) => isName(workload.service) && isName(workload.instance_id))
       ? state
       : undefined;
   } catch {

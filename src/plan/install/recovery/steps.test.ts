@@ -12,13 +12,15 @@ import { restoreSteps } from './steps.ts';
 const image = `sha256:${'a'.repeat(64)}`;
 const reached = (...ids: string[]): NodeState[] => ids.map((id) => ({ node_id: id, workloads: [] }));
 const commandsOf = ({ tables }: RestoringCluster, states?: NodeState[]): string[] =>
-  restoreSteps(tables, states).flatMap(({ commands }) => commands.map((command) => command.replace('photoncloud-ctl ', '')));
+  restoreSteps(tables, states).flatMap(({ commands }) =>
+    commands.map((command) => command.replace('photoncloud-ctl ', '')),
+  );
 
 /** n0 is lost, with the data of db and web, and the image that it has built for web. */
 function restored(confirmed = false): RestoringCluster {
   const cluster = new RestoringCluster([withData('db'), withData('shop-web', {}, ['uploads'])], 2);
   const at = timestamp(cluster.nowMs);
-const meta = cluster.tables.meta?.record ?? assert.fail();
+  const meta = cluster.tables.meta?.record ?? assert.fail();
   cluster.put(
     'service',
     withBuiltImage(withData('shop-web', { stack: 'shop' }, ['uploads']), new Map([['app:1', image]])),

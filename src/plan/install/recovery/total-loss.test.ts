@@ -226,7 +226,7 @@ test('a drill starts no backup, even on request, and does not continue a prune',
 test('the recorded backup is ordered, and a newer one or a substitute is named', () => {
   const at = '2099-01-01T00:00:00Z';
   const recorded = { id: '4bba301e', at, content: 'files' } as const;
-const other = { id: 'ffffffff', at, content: 'files' } as const;
+  const other = { id: 'ffffffff', at, content: 'files' } as const;
   for (const [found, expected] of [
     [{ snapshot: recorded }, /^$/],
     [
@@ -302,7 +302,7 @@ test('a removable disk is awaited, and so is a path that only a deleted service 
   for (const isDeleted of [true, false]) {
     const cluster = new LostCluster('new', [withData('db')]);
     const volume = cluster.tables.volumes.get('db')?.get('0') ?? assert.fail();
-const sources = ['/srv/a'];
+    const sources = ['/srv/a'];
     for (const [name, source] of Object.entries({ db: '/srv/a', web: '/srv/a', films: '/run/media/me/disk' }))
       cluster.put('service', serviceOf(name, { run: { image: 'app:1', volumes: [{ source, target: '/v' }] } }));
     cluster.put('volume', { ...volume.record, sources }, 'db', '0');
@@ -355,7 +355,7 @@ test('a database that is newer than the backup of its server is named until its 
   const cluster = new LostCluster('new', [main]);
   const ran = (name: string, id: string): void => {
     const job = databaseJobOf(serverOf(main) ?? assert.fail(), { server: 'main', name });
-const at = timestamp(cluster.nowMs);
+    const at = timestamp(cluster.nowMs);
     cluster.put('service', job);
     cluster.put(
       'job-run',
@@ -410,7 +410,7 @@ test('the backup of the cluster goes to the oldest target that is no directory, 
 test('a directory of a stack below /tmp is restored', () => {
   const cluster = new LostCluster('new', [withData('db')]);
   const source = '/tmp/shop/pgdata';
-const volume = cluster.tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
+  const volume = cluster.tables.volumes.get('db')?.get('0')?.record ?? assert.fail();
   cluster.put(
     'service',
     serviceOf('db', { run: { image: 'app:1', volumes: [{ source, target: '/v', origin: 'shop:./pgdata' }] } }),

@@ -102,7 +102,7 @@ function volumeWrite(tables: ClusterTables, entry: Entry<Volume>, nodeId: string
       ? []
       : sources.filter((source) => isUnsavedPath(tables, source) || mayStartEmpty(tables, owner, source, 'total'));
   const isBare = unsaved.length === sources.length;
-const record = withoutCopies(entry.record, unsaved);
+  const record = withoutCopies(entry.record, unsaved);
   if (
     sources.every((source) => isMachineFile(source) || mayStartEmpty(tables, owner, source, 'total')) ||
     (isBare && (!owner || isGlobal(owner)))
@@ -140,7 +140,10 @@ function nodeWrites(
 function pinWrites({ grants, services }: ClusterTables, lost: ReadonlySet<string>, nodeId: string): RecordWrite[] {
   const moved = (text: string): string => {
     const constraint = parseConstraint(text);
-    const ids = constraint?.form === 'label' && constraint.label === nodeIdLabel && !constraint.isNegated ? constraint.values : undefined;
+    const ids =
+      constraint?.form === 'label' && constraint.label === nodeIdLabel && !constraint.isNegated
+        ? constraint.values
+        : undefined;
     return ids?.every((id) => id !== nodeId && lost.has(id)) ? `${nodeIdLabel}==${nodeId}` : text;
   };
   const write = (entry: Entry<Grant | Service> | undefined): RecordWrite[] => {
@@ -238,7 +241,7 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
   const { tables } = context.snapshot;
   const ofVolumes = lostVolumes(tables).map((volume): Shortfall => {
     const slot = slotOf(volume);
-const next = requestFor(context, volume, nodeId, []);
+    const next = requestFor(context, volume, nodeId, []);
     const name = slotName(slot);
     const { problem: failure = 'its restore has not started' } =
       movesOf(tables).findLast(({ record }) => concerns(record, slot))?.record ?? {};
@@ -284,7 +287,7 @@ function newerDatabases(tables: ClusterTables): Shortfall[] {
       ({ record }) => record.restore?.snapshot && record.service === server.name,
     )?.record;
     const savedAt = move?.restore?.snapshot?.at ?? '';
-const restoredAt = move?.created_at ?? '';
+    const restoredAt = move?.created_at ?? '';
     return databasesOn(server, services).flatMap((database) => {
       const ends = [...(tables.jobRuns.get(jobNameOf(database))?.values() ?? [])].map(
         ({ record }) => record.ended_at ?? '',

@@ -59,11 +59,9 @@ function releaseIn(text = ''): ReleaseInfo | undefined {
 /** Compares two versions; negative if the first is older. `2.0.0-rc1` is older than `2.0.0`. */
 export function compareVersions(a: string, b: string): number {
   const [first = '', firstEnd] = a.split(/[-~]/);
-const [second = '', secondEnd] = b.split(/[-~]/);
+  const [second = '', secondEnd] = b.split(/[-~]/);
   const compare = (left: string, right: string): number => left.localeCompare(right, 'en', { numeric: true });
-  return (
-    compare(first, second) || Number(secondEnd !== undefined) - Number(firstEnd !== undefined) || compare(a, b)
-  );
+  return compare(first, second) || Number(secondEnd !== undefined) - Number(firstEnd !== undefined) || compare(a, b);
 }
 
 /** One machine gets one release. */

@@ -364,7 +364,8 @@ function countsOf(cluster: ModelCluster, service: string, failing: ReadonlySet<s
       instance.state === 'ready' && (instance.desired ?? 'running') === 'running' && !isDead(cluster, instance),
   ).length;
   const draining = all.filter(
-    (instance) => instance.state !== 'gone' && !isDead(cluster, instance) && (instance.desired ?? 'running') !== 'running',
+    (instance) =>
+      instance.state !== 'gone' && !isDead(cluster, instance) && (instance.desired ?? 'running') !== 'running',
   ).length;
   return { existing, draining, ready };
 }
@@ -524,7 +525,8 @@ test('without a promotion, a new revision stays within its canaries and replaces
       });
       cluster.settle();
       const proven = cluster.status('web')?.revision;
-      const running = () => cluster.instances('web').filter((instance) => instance.desired === 'running' && instance.state !== 'gone');
+      const running = () =>
+        cluster.instances('web').filter((instance) => instance.desired === 'running' && instance.state !== 'gone');
       take(cluster, { do: 'canary', name: 'web', image: 'app:2', canary: 1 });
       for (const step of steps) {
         take(cluster, step);
@@ -544,7 +546,10 @@ test('without a promotion, a new revision stays within its canaries and replaces
         cluster.tables.invalid.size === 0 &&
         cluster.status('web')?.blocked.every(({ reason }) => reason === 'canary_waiting');
       if (isWaiting)
-        assert.equal(new Set(running().flatMap((instance) => (instance.revision === proven ? [instance.slot] : []))).size, replicas);
+        assert.equal(
+          new Set(running().flatMap((instance) => (instance.revision === proven ? [instance.slot] : []))).size,
+          replicas,
+        );
       for (const step of [{ do: 'promote', name: 'web' } as const, ...later]) take(cluster, step);
     }),
     { numRuns: roundsOf(100) },

@@ -184,7 +184,9 @@ test('while a rollout removes or adds the port of a service, its old instances k
     const seen = new Set<string | undefined>();
     const [old] = cluster.assignments('web');
     cluster.settle(200, () =>
-      seen.add(cluster.assignments('web').find((assignment) => assignment.instance_id === old?.instance_id)?.health.type),
+      seen.add(
+        cluster.assignments('web').find((assignment) => assignment.instance_id === old?.instance_id)?.health.type,
+      ),
     );
     assert.deepEqual([...seen], [type, undefined]);
   }
@@ -608,7 +610,7 @@ test('an unreadable route table is written again, except for the routes of unrea
   const hosts = (): string[] | undefined => cluster.tables.ingress.get('a')?.record.routes.map((route) => route.host);
   const upstreams = (): unknown => cluster.assignments('ingress')[0]?.mesh.upstreams;
   const before = cluster.tables.ingress.get('a')?.record;
-const binds = upstreams();
+  const binds = upstreams();
   cluster.putText(key, 'not JSON');
   cluster.settle();
   assert.deepEqual(hosts(), ['one.example', 'two.example']);

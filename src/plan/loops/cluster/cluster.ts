@@ -101,7 +101,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
   const ingress = planIngress(context);
   for (const name of serviceNames(context)) {
     const actionsBefore = context.actions.length;
-const blockedBefore = context.blocked.length;
+    const blockedBefore = context.blocked.length;
     try {
       planService(context, cache, ingress, name);
     } catch (thrown) {

@@ -224,9 +224,9 @@ function nodeEvents({ action, tables }: Done): EventNote[] {
   const has = (node: Node | undefined, type: string) =>
     (node?.conditions ?? []).find((condition) => condition.type === type);
   const wasLost = has(before, 'node_lost');
-const isLost = has(after, 'node_lost');
+  const isLost = has(after, 'node_lost');
   const wasDraining = has(before, 'draining');
-const isDraining = has(after, 'draining');
+  const isDraining = has(after, 'draining');
   const notes: EventNote[] = [];
   const add = (explained: Explained): void => void notes.push({ kind: 'node', id, ...explained, cause: action.reason });
   if (isLost && !wasLost) add(explain('lost'));

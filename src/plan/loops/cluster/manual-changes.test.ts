@@ -39,8 +39,9 @@ function forget(cluster: ModelCluster): void {
 
 /** Instances that serve, whatever their records say: their assignment is running, and they have been ready. */
 function serving(cluster: ModelCluster, service: string, everReady: ReadonlySet<string>): number {
-  return cluster.assignments(service).filter((assignment) => assignment.desired === 'running' && everReady.has(assignment.instance_id))
-    .length;
+  return cluster
+    .assignments(service)
+    .filter((assignment) => assignment.desired === 'running' && everReady.has(assignment.instance_id)).length;
 }
 
 test('if all records of a service are deleted by hand, they are restored, then replaced one by one, successors first', () => {
@@ -77,7 +78,11 @@ test("a controller without knowledge of deleted records waits for the agents' re
     cluster.instances('web').map(({ instance_id: id, state, desired }) => [id, state, desired]),
     ids.map((id) => [id, 'starting', 'running']),
   );
-  assert.ok(cluster.assignments('web').every((assignment) => assignment.desired === 'running' && assignment.restored_at !== undefined));
+  assert.ok(
+    cluster
+      .assignments('web')
+      .every((assignment) => assignment.desired === 'running' && assignment.restored_at !== undefined),
+  );
   const [blocked] = cluster.status('web')?.blocked ?? [];
   assert.equal(blocked?.reason, 'unheard');
   cluster.asleep.clear();
@@ -93,7 +98,10 @@ test('an instance that never became ready is drained at once if its records are 
   cluster.put('instance', { ...first, state: 'unhealthy', reason: 'probe_failed: refused' });
   deleteRecords(cluster);
   for (let pass = 0; pass < 2; pass++) for (const action of cluster.plan().actions) cluster.apply(action);
-  assert.equal(cluster.assignments('web').find((assignment) => assignment.instance_id === first.instance_id)?.desired, 'draining');
+  assert.equal(
+    cluster.assignments('web').find((assignment) => assignment.instance_id === first.instance_id)?.desired,
+    'draining',
+  );
 });
 
 test('an instance that its service no longer needs is drained if its record is deleted by hand', () => {

@@ -204,7 +204,10 @@ export function eventsOfPass(
 /** Returns the instances that crashed since the previous snapshot. */
 export function newCrashes(before: LastPass | undefined, work: readonly LocalInstance[]): LocalInstance[] {
   return work.filter(
-    (instance) => instance.memory.crash && !isLeaving(instance) && before?.crashes.get(instance.name) !== instance.memory.crash.unit,
+    (instance) =>
+      instance.memory.crash &&
+      !isLeaving(instance) &&
+      before?.crashes.get(instance.name) !== instance.memory.crash.unit,
   );
 }
 

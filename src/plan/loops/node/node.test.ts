@@ -721,7 +721,8 @@ test('law: repeated plans become empty after a limited number of passes, with ex
       for (const driver of ['docker', 'process'] as const) {
         const found = state.engines[driver];
         const assigned = start.assignments.filter(
-          (assignment) => assignment.managed && assignment.desired === 'running' && (assignment.run?.driver ?? 'docker') === driver,
+          (assignment) =>
+            assignment.managed && assignment.desired === 'running' && (assignment.run?.driver ?? 'docker') === driver,
         );
         const there = (found?.known ? found.value : []).filter(
           (unit) => !start.broken.has(`${unit.labels.service}/${unit.labels.instance}`),

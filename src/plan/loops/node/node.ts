@@ -18,7 +18,7 @@ import { outageDueInMs } from '#plan/apps/instances/outage.ts';
 import { databaseDueInMs, mainPortDueInMs, settlesInMs } from '#plan/apps/health/ready-without-port.ts';
 import { replaceAtMs } from '#plan/certificates/replace-revoked.ts';
 import { type NodePlan, type NodeSnapshot, waitName } from '#plan/core/node/snapshot.ts';
-import { planPacketFilter } from '#plan/network/firewall/updates.ts';
+import { planFirewall } from '#plan/network/firewall/updates.ts';
 import { planResolvConf } from '#plan/network/names/resolv-conf.ts';
 import { planTrust } from '#plan/certificates/trust-bundle.ts';
 
@@ -34,7 +34,7 @@ export function planNode(
   const parts: Steps[] = [
     planTrust(snapshot),
     planIdentity(snapshot),
-    planPacketFilter(snapshot, work),
+    planFirewall(snapshot, work),
     planResolvConf(snapshot),
     planNetworks(snapshot, work),
     planMesh(snapshot, work),

@@ -44,7 +44,7 @@ interface Pass {
 }
 
 const cancelled = 'an operator cancelled the rebalance';
-const longestProblem = 300;
+const maxProblemLength = 300;
 
 /**
  * Advances a rebalance, and fills `context.rebalancing`. Must run after `planMoves`, and before the services are
@@ -91,7 +91,7 @@ function enter(
 ): RebalanceStep {
   const { problem: _previous, ...rest } = step;
   const since = (state === step.state ? step.since : undefined) ?? timestamp(context.snapshot.nowMs);
-  return { ...rest, state, since, ...(problem !== undefined && { problem: problem.slice(0, longestProblem) }) };
+  return { ...rest, state, since, ...(problem !== undefined && { problem: problem.slice(0, maxProblemLength) }) };
 }
 
 /** Returns when a step times out in its current state; 0 before its turn. */

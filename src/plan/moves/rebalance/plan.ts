@@ -36,7 +36,7 @@ export interface RebalancePlan {
 }
 
 /** Of one record. */
-const mostSteps = 2000;
+const maxSteps = 2000;
 
 interface Search extends Survey {
   steps: RebalanceStep[];
@@ -84,9 +84,9 @@ function collectUnits(context: PlanContext, { options, services, withData }: Reb
     for (const group of groupsOn(tables, id))
       for (const slot of group.slots) groups.set(`${id} ${slotName(slot)}`, group);
   const units = [] as Unit[];
-const dataUnits = new Map<Group, Unit>();
+  const dataUnits = new Map<Group, Unit>();
   const fixed = [] as { unit: Unit; problem: string }[];
-const stays = new Map<string, string>();
+  const stays = new Map<string, string>();
   const all = [...tables.services.values()].flatMap(({ record }) => (hasReplicas(record) ? record.name : []));
   for (const name of [...new Set(services ?? all)].sort()) {
     const of = find(name);
@@ -96,7 +96,7 @@ const stays = new Map<string, string>();
     }
     for (const [slot, view] of [...of.views].sort(([a], [b]) => b - a)) {
       const unit = slotUnitOf(context, of, slot);
-const problem = whyStays(context, of, view);
+      const problem = whyStays(context, of, view);
       const group = groups.get(`${unit.node} ${slotName({ service: name, slot })}`);
       const together = group && dataUnitOf(context, group, options, find);
       if (group && typeof together === 'object') dataUnits.set(group, together);
@@ -167,7 +167,7 @@ function isNew({ left }: Search, unit: Unit, { view }: NodeUse): boolean {
 function move({ context, left, moves, placers, steps }: Search, unit: Unit, to: string | undefined): boolean {
   const { group, members, node: from } = unit;
   const first = group?.slots[0] ?? members[0]?.request;
-  if (to === undefined || !first || steps.length === mostSteps) return false;
+  if (to === undefined || !first || steps.length === maxSteps) return false;
   const step = { service: first.service, slot: first.slot, from, to };
   steps.push({ ...step, ...(group && { data_of: group.slots.map(slotName) }) });
   if (group)

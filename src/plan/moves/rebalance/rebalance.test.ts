@@ -149,7 +149,10 @@ test('if a successor never becomes ready, the previous instance stays, and its s
 });
 
 test('a cancel, or a cordon of the target, ends the successor and keeps the previous instance', () => {
-  for (const disturb of [(cluster: Grown) => cluster.cancel(), (cluster: Grown) => cluster.change('b', { intent: 'cordoned' })]) {
+  for (const disturb of [
+    (cluster: Grown) => cluster.cancel(),
+    (cluster: Grown) => cluster.change('b', { intent: 'cordoned' }),
+  ]) {
     const cluster = new Grown('a b', web);
     const before = cluster.instances('web');
     cluster.becomesReady = () => false;

@@ -175,7 +175,9 @@ function harmsNeighbours(
     // A stack's deployer has no say about the services of others.
     if (stack !== undefined && !members.some(({ request }) => services.get(request.service)?.record.stack === stack))
       return false;
-    const isBroken = ownAffinities({ placement }).some((affinity) => isMet(affinity, byService) && !isMet(affinity, after));
+    const isBroken = ownAffinities({ placement }).some(
+      (affinity) => isMet(affinity, byService) && !isMet(affinity, after),
+    );
     return isBroken || scoreOf(placement, node, after) < scoreOf(placement, node, byService);
   });
 }

@@ -248,7 +248,11 @@ test('a container is reached at its address; without one, at its published port'
     return appEndpoint(work ?? assert.fail('it is listed'));
   };
   assert.deepEqual(at({ address: '10.210.0.7' }), { addr: '10.210.0.7', port: 80, container: 'own' });
-  assert.deepEqual(at({ state: 'exited' }), { addr: assigned.app?.addr, port: assigned.app?.port, container: 'published' });
+  assert.deepEqual(at({ state: 'exited' }), {
+    addr: assigned.app?.addr,
+    port: assigned.app?.port,
+    container: 'published',
+  });
 });
 
 test('a new container never gets the address of one whose assignment is unreadable', () => {

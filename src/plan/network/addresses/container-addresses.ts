@@ -30,8 +30,10 @@ export function containerAddresses(snapshot: Seen, work: readonly LocalInstance[
   };
   const planned: LocalInstance[] = [];
   for (const instance of containers) {
-    if (!instance.unit.known) take(instance.name, instance.memory.address ?? configuredAddress(snapshot, instance.assignment));
-    else if (instance.unit.value && !isRefused(snapshot, instance.name, instance.unit.value)) take(instance.name, instance.unit.value.address);
+    if (!instance.unit.known)
+      take(instance.name, instance.memory.address ?? configuredAddress(snapshot, instance.assignment));
+    else if (instance.unit.value && !isRefused(snapshot, instance.name, instance.unit.value))
+      take(instance.name, instance.unit.value.address);
     else planned.push(instance);
   }
   const open: { name: string; network: UnitNetwork; refused: string | undefined }[] = [];
@@ -42,7 +44,8 @@ export function containerAddresses(snapshot: Seen, work: readonly LocalInstance[
     const stays =
       address !== undefined && address !== refused && !taken.has(address) && (!network || isHostOf(network, address));
     if (stays) take(instance.name, address);
-    else if (network?.bridge !== undefined && !isLeaving(instance)) open.push({ name: instance.name, network, refused });
+    else if (network?.bridge !== undefined && !isLeaving(instance))
+      open.push({ name: instance.name, network, refused });
   }
   for (const { name, network, refused } of open) take(name, freeAddress(network, name, taken, refused));
   return found;

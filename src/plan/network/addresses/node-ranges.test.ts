@@ -87,7 +87,7 @@ test("a node routes no range that would hide one of its machine's networks, and 
     range: `10.208.${at * 64}.0/18`,
   }));
   const b = { node: 'b', range: '10.208.64.0/18' };
-const c = { node: 'c', range: '10.208.0.0/18' };
+  const c = { node: 'c', range: '10.208.0.0/18' };
   const facts: RangeFacts = {
     records,
     nodeId: 'a',

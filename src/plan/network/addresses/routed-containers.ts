@@ -44,7 +44,9 @@ export function containerRangesOf({ direct, networks, nodeId, pool, records }: R
   const inOwn = direct && own !== undefined ? networks.filter((network) => networkIn(own, [network])) : [];
   return {
     ...(own !== undefined && { own }),
-    others: all.filter((nodeRange) => !inUse.includes(nodeRange)).map((nodeRange) => ({ ...nodeRange, isDirect: isDirect(nodeRange) })),
+    others: all
+      .filter((nodeRange) => !inUse.includes(nodeRange))
+      .map((nodeRange) => ({ ...nodeRange, isDirect: isDirect(nodeRange) })),
     hasWireguard: direct !== undefined,
     ...(inUse.length > 0 && { inUse }),
     ...(inOwn.length > 0 && { inOwn: inOwn.map(subnetText) }),
@@ -58,12 +60,12 @@ export function routedAddressOf(
   snapshot: NodeSnapshot,
   { assignment, memory, unit }: LocalInstance,
 ): RoutedAddress | undefined {
-  const { packetFilter, policy } = snapshot;
-  const own = packetFilter?.ranges?.own;
-  if (!packetFilter || own === undefined || policy.local_calls === false) return {};
+  const { firewall, policy } = snapshot;
+  const own = firewall?.ranges?.own;
+  if (!firewall || own === undefined || policy.local_calls === false) return {};
   if (!appAbilitiesOf(assignment)?.hasOwnNetwork || !needsMesh(snapshot, assignment)) return {};
-  const { view } = packetFilter;
-const { address } = memory;
+  const { view } = firewall;
+  const { address } = memory;
   if (!view.known || view.value.isDockerFlushed || (!unit.known && address === undefined)) return undefined;
   if (view.value.forwarding === undefined || address === undefined || !isInRange(own, address)) return {};
   return { container_address: address };
@@ -72,21 +74,22 @@ const { address } = memory;
 /** Returns why containers are not routed between this node and others, although it is in a WireGuard mesh. */
 export function routingProblems({
   assignments,
-  packetFilter,
+  firewall,
 }: NodeSnapshot): Extract<Reason, { code: 'outside_range' | 'range_in_use' }>[] {
-  if (!packetFilter?.ranges?.hasWireguard) return [];
-  const { inUse = [], own } = packetFilter.ranges;
-  const outside = (packetFilter.lastNetworks ?? []).filter(
+  if (!firewall?.ranges?.hasWireguard) return [];
+  const { inUse = [], own } = firewall.ranges;
+  const outside = (firewall.lastNetworks ?? []).filter(
     ({ gateway, service }) =>
-      (own === undefined || !isInRange(own, gateway)) && assignments.some((assignment) => assignment.service === service),
+      (own === undefined || !isInRange(own, gateway)) &&
+      assignments.some((assignment) => assignment.service === service),
   );
-  const services = [...new Set(outside.map(({ service }) => service))].sort().slice(0, mostNames);
+  const services = [...new Set(outside.map(({ service }) => service))].sort().slice(0, maxNames);
   return [
     ...(services.length === 0 ? [] : [reasonOf('outside_range', { services, range: own })]),
     ...(inUse.length === 0
       ? []
-      : [reasonOf('range_in_use', { nodes: inUse.slice(0, mostNames).map(({ node }) => node) })]),
+      : [reasonOf('range_in_use', { nodes: inUse.slice(0, maxNames).map(({ node }) => node) })]),
   ];
 }
 
-const mostNames = 16;
+const maxNames = 16;

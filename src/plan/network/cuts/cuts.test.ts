@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { explainReason, reasonOf } from '#model/explain/reasons.ts';
-import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import type { ServedView } from '#plan/core/node/snapshot.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { unreachableNodes } from './node-conditions.ts';
@@ -9,7 +9,7 @@ import { unreachableNodes } from './node-conditions.ts';
 test('a node names the calls that its sidecars do not get through, and those in the kernel on a blocked path', () => {
   const served = new Map([['web', { unreached: [{ target: 'api', node: 'b' }] } as ServedView]]);
   const instanceOn = (node: string, address: string) => ({ id: node, node, address, phase: 'ready' });
-  const packetFilter = {
+  const firewall = {
     blockedNodes: ['b'],
     lastNetworks: [{ service: 'app', subnet: '10.208.0.0/26' }],
     ranges: {
@@ -26,11 +26,11 @@ test('a node names the calls that its sidecars do not get through, and those in 
       ]),
     },
     recentCalls: ['10.208.64.2', '10.208.128.2'].map((target) => ({ caller: '10.208.0.2', target })),
-  } as unknown as PacketFilterSnapshot;
-  assert.deepEqual(unreachableNodes({ mesh: { served }, packetFilter }), [
+  } as unknown as FirewallSnapshot;
+  assert.deepEqual(unreachableNodes({ mesh: { served }, firewall }), [
     reasonOf('node_unreachable', { peer: 'b', calls: ['app to db', 'web to api'] }),
   ]);
-  const idle = { mesh: { served: new Map() }, packetFilter: { ...packetFilter, recentCalls: [] } };
+  const idle = { mesh: { served: new Map() }, firewall: { ...firewall, recentCalls: [] } };
   assert.deepEqual(unreachableNodes(idle), []);
 });
 

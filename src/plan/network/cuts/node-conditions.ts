@@ -6,7 +6,7 @@ import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { containersElsewhere } from '#plan/network/firewall/containers.ts';
 import { networkAt } from '#plan/network/firewall/local-connections.ts';
 
-type Seen = Pick<NodeSnapshot, 'packetFilter'> & { mesh: Pick<NodeSnapshot['mesh'], 'served'> };
+type Seen = Pick<NodeSnapshot, 'firewall'> & { mesh: Pick<NodeSnapshot['mesh'], 'served'> };
 
 interface FailingCall {
   source: string;
@@ -15,8 +15,8 @@ interface FailingCall {
 }
 
 /** A node has room for 64 conditions, and each for 64 texts. */
-const mostNodes = 16;
-const mostCalls = 64;
+const maxNodes = 16;
+const maxCalls = 64;
 
 /** Returns one reason for each node that calls do not reach. */
 export function unreachableNodes(snapshot: Seen): Reason<'node_unreachable'>[] {
@@ -26,19 +26,19 @@ export function unreachableNodes(snapshot: Seen): Reason<'node_unreachable'>[] {
   const byNode = Map.groupBy([...ofSidecars, ...failingInKernel(snapshot)], ({ node }) => node);
   return [...byNode]
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .slice(0, mostNodes)
+    .slice(0, maxNodes)
     .map(([peer, calls]) =>
-      reasonOf('node_unreachable', { peer, calls: [...new Set(calls.map(callText))].sort().slice(0, mostCalls) }),
+      reasonOf('node_unreachable', { peer, calls: [...new Set(calls.map(callText))].sort().slice(0, maxCalls) }),
     );
 }
 
 /** Returns the calls that still take a blocked path: names lead to the sidecars then, but addresses do not. */
-function failingInKernel({ packetFilter }: Seen): FailingCall[] {
-  if (!packetFilter?.recentCalls) return [];
-  const { blockedNodes = [], lastNetworks = [], local, recentCalls } = packetFilter;
+function failingInKernel({ firewall }: Seen): FailingCall[] {
+  if (!firewall?.recentCalls) return [];
+  const { blockedNodes = [], lastNetworks = [], local, recentCalls } = firewall;
   const blocked = new Map<string, Omit<FailingCall, 'source'>>();
   for (const target of local?.services.keys() ?? [])
-    for (const { address, node } of containersElsewhere(packetFilter, target))
+    for (const { address, node } of containersElsewhere(firewall, target))
       if (blockedNodes.includes(node)) blocked.set(address, { target, node });
 
   return recentCalls.flatMap(({ caller, target }) => {

@@ -6,7 +6,7 @@ import { isFilterPending } from './updates.ts';
 /** Returns the name of the bridge once it has its rules, or why it could not be created; undefined until then. */
 export function buildNetworkOf(snapshot: NodeSnapshot): { name: string } | { problem: string } | undefined {
   const key = `network/${buildsService}`;
-const network = networkOf(snapshot, buildsService);
+  const network = networkOf(snapshot, buildsService);
   // It may be about to be removed.
   if (!snapshot.hasBuilds || snapshot.busy.has(key)) return undefined;
   if (network) return isFilterPending(snapshot, network) ? undefined : { name: network.name };

@@ -8,10 +8,10 @@ import { cgroupNameOf, tableOf } from './table-names.ts';
 
 /** Returns the cgroup of a container on the host network, unless other replicas share it. */
 function ownCgroupOf(snapshot: NodeSnapshot, { assignment: { run, service } }: LocalInstance): string | undefined {
-  const { assignments, clusterId, nodeId, packetFilter } = snapshot;
-  if (run?.network !== 'host' || !packetFilter?.cgroups?.known) return undefined;
+  const { assignments, clusterId, nodeId, firewall } = snapshot;
+  if (run?.network !== 'host' || !firewall?.cgroups?.known) return undefined;
   if (assignments.filter((assignment) => assignment.service === service).length > 1) return undefined;
-  return packetFilter.cgroups.value.get(cgroupNameOf(tableOf(clusterId, nodeId), service))?.path;
+  return firewall.cgroups.value.get(cgroupNameOf(tableOf(clusterId, nodeId), service))?.path;
 }
 
 /** Returns the rules that close those of these apps which must get no calls; undefined if there are none. */

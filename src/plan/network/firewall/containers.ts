@@ -5,7 +5,7 @@
 import { appAbilitiesOf } from '#model/core/drivers.ts';
 import { isInRange } from '#model/network/wireguard.ts';
 import { isEnding, type LocalInstance } from '#plan/core/node/local-instance.ts';
-import type { CalledInstance, ContainerPorts, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { CalledInstance, ContainerPorts, FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import type { UnitNetwork } from '#plan/core/unit.ts';
 import { needsMesh } from '#plan/network/addresses/service-addresses.ts';
@@ -47,7 +47,7 @@ export function containersHere(snapshot: NodeSnapshot, { networks, work }: Servi
 }
 
 /** Returns the containers of a service on the nodes to which WireGuard has a direct path. */
-export function containersElsewhere({ local, ranges }: PacketFilterSnapshot, service: string): Container[] {
+export function containersElsewhere({ local, ranges }: FirewallSnapshot, service: string): Container[] {
   return (local?.services.get(service)?.instances ?? []).flatMap(({ address, id, node, ports }) => {
     const other = ranges?.others.find((nodeRange) => nodeRange.node === node);
     return address !== undefined && other?.isDirect && isInRange(other.range, address)
@@ -63,19 +63,19 @@ export function containersElsewhere({ local, ranges }: PacketFilterSnapshot, ser
  */
 export function namedContainers(
   snapshot: NodeSnapshot,
-  packetFilter: PacketFilterSnapshot,
+  firewall: FirewallSnapshot,
   service: string,
   here: ServiceHere,
 ) {
-  const { hasUnreadable, instances = [], prefersNear } = packetFilter.local?.services.get(service) ?? {};
+  const { hasUnreadable, instances = [], prefersNear } = firewall.local?.services.get(service) ?? {};
   const staying = instances.filter(({ phase }) => phase !== 'leaving');
   const ready = staying.filter(({ phase }) => phase === 'ready');
   const chosen = ready.length > 0 ? ready : staying;
   const nodes = new Set(chosen.map(({ node }) => node));
-  const { blockedNodes = [] } = packetFilter;
+  const { blockedNodes = [] } = firewall;
   if (hasUnreadable || nodes.size === 0 || (prefersNear && nodes.size > 1)) return undefined;
   if (blockedNodes.some((node) => node === snapshot.nodeId || nodes.has(node))) return undefined;
-  const reached = [...containersHere(snapshot, here), ...containersElsewhere(packetFilter, service)];
+  const reached = [...containersHere(snapshot, here), ...containersElsewhere(firewall, service)];
   const isChosen = ({ id }: Container): boolean => chosen.some((instance) => instance.id === id);
   const containers = reached.filter((container) => isChosen(container) && container.ports);
   const inStack = containers.filter(({ ports }) => ports?.isEveryPort).length;

@@ -14,7 +14,7 @@ import type {
   NamedCaller,
   PortRule,
 } from '#plan/core/node/firewall-rules.ts';
-import type { PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import { type NodePort, portTableOf } from '#plan/network/ports/port-table.ts';
 import { ownUsersOf } from '#plan/network/ports/port-users.ts';
 import { buildsService, needsMesh, networkOf, portOf } from '#plan/network/addresses/service-addresses.ts';
@@ -24,7 +24,7 @@ import { reachesMetadata } from './cloud-metadata.ts';
 import { cgroupNameOf, tableOf } from './table-names.ts';
 
 /** Returns the virtual addresses that belong to this machine; undefined if another network here uses them. */
-export function rangeOf({ isNodeDeleted, range, view }: PacketFilterSnapshot): string | undefined {
+export function rangeOf({ isNodeDeleted, range, view }: FirewallSnapshot): string | undefined {
   return view.known && view.value.conflict === undefined && !isNodeDeleted ? range : undefined;
 }
 
@@ -32,19 +32,19 @@ export function rangeOf({ isNodeDeleted, range, view }: PacketFilterSnapshot): s
  * Returns the bridges: while the engine does not respond, its last ones. Undefined if only the table of a previous
  * agent knows them.
  */
-export function networksOf({ networks, packetFilter }: NodeSnapshot): readonly UnitNetwork[] | undefined {
-  return networks.known ? networks.value : packetFilter?.lastNetworks;
+export function networksOf({ networks, firewall }: NodeSnapshot): readonly UnitNetwork[] | undefined {
+  return networks.known ? networks.value : firewall?.lastNetworks;
 }
 
 /** Returns all rules except those of local calls; undefined if the bridges are unknown. */
-export function desiredRulesOf(observed: NodeSnapshot, packetFilter: PacketFilterSnapshot): FirewallRules | undefined {
+export function desiredRulesOf(observed: NodeSnapshot, firewall: FirewallSnapshot): FirewallRules | undefined {
   const networks = networksOf(observed);
   if (!networks) return undefined;
   const snapshot: NodeSnapshot = { ...observed, networks: { known: true, value: networks } };
-  const { addresses, agentUid, exactAddresses = [], processUids, sidecarUid, view } = packetFilter;
+  const { addresses, agentUid, exactAddresses = [], processUids, sidecarUid, view } = firewall;
   const { hasPodman = false, uplinkBridges = [] } = view.known ? view.value : {};
-  const range = rangeOf(packetFilter);
-const table = portTableOf(snapshot);
+  const range = rangeOf(firewall);
+  const table = portTableOf(snapshot);
   const callers = [...ownUsersOf(snapshot)].flatMap(([uid, service]) => {
     const caller = callerOf(snapshot, service);
     return caller ? [{ ...caller, uid }] : [];
@@ -55,22 +55,19 @@ const table = portTableOf(snapshot);
     processUids,
     range,
     bridges: bridgeRulesOf(snapshot, networks),
-    routedRange: routedRangeOf(packetFilter, networks),
+    routedRange: routedRangeOf(firewall, networks),
     ports: portRulesOf(table),
     callers: callers.sort((a, b) => a.uid - b.uid),
     extraPorts: range === undefined ? [] : extraPortsOf(addresses),
     exactAddresses: exactAddresses.toSorted(),
-    hostServices: hostServicesOf(snapshot, packetFilter, table),
+    hostServices: hostServicesOf(snapshot, firewall, table),
     namesPort: snapshot.mesh.isolation === 'node' ? namesPortOf(snapshot, '') : undefined,
     uplinkBridges: uplinkBridges.toSorted(),
     hasPodman,
   };
 }
 
-function routedRangeOf(
-  { ranges }: PacketFilterSnapshot,
-  networks: readonly UnitNetwork[],
-): FirewallRules['routedRange'] {
+function routedRangeOf({ ranges }: FirewallSnapshot, networks: readonly UnitNetwork[]): FirewallRules['routedRange'] {
   if (!ranges?.hasWireguard || ranges.own === undefined || ranges.others.length === 0) return undefined;
   const bridged = new Set(networks.map(({ subnet }) => subnet));
   return { range: ranges.own, except: [...new Set(ranges.inOwn).difference(bridged)].sort() };
@@ -113,9 +110,9 @@ function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[])
   const rules = networks.flatMap(({ bridge, gateway, ipv6, service, subnet }): BridgeRule[] => {
     if (bridge === undefined) return [];
     const namesPort = namesPortOf(snapshot, service);
-const sidecar = ipv6 && networkOf(snapshot, service)?.gateway;
+    const sidecar = ipv6 && networkOf(snapshot, service)?.gateway;
     const isInternal = internal.has(service);
-const hasMetadata = reachesMetadata(snapshot, service);
+    const hasMetadata = reachesMetadata(snapshot, service);
     const ofBuilds = service === buildsService && { onlyPorts: portsForBuilds(snapshot) };
     return [{ bridge, subnet, gateway, ipv6, sidecar, namesPort, isInternal, hasMetadata, ...ofBuilds }];
   });
@@ -137,9 +134,9 @@ function portsForBuilds({ assignments, caddy, ownPorts }: NodeSnapshot): number[
 }
 
 /** Returns the port at which the sidecar of a service accepts its calls by name; undefined if names are off. */
-function namesPortOf({ mesh, nowMs, packetFilter }: NodeSnapshot, service: string): number | undefined {
-  if (!packetFilter || rangeOf(packetFilter) === undefined) return undefined;
-  const { namesPorts } = packetFilter;
+function namesPortOf({ mesh, nowMs, firewall }: NodeSnapshot, service: string): number | undefined {
+  if (!firewall || rangeOf(firewall) === undefined) return undefined;
+  const { namesPorts } = firewall;
   return (
     namesPorts.get(meshProcessOf(mesh.isolation, service)) ??
     (isOnTrial(service, nowMs) ? [...namesPorts.values()][0] : undefined)
@@ -147,15 +144,15 @@ function namesPortOf({ mesh, nowMs, packetFilter }: NodeSnapshot, service: strin
 }
 
 function callerOf(snapshot: NodeSnapshot, service: string): NamedCaller | undefined {
-  const address = snapshot.packetFilter?.addresses.get(service);
-const namesPort = namesPortOf(snapshot, service);
+  const address = snapshot.firewall?.addresses.get(service);
+  const namesPort = namesPortOf(snapshot, service);
   return address === undefined || namesPort === undefined ? undefined : { address, namesPort };
 }
 
 /** Returns the rules for each cgroup. One without an assignment stays a stranger: its container may still run. */
 function hostServicesOf(
   snapshot: NodeSnapshot,
-  { cgroups }: PacketFilterSnapshot,
+  { cgroups }: FirewallSnapshot,
   table: readonly NodePort[],
 ): HostService[] {
   const onHost = [...snapshot.assignments, ...snapshot.leaving].filter(

@@ -6,7 +6,7 @@ import { parseCalledName } from '#model/core/address.ts';
 import type { ServiceAddress } from '#model/core/generated.ts';
 import { joinedNetworksOf } from '#model/network/defaults.ts';
 import type { LocalCallRules } from '#plan/core/node/firewall-rules.ts';
-import type { FixedAddress, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { FixedAddress, FirewallSnapshot } from '#plan/core/node/network-view.ts';
 
 /** Returns the fixed addresses of all services. */
 export function fixedAddressesIn(records: readonly ServiceAddress[]): FixedAddress[] {
@@ -26,16 +26,16 @@ export function fixedAddressesIn(records: readonly ServiceAddress[]): FixedAddre
  */
 export function withFixedAddresses(
   rules: LocalCallRules,
-  { addresses, fixedAddresses = [] }: PacketFilterSnapshot,
+  { addresses, fixedAddresses = [] }: FirewallSnapshot,
   { bridgesOf, sourcesOf }: Record<'bridgesOf' | 'sourcesOf', (service: string) => string[]>,
 ): LocalCallRules {
   const routes = [...rules.routes];
-const redirects = [...rules.redirects];
-const fixedSources = [...rules.fixedSources];
+  const redirects = [...rules.redirects];
+  const fixedSources = [...rules.fixedSources];
   for (const { address, members, service } of fixedAddresses) {
     const bridges = members.flatMap(bridgesOf);
-const virtual = addresses.get(service);
-const sources = sourcesOf(service);
+    const virtual = addresses.get(service);
+    const sources = sourcesOf(service);
     if (bridges.length === 0 || virtual === undefined) continue;
     const route = rules.routes.find((route) => route.address === virtual);
     const callers = route?.callers.filter((bridge) => bridges.includes(bridge)) ?? [];

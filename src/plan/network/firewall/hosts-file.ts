@@ -4,7 +4,7 @@
 /** Returns a hosts file with these lines between the agent's marks; without lines, the marks are removed too. */
 export function hostsAfter(text: string, owner: string, lines: readonly string[]): string {
   const begin = `# BEGIN ${owner}`;
-const end = `# END ${owner}`;
+  const end = `# END ${owner}`;
   const all = text.split('\n');
   const from = all.indexOf(begin);
   const to = from < 0 ? -1 : all.indexOf(end, from);

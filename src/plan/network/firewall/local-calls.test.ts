@@ -9,14 +9,14 @@ import { parseLocalConnections } from './local-connections.ts';
 import { localInbound, endsCalls, refusedConnections, stillRefused } from './local-calls.ts';
 import { localCallsProblem, localProbesOf, pathAfter, type PathState, withoutDockerChains } from './local-path.ts';
 import { calledServiceOf, callersAfter, type CallRules } from './local-targets.ts';
-import { planPacketFilter } from './updates.ts';
+import { planFirewall } from './updates.ts';
 import { fixedAddressesIn } from './fixed-addresses.ts';
-import type { CalledInstance, CalledService, FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { CalledInstance, CalledService, FirewallView, FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import { tableScript } from '#plan/network/nftables/table.ts';
 import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 
-const planFilter = (snapshot: NodeSnapshot) => planPacketFilter(snapshot, localInstancesOf(snapshot));
+const planFilter = (snapshot: NodeSnapshot) => planFirewall(snapshot, localInstancesOf(snapshot));
 const probeOf = (snapshot: NodeSnapshot, turn: number) =>
   localProbesOf(snapshot, localInstancesOf(snapshot), () => turn)?.get(nodeId);
 const { nodeId } = nodeState();
@@ -47,7 +47,7 @@ const called = (instances: CalledInstance[], change: Partial<CalledService> = {}
 const local = (
   instances: CalledInstance[],
   change: Partial<CalledService> = {},
-): NonNullable<PacketFilterSnapshot['local']> => ({
+): NonNullable<FirewallSnapshot['local']> => ({
   callers: new Map([['db', ['web']]]),
   services: new Map([['db', called(instances, change)]]),
   isListed: true,
@@ -61,15 +61,15 @@ const ranges = (isDirect = true) => ({
 /** `web` may call `db`, whose only instance is ready here. */
 function node(
   change: Partial<NodeSnapshot> = {},
-  filter: Partial<PacketFilterSnapshot> = {},
-  view: Partial<FilterView> = {},
+  filter: Partial<FirewallSnapshot> = {},
+  view: Partial<FirewallView> = {},
 ): NodeSnapshot {
   return nodeState({
     assignments: [assignment('web-0'), db()],
     engines: { docker: { known: true, value: [unit('db-0', { address }, 'db')] } },
     memory: new Map([['db/db-0', { address }]]),
     networks: { known: true, value: networks },
-    packetFilter: {
+    firewall: {
       view: { known: true, value: { table: 'absent', isLocal: false, forwarding: 'open', ...view } },
       range: '10.211.0.0/16',
       agentUid: 0,
@@ -142,7 +142,7 @@ test('calls take the kernel path at first, and a change needs three results in a
 });
 
 test('test packets go from a running caller, take turns, and continue while calls pass the sidecars', () => {
-  const running = (callers: string[], filter: Partial<PacketFilterSnapshot> = {}): NodeSnapshot => {
+  const running = (callers: string[], filter: Partial<FirewallSnapshot> = {}): NodeSnapshot => {
     const units = [unit('db-0', { address, pid: 9 }, 'db'), ...callers.map((id, at) => unit(id, { pid: 10 + at }))];
     const change: Partial<NodeSnapshot> = {
       assignments: [db(), ...callers.map((id) => assignment(id))],
@@ -166,7 +166,10 @@ test('test packets go from a running caller, take turns, and continue while call
   const many = running(['web-0', 'web-1', 'web-2', 'web-3']);
   const inStacks = {
     ...many,
-    assignments: many.assignments.map((assignment) => ({ ...assignment, stack: assignment.instance_id === 'web-3' ? 'b' : 'a' })),
+    assignments: many.assignments.map((assignment) => ({
+      ...assignment,
+      stack: assignment.instance_id === 'web-3' ? 'b' : 'a',
+    })),
   };
   assert.equal(probeOf(inStacks, 1)?.pid, 13, 'the second turn is that of another stack');
   const apart = running(['web-0'], { local: local([elsewhere()]), ranges: ranges(), blockedNodes: ['other'] });
@@ -262,7 +265,7 @@ test('a container on another node has ports only if its service is known, and ne
 });
 
 test("a name leads to another node only over a direct path, from and to addresses in the nodes' own ranges", () => {
-  const ways = (filter: Partial<PacketFilterSnapshot>): string => {
+  const ways = (filter: Partial<FirewallSnapshot>): string => {
     const { bridges, routes } =
       rulesOf(node({}, { local: local([here('db-0'), elsewhere()]), ranges: ranges(), ...filter })).localCalls ??
       assert.fail();
@@ -342,7 +345,11 @@ test('only the own stack notices a fixed address', () => {
       { address: '10.211.0.8', service: 'web', stack, networks: ['shared'] },
     ]);
     const { fixedSources, redirects, routes } = rulesOf(node({}, { fixedAddresses })).localCalls ?? assert.fail();
-    return [routes.find((route) => route.address === '8.8.8.8')?.callers, redirects[0]?.callers, fixedSources[0]?.targets];
+    return [
+      routes.find((route) => route.address === '8.8.8.8')?.callers,
+      redirects[0]?.callers,
+      fixedSources[0]?.targets,
+    ];
   };
   assert.deepEqual(rulesWith('shop'), [['br-web'], ['br-db', 'br-web'], ['br-db', 'br-web']]);
   assert.deepEqual(rulesWith('blog'), [undefined, ['br-db'], ['br-db']]);

@@ -19,7 +19,7 @@ import type {
   FirewallRules,
   LocalCallRules,
 } from '#plan/core/node/firewall-rules.ts';
-import type { ContainerPorts, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { ContainerPorts, FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import {
   type Container,
   containerPortsOf,
@@ -33,14 +33,13 @@ import { withFixedAddresses } from './fixed-addresses.ts';
 /**
  * Plans to restore Docker's chains, and to let its rules pass calls between bridges, before the first container starts.
  */
-export function planDockerRule({ engines, packetFilter, policy, trustLevel }: NodeSnapshot): NodeAction[] {
+export function planDockerRule({ engines, firewall, policy, trustLevel }: NodeSnapshot): NodeAction[] {
   // Only Docker knows whether it uses these chains.
   if (driversThat(({ isContainer }) => isContainer).some((driver) => engines[driver]?.known === false)) return [];
-  if (packetFilter?.view.known && packetFilter.view.value.isDockerFlushed && !packetFilter.isNodeDeleted)
+  if (firewall?.view.known && firewall.view.value.isDockerFlushed && !firewall.isNodeDeleted)
     return [{ kind: 'restore_docker_chains', key: 'local-calls', reason: 'another program removed them' }];
-  const isClosed =
-    packetFilter?.view.known && packetFilter.view.value.forwarding === 'closed' && !packetFilter.isNodeDeleted;
-  if (!isClosed || trustLevel === 'waiting' || policy.local_calls === false || !packetFilter.lastNetworks?.length)
+  const isClosed = firewall?.view.known && firewall.view.value.forwarding === 'closed' && !firewall.isNodeDeleted;
+  if (!isClosed || trustLevel === 'waiting' || policy.local_calls === false || !firewall.lastNetworks?.length)
     return [];
   return [{ kind: 'allow_local_calls', key: 'local-calls', reason: 'Docker drops packets between its bridges' }];
 }
@@ -50,11 +49,11 @@ export function planDockerRule({ engines, packetFilter, policy, trustLevel }: No
  */
 export function localCallRulesOf(
   snapshot: NodeSnapshot,
-  packetFilter: PacketFilterSnapshot,
+  firewall: FirewallSnapshot,
   { hasNames, networks, work }: { hasNames: boolean; networks: readonly UnitNetwork[]; work: readonly LocalInstance[] },
 ): LocalCallRules | undefined {
   if (networks.length === 0) return undefined;
-  const { addresses, local, ranges, view } = packetFilter;
+  const { addresses, local, ranges, view } = firewall;
   const otherRanges = (ranges?.others ?? []).map(({ range }) => range);
   const rules: LocalCallRules = { bridges: {}, otherRanges, routes: [], redirects: [], fixedSources: [] };
   const byService = Map.groupBy(work, ({ assignment }) => assignment.service);
@@ -66,7 +65,7 @@ export function localCallRulesOf(
     usable.flatMap(({ bridge, gateway }) => (ranges?.own && isInRange(ranges.own, gateway) ? [bridge] : [])),
   );
   const elsewhere = new Map(
-    [...(local?.services.keys() ?? [])].map((service) => [service, containersElsewhere(packetFilter, service)]),
+    [...(local?.services.keys() ?? [])].map((service) => [service, containersElsewhere(firewall, service)]),
   );
   const addressesOf = (containers: readonly Container[] = []): string[] => containers.map(({ address }) => address);
   const callsOf = (bridge: string): BridgeCalls =>
@@ -77,7 +76,7 @@ export function localCallRulesOf(
     const remote = (elsewhere.get(service) ?? []).filter(({ ports }) => ports);
     const declared = [...here.work.map(containerPortsOf), ...remote.flatMap(({ ports }) => ports ?? [])];
     const sidecarPorts = portsByRequest(declared);
-const callers = sources.flatMap(bridgesOf).sort();
+    const callers = sources.flatMap(bridgesOf).sort();
     const onlyPorts = here.work.some(hasGrantedPorts) ? portsOf(declared).map(({ port }) => port) : undefined;
     for (const bridge of bridgesOf(service)) {
       const remoteCallers = routed.has(bridge) ? sources.flatMap((source) => addressesOf(elsewhere.get(source))) : [];
@@ -97,9 +96,7 @@ const callers = sources.flatMap(bridgesOf).sort();
     const ports = sidecarPorts.map((port) => ({ port, to: addresses.get(calledName({ service, port })) ?? address }));
     if (all.length > 0 && ports.length > 0) rules.redirects.push({ addresses: all, callers: others, ports });
     const named =
-      view.known && view.value.forwarding === 'open'
-        ? namedContainers(snapshot, packetFilter, service, here)
-        : undefined;
+      view.known && view.value.forwarding === 'open' ? namedContainers(snapshot, firewall, service, here) : undefined;
     const from = named?.some(({ node }) => node !== snapshot.nodeId)
       ? others.filter((bridge) => routed.has(bridge))
       : others;
@@ -113,7 +110,7 @@ const callers = sources.flatMap(bridgesOf).sort();
     ...(own.get(service) ?? []).map(({ subnet }) => subnet),
     ...addressesOf(elsewhere.get(service)),
   ];
-  return hasNames ? withFixedAddresses(rules, packetFilter, { bridgesOf, sourcesOf }) : rules;
+  return hasNames ? withFixedAddresses(rules, firewall, { bridgesOf, sourcesOf }) : rules;
 }
 
 const destinationsOf = ({ others, ports }: Ways): Destination[] => [...others, ...ports.flatMap(({ to }) => to)];
@@ -190,12 +187,8 @@ function mappedPorts(containers: readonly Container[], declared: readonly Contai
 }
 
 /** Checks whether the kernel may forward calls to a draining instance, which its sidecar does not count. */
-export function mayHaveLocalCalls({ packetFilter }: NodeSnapshot, { memory }: Pick<LocalInstance, 'memory'>): boolean {
-  return (
-    memory.address !== undefined &&
-    packetFilter?.view.known === true &&
-    packetFilter.view.value.forwarding !== undefined
-  );
+export function mayHaveLocalCalls({ firewall }: NodeSnapshot, { memory }: Pick<LocalInstance, 'memory'>): boolean {
+  return memory.address !== undefined && firewall?.view.known === true && firewall.view.value.forwarding !== undefined;
 }
 
 /**
@@ -211,7 +204,7 @@ export function localInbound(
 ): number {
   const open = connections.filter(({ protocol, target }) => protocol === 'tcp' && target === address).length;
   const rules = writtenRulesOf(snapshot);
-  const { bridge = '' } = networkAt(snapshot.packetFilter?.lastNetworks ?? [], address) ?? {};
+  const { bridge = '' } = networkAt(snapshot.firewall?.lastNetworks ?? [], address) ?? {};
   const isCalledHere = !rules || rules.localCalls?.routes.flatMap(destinationsOf).some((to) => to.address === address);
   const isCalledElsewhere =
     rules?.localCalls?.bridges[bridge]?.remoteCallers.length && monotonicMs - drainingSinceMs < drainAtLeastMs;

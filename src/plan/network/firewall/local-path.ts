@@ -4,7 +4,7 @@
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
-import type { FilterView } from '#plan/core/node/network-view.ts';
+import type { FirewallView } from '#plan/core/node/network-view.ts';
 import { containersElsewhere } from './containers.ts';
 import { networkAt } from './local-connections.ts';
 
@@ -59,22 +59,22 @@ export function localProbesOf(
   work: readonly LocalInstance[],
   turnOf: (node: string) => number,
 ): Map<string, LocalProbe> | undefined {
-  const { packetFilter } = snapshot;
-  if (!packetFilter?.local || !packetFilter.view.known) return undefined;
-  const { forwarding, table } = packetFilter.view.value;
+  const { firewall } = snapshot;
+  if (!firewall?.local || !firewall.view.known) return undefined;
+  const { forwarding, table } = firewall.view.value;
   const calls =
     table === 'current' && forwarding === 'open' ? writtenRulesOf(snapshot)?.localCalls?.bridges : undefined;
   if (!calls) return undefined;
   const running = work.flatMap(({ assignment: { service, stack }, memory: { address = '' }, unit }) => {
     const pid = unit.known && unit.value?.state === 'running' ? unit.value.pid : undefined;
-    const bridge = networkAt(packetFilter.lastNetworks ?? [], address)?.bridge;
+    const bridge = networkAt(firewall.lastNetworks ?? [], address)?.bridge;
     return pid === undefined || bridge === undefined ? [] : [{ service, stack, pid, bridge, address }];
   });
   const here = running.map(({ address, bridge, service }) => {
     return { node: snapshot.nodeId, service, address, allows: (from: string) => calls[bridge]?.callers.includes(from) };
   });
-  const elsewhere = [...packetFilter.local.services].flatMap(([service, { instances }]) =>
-    containersElsewhere(packetFilter, service)
+  const elsewhere = [...firewall.local.services].flatMap(([service, { instances }]) =>
+    containersElsewhere(firewall, service)
       .filter(({ id }) => instances.some((instance) => instance.id === id && instance.phase === 'ready'))
       .map(({ address, node }) => ({
         node,
@@ -107,18 +107,18 @@ export function withoutDockerChains({
   isDockerFlushed: _flushed,
   forwarding: _forwarding,
   ...view
-}: FilterView): FilterView {
+}: FirewallView): FirewallView {
   return view.cannotForward ? view : { ...view, forwarding: 'open' };
 }
 
 /** Returns why calls of this node's containers pass the sidecars, although its policy allows the kernel path. */
 export function localCallsProblem({
   nodeId,
-  packetFilter,
+  firewall,
   policy,
 }: NodeSnapshot): Extract<Reason, { code: 'local_calls_off' | 'remote_calls_off' }> | undefined {
-  if (!packetFilter?.view.known || policy.local_calls === false) return undefined;
-  const { blockedNodes = [], hasNftablesBackend, lastNetworks = [], view } = packetFilter;
+  if (!firewall?.view.known || policy.local_calls === false) return undefined;
+  const { blockedNodes = [], hasNftablesBackend, lastNetworks = [], view } = firewall;
   const hasPairs = lastNetworks.filter(({ bridge }) => bridge !== undefined).length > 1;
   if (hasPairs && view.value.cannotForward) return reasonOf('local_calls_off', { cause: 'unsupported' });
   if (blockedNodes.includes(nodeId))

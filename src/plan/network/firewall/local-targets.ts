@@ -16,7 +16,9 @@ export interface CallRules extends Pick<AccessQuery, 'environment' | 'meshAccess
 
 /** Returns the services whose containers have a bridge and a sidecar, in order. */
 export function bridgedServices(assignments: readonly Assignment[]): string[] {
-  const bridged = assignments.filter((assignment) => assignment.mesh.mode === 'agent' && appAbilitiesOf(assignment)?.hasOwnNetwork);
+  const bridged = assignments.filter(
+    (assignment) => assignment.mesh.mode === 'agent' && appAbilitiesOf(assignment)?.hasOwnNetwork,
+  );
   return [...new Set(bridged.map(({ service }) => service))].sort();
 }
 

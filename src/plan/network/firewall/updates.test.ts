@@ -18,8 +18,8 @@ import { newPortsOf } from '#plan/network/ports/port-table.ts';
 import { instanceVerdictOf } from '#plan/apps/instances/report.ts';
 import { planNode } from '#plan/loops/node/node.ts';
 import { cgroupNameOf, tableOf } from './table-names.ts';
-import { filterGate, filterProblem, namesOf, packetFilterKey, planPacketFilter } from './updates.ts';
-import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import { filterGate, filterProblem, namesOf, firewallKey, planFirewall } from './updates.ts';
+import type { FirewallView, FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import type { SidecarConfig, SidecarFile } from '#plan/core/node/sidecar-config.ts';
@@ -28,18 +28,18 @@ import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import { buildsService } from '#plan/network/addresses/service-addresses.ts';
 import { buildNetworkOf } from './build-network.ts';
 
-const planFilter = (snapshot: NodeSnapshot) => planPacketFilter(snapshot, localInstancesOf(snapshot));
+const planFilter = (snapshot: NodeSnapshot) => planFirewall(snapshot, localInstancesOf(snapshot));
 
 const range = '10.211.0.0/16';
 const bridge = 'br-0123456789ab';
 
 /** A node with the service `web` in containers, and a firewall. `view`: what differs from an empty filter. */
 function node(
-  view: Partial<FilterView> = {},
-  filter: Partial<PacketFilterSnapshot> = {},
+  view: Partial<FirewallView> = {},
+  filter: Partial<FirewallSnapshot> = {},
   change: Partial<NodeSnapshot> = {},
 ): NodeSnapshot {
-  const packetFilter: PacketFilterSnapshot = {
+  const firewall: FirewallSnapshot = {
     view: { known: true, value: { table: 'absent', isLocal: false, ...view } },
     range,
     agentUid: 0,
@@ -60,7 +60,7 @@ function node(
     ...filter,
   };
   const networks = { known: true, value: [{ ...network(), bridge }] } as const;
-  const state = nodeState({ assignments: [assignment('web-0')], networks, packetFilter, ...change });
+  const state = nodeState({ assignments: [assignment('web-0')], networks, firewall, ...change });
   const names = namesOf(state);
   return { ...state, ...(names && { names }) };
 }
@@ -92,7 +92,7 @@ function ingress(...binds: number[]): Assignment {
   return { ...rest, mesh: { mode: 'agent', upstreams: binds.map((bind) => ({ service: `s-${bind}`, bind })) } };
 }
 
-const afterWrite = (rules = noRules): Partial<FilterView> => ({
+const afterWrite = (rules = noRules): Partial<FirewallView> => ({
   table: 'current',
   written: { rules, range },
   isLocal: true,
@@ -122,7 +122,7 @@ test('another order of assignments, bridges or addresses writes no rules', () =>
       ['api:2', '10.211.0.10'],
     ] as [string, string][],
   };
-  const state = (view: Partial<FilterView>, order: <T>(list: T[]) => T[]): NodeSnapshot =>
+  const state = (view: Partial<FirewallView>, order: <T>(list: T[]) => T[]): NodeSnapshot =>
     node(
       view,
       { addresses: new Map(order(all.addresses)) },
@@ -255,7 +255,7 @@ test('a port keeps its rules against another listener once the app has started, 
 
 test("the ports of routes are for Caddy's user, and the admin API of an external Caddy too, even if a service claims its port", () => {
   const { appAddr } = nodeState();
-  const rules = (caddy: PacketFilterSnapshot['caddy'], ...more: Assignment[]): string | undefined =>
+  const rules = (caddy: FirewallSnapshot['caddy'], ...more: Assignment[]): string | undefined =>
     rulesIn(node({}, { caddy }, { assignments: [ingress(20_005), ...more] }));
   assert.deepEqual(elementsOf('private_ports', rules({})), [`${appAddr} . 20005`]);
   assert.deepEqual(elementsOf('port_users', rules({})), []);
@@ -278,7 +278,7 @@ test('a sidecar gets a private port after its rules, which stay until the sideca
   const certificate = { fingerprint: 'f1', state: 'good', notAfter: 2e12, certFile: '/c', keyFile: '/k' } as const;
   const mesh = { ...nodeState().mesh, certificates: new Map([['ingress', certificate]]) };
   const state = (
-    view: Partial<FilterView>,
+    view: Partial<FirewallView>,
     binds: number[],
     change: Partial<NodeSnapshot['mesh']> = {},
   ): NodeSnapshot => node(view, {}, { assignments: [ingress(...binds)], mesh: { ...mesh, ...change } });
@@ -319,11 +319,11 @@ test('a sidecar gets a private port after its rules, which stay until the sideca
 });
 
 test('a sidecar starts after the first rules, unless they fail', () => {
-  const starts = (view: Partial<FilterView>, change: Partial<NodeSnapshot> = {}): boolean =>
+  const starts = (view: Partial<FirewallView>, change: Partial<NodeSnapshot> = {}): boolean =>
     planNode(
       node(view, {}, { mesh: { ...nodeState().mesh, processes: { known: true, value: new Map() } }, ...change }),
     ).actions.some(({ kind }) => kind === 'start_sidecar');
-  const waits = new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
+  const waits = new Map([[firewallKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
   assert.deepEqual([starts({}), starts({ table: 'changed' }), starts({}, { waits })], [false, true, true]);
 });
 
@@ -446,7 +446,9 @@ test('a service is known by the user that the agent gives it, once its processes
 
 test('only sidecars answer at control ports and upstreams, also those of containers', () => {
   const sidecarPorts = (assignment: Assignment): string | undefined =>
-    /set sidecar_ports \{.*elements = \{ (.*) \}; \}/.exec(rulesIn(node({}, {}, { assignments: [assignment] })) ?? '')?.[1];
+    /set sidecar_ports \{.*elements = \{ (.*) \}; \}/.exec(
+      rulesIn(node({}, {}, { assignments: [assignment] })) ?? '',
+    )?.[1];
   const { mesh } = assignment('web-0');
   const upstreams = [{ service: 'db', bind: 5432 }];
   const { gateway } = network();
@@ -459,7 +461,7 @@ test('only sidecars answer at control ports and upstreams, also those of contain
 });
 
 test('a container is created after the first rules, and starts after those of its bridge, unless they fail', () => {
-  const steps = (view: Partial<FilterView>, change: Partial<NodeSnapshot> = {}): string[] =>
+  const steps = (view: Partial<FirewallView>, change: Partial<NodeSnapshot> = {}): string[] =>
     planNode(
       node(
         view,
@@ -476,7 +478,7 @@ test('a container is created after the first rules, and starts after those of it
     ['create_unit'],
   );
   assert.deepEqual(steps(afterWrite(planned(node()))), ['create_unit', 'start_unit']);
-  const waits = new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
+  const waits = new Map([[firewallKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
   assert.deepEqual(steps({}, { waits }), ['create_unit', 'start_unit']);
 });
 
@@ -487,7 +489,7 @@ test('with a sidecar of its own, the first container of a service starts after t
   const starts = (
     mesh: Partial<NodeSnapshot['mesh']>,
     waiting?: string,
-    view: Partial<FilterView> = rules,
+    view: Partial<FirewallView> = rules,
   ): boolean => {
     const all = {
       ...nodeState().mesh,
@@ -526,7 +528,7 @@ test('without names, apps are still protected, and the node says why', () => {
   const refused = node(
     {},
     {},
-    { waits: new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]) },
+    { waits: new Map([[firewallKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]) },
   );
   assert.equal(refused.names, undefined);
   assert.equal(filterProblem(refused)?.code, 'isolation_off');
@@ -568,7 +570,7 @@ test('names are in the hosts file only while the operator wants them there, and 
 
 test('a container on the host network gets no bridge, and starts only after the rules have its cgroup', () => {
   const name = cgroupNameOf(tableOf(node().clusterId, node().nodeId), 'web');
-  const withId = (id: string): Partial<PacketFilterSnapshot> => ({
+  const withId = (id: string): Partial<FirewallSnapshot> => ({
     cgroups: { known: true, value: new Map([[name, { path: name, id }]]) },
   });
   const onHost = (mode: 'agent' | 'none'): Partial<NodeSnapshot> => ({
@@ -611,12 +613,12 @@ test('an internal container starts only while the kernel has its rule', () => {
   const withRules = (rules = noRules): NodeSnapshot => node({ table: 'current', written: { rules } }, {}, change);
   assert.equal(outcome(withRules(planned(node()))), 'network_pending');
   assert.equal(outcome(withRules(planned(node({}, {}, change)))), 'starts');
-  const { packetFilter: _none, ...off } = node({}, {}, change);
+  const { firewall: _none, ...off } = node({}, {}, change);
   assert.equal(outcome(off), 'internal_open');
 });
 
 test('a process waits while the firewall of an agent of root fails, but not without root, with the firewall off, or as root', () => {
-  const waits = new Map([[packetFilterKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
+  const waits = new Map([[firewallKey, { remainingMs: 1, code: 'filter_failed', message: 'no', failures: 1 }]]);
   const view = { known: false, reason: 'nft is not installed' } as const;
   const outcome = (snapshot: NodeSnapshot): string | undefined => {
     const { actions, blocked } = planNode(snapshot);
@@ -638,7 +640,7 @@ test('a process waits while the firewall of an agent of root fails, but not with
       assert.equal(instanceVerdictOf(snapshot, planNode(snapshot), work, record).reason_code, 'process_unisolated');
     }
     assert.equal(outcome(node({}, {}, change)), 'network_pending');
-    const { packetFilter: _none, ...off } = node({}, {}, change);
+    const { firewall: _none, ...off } = node({}, {}, change);
     const others = [node(afterWrite(), {}, change), node({}, { view, agentUid: 1000 }, change), off];
     others.push(node({}, { view }, { ...change, processUsers: new Map([['tool', 'root']]) }));
     assert.deepEqual(others.map(outcome), ['starts', 'starts', 'starts', 'starts']);
@@ -654,7 +656,7 @@ test("a bridge reaches a cloud's metadata only while all its containers ask for 
   const isOpen = (rules: FirewallRules): boolean =>
     tableScript('t', rules).includes(`iifname "${bridge}" accept comment "metadata"`);
   const closed = rulesFor([asking('web-0', false)]);
-const open = rulesFor([asking('web-0', true)], unit('web-0'));
+  const open = rulesFor([asking('web-0', true)], unit('web-0'));
   assert.match(tableScript('t', closed), /169\.254\.0\.0\/16.* reject\n.*fd00:ec2::254.* reject/);
   assert.deepEqual([closed, open].map(isOpen), [false, true]);
   assert.ok(!isOpen(rulesFor([asking('web-0', true), asking('web-1', false)])));

@@ -26,44 +26,42 @@ import { hostsAfter } from './hosts-file.ts';
 import { planDockerRule, localCallRulesOf } from './local-calls.ts';
 import { desiredRulesOf, networksOf, rangeOf } from './desired-rules.ts';
 import { reachesMetadata } from './cloud-metadata.ts';
-import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
+import type { FirewallView, FirewallSnapshot } from '#plan/core/node/network-view.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { BridgeRule } from '#plan/core/node/firewall-rules.ts';
 import { localAddressesIn } from '#plan/core/node/sidecar-config.ts';
 import { addressOf, portTableOf, privateSidecarPortsOf } from '#plan/network/ports/port-table.ts';
 
-export const packetFilterKey = 'packet-filter';
+export const firewallKey = 'packet-filter';
 const hostsKey = 'hosts-file';
 
 /** Returns the DNS server and the virtual addresses, while containers can use them. */
-export function namesOf({ packetFilter, waits }: Pick<NodeSnapshot, 'packetFilter' | 'waits'>): NodeSnapshot['names'] {
-  const range = packetFilter && rangeOf(packetFilter);
-  if (!packetFilter?.view.known || range === undefined) return undefined;
-  const isRefused = waits.has(packetFilterKey) && packetFilter.view.value.written?.range !== range;
+export function namesOf({ firewall, waits }: Pick<NodeSnapshot, 'firewall' | 'waits'>): NodeSnapshot['names'] {
+  const range = firewall && rangeOf(firewall);
+  if (!firewall?.view.known || range === undefined) return undefined;
+  const isRefused = waits.has(firewallKey) && firewall.view.value.written?.range !== range;
   return isRefused ? undefined : { dns: dnsAddressOf(range), range };
 }
 
 /**
  * Checks whether earlier rules may still lead to the sidecars, although names are off now: containers that were created
- * before have no other DNS server. `packetFilter`: undefined if the agent must leave it alone.
+ * before have no other DNS server. `firewall`: undefined if the agent must leave it alone.
  */
-export function mayHaveNames(packetFilter: PacketFilterSnapshot | undefined): boolean {
-  const view = packetFilter?.view;
+export function mayHaveNames(firewall: FirewallSnapshot | undefined): boolean {
+  const view = firewall?.view;
   return !view?.known || (view.value.table !== 'absent' && view.value.conflict === undefined);
 }
 
 /** Checks whether containers must not be created yet: if the kernel refuses the rules, they need other DNS servers. */
-export function areNamesUnproven({ names, packetFilter }: NodeSnapshot): boolean {
-  return names !== undefined && packetFilter?.view.known === true && packetFilter.view.value.table === 'absent';
+export function areNamesUnproven({ names, firewall }: NodeSnapshot): boolean {
+  return names !== undefined && firewall?.view.known === true && firewall.view.value.table === 'absent';
 }
 
 /**
  * Returns the firewall, if the agent can change it. Otherwise the node has a condition, and nothing waits for rules.
  */
-function workingFilter({ packetFilter, waits }: NodeSnapshot): FilterView | undefined {
-  return packetFilter?.view.known && !packetFilter.isNodeDeleted && !waits.has(packetFilterKey)
-    ? packetFilter.view.value
-    : undefined;
+function workingFilter({ firewall, waits }: NodeSnapshot): FirewallView | undefined {
+  return firewall?.view.known && !firewall.isNodeDeleted && !waits.has(firewallKey) ? firewall.view.value : undefined;
 }
 
 /** Returns the rule that this agent has written for a bridge. */
@@ -107,18 +105,13 @@ export function arePortsPending(snapshot: NodeSnapshot, service: string): boolea
  * its user.
  */
 export function isHostFilterPending(
-  { clusterId, nodeId, packetFilter, waits }: NodeSnapshot,
+  { clusterId, nodeId, firewall, waits }: NodeSnapshot,
   { run, service }: Assignment,
 ): boolean {
-  if (
-    run?.network !== 'host' ||
-    !packetFilter?.view.known ||
-    !packetFilter.cgroups?.known ||
-    waits.has(packetFilterKey)
-  )
+  if (run?.network !== 'host' || !firewall?.view.known || !firewall.cgroups?.known || waits.has(firewallKey))
     return false;
-  const own = packetFilter.cgroups.value.get(cgroupNameOf(tableOf(clusterId, nodeId), service));
-  return !writtenRulesOf({ packetFilter })?.hostServices?.some(({ cgroup }) => cgroup.path === own?.path);
+  const own = firewall.cgroups.value.get(cgroupNameOf(tableOf(clusterId, nodeId), service));
+  return !writtenRulesOf({ firewall })?.hostServices?.some(({ cgroup }) => cgroup.path === own?.path);
 }
 
 /**
@@ -141,15 +134,14 @@ export function isSidecarStarting({ mesh, waits }: NodeSnapshot, service: string
 /** Returns why a container with `run.internal` must not start: without its rule, it would reach other networks. */
 function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   if (!assignment.run?.internal) return undefined;
-  const { packetFilter, waits } = snapshot;
-  if (!packetFilter) return reasonOf('internal_open', { problem: 'mesh.packet_filter is false' });
-  if (!packetFilter.view.known) return reasonOf('internal_open', { problem: packetFilter.view.reason });
+  const { firewall, waits } = snapshot;
+  if (!firewall) return reasonOf('internal_open', { problem: 'mesh.packet_filter is false' });
+  if (!firewall.view.known) return reasonOf('internal_open', { problem: firewall.view.reason });
   const network = containerNetworkOf(snapshot, assignment);
   if (network && network.bridge === undefined)
     return reasonOf('internal_open', { problem: "the agent does not see Docker's bridges" });
-  if (packetFilter.view.value.table !== 'absent' && writtenRuleOf(snapshot, network?.bridge)?.isInternal)
-    return undefined;
-  const failed = waits.get(packetFilterKey);
+  if (firewall.view.value.table !== 'absent' && writtenRuleOf(snapshot, network?.bridge)?.isInternal) return undefined;
+  const failed = waits.get(firewallKey);
   return failed
     ? reasonOf('internal_open', { problem: failed.message })
     : reasonOf('network_pending', { service: assignment.service });
@@ -161,8 +153,8 @@ function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | 
  */
 function metadataGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const { run, service } = assignment;
-  const view = snapshot.packetFilter?.view;
-const bridge = containerNetworkOf(snapshot, assignment)?.bridge;
+  const view = snapshot.firewall?.view;
+  const bridge = containerNetworkOf(snapshot, assignment)?.bridge;
   if (!view?.known || bridge === undefined) return undefined;
   const isOpen = writtenRuleOf(snapshot, bridge)?.hasMetadata === true;
   const willOpen = (): boolean =>
@@ -173,9 +165,9 @@ const bridge = containerNetworkOf(snapshot, assignment)?.bridge;
 /**
  * Returns why an agent that runs as root fails to load its firewall rules. An agent without root never could load them.
  */
-export function filterFailureOf({ packetFilter, waits }: NodeSnapshot): string | undefined {
-  if (packetFilter?.agentUid !== 0) return undefined;
-  return packetFilter.view.known ? waits.get(packetFilterKey)?.message : packetFilter.view.reason;
+export function filterFailureOf({ firewall, waits }: NodeSnapshot): string | undefined {
+  if (firewall?.agentUid !== 0) return undefined;
+  return firewall.view.known ? waits.get(firewallKey)?.message : firewall.view.reason;
 }
 
 /**
@@ -184,7 +176,7 @@ export function filterFailureOf({ packetFilter, waits }: NodeSnapshot): string |
  */
 function processGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const abilities = appAbilitiesOf(assignment);
-  if (!abilities?.usesMachineUsers || abilities.isModule || snapshot.packetFilter?.agentUid !== 0) return undefined;
+  if (!abilities?.usesMachineUsers || abilities.isModule || snapshot.firewall?.agentUid !== 0) return undefined;
   const problem = processUserOf(snapshot.processUsers, assignment) === 'root' ? undefined : filterFailureOf(snapshot);
   if (problem !== undefined) return reasonOf('process_unisolated', { problem });
   return isTablePending(snapshot) ? reasonOf('network_pending', { service: assignment.service }) : undefined;
@@ -204,53 +196,51 @@ export function closingGate(snapshot: NodeSnapshot, work: LocalInstance): Reason
 
 /** Returns what is open on this node, or does not work. */
 export function filterProblem({
-  packetFilter,
+  firewall,
   waits,
-}: Pick<NodeSnapshot, 'packetFilter' | 'waits'>): Reason<'isolation_off' | 'names_off'> | undefined {
-  if (!packetFilter) return undefined;
-  const { range, view } = packetFilter;
+}: Pick<NodeSnapshot, 'firewall' | 'waits'>): Reason<'isolation_off' | 'names_off'> | undefined {
+  if (!firewall) return undefined;
+  const { range, view } = firewall;
   if (!view.known) return reasonOf('isolation_off', { problem: view.reason });
-  const failed = waits.get(packetFilterKey);
+  const failed = waits.get(firewallKey);
   if (failed) return reasonOf('isolation_off', { problem: failed.message });
-  if (packetFilter.cgroups?.known === false) return reasonOf('isolation_off', { problem: packetFilter.cgroups.reason });
+  if (firewall.cgroups?.known === false) return reasonOf('isolation_off', { problem: firewall.cgroups.reason });
   return view.value.conflict === undefined ? undefined : reasonOf('names_off', { range, network: view.value.conflict });
 }
 
 /** Writes the table and the hosts file if they differ from the desired ones; removes them from a deleted node. */
-export function planPacketFilter(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Steps {
-  const { packetFilter, trustLevel } = snapshot;
+export function planFirewall(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Steps {
+  const { firewall, trustLevel } = snapshot;
   const actions = planDockerRule(snapshot);
-  if (packetFilter?.isNodeDeleted) actions.push(...stepsOfRemoval(snapshot, packetFilter));
-  else if (packetFilter && trustLevel !== 'waiting') actions.push(...stepsOfRules(snapshot, packetFilter, work));
+  if (firewall?.isNodeDeleted) actions.push(...stepsOfRemoval(snapshot, firewall));
+  else if (firewall && trustLevel !== 'waiting') actions.push(...stepsOfRules(snapshot, firewall, work));
   const hosts =
-    packetFilter && (trustLevel === 'trusted' || packetFilter.isNodeDeleted)
-      ? hostsText(snapshot, packetFilter)
-      : undefined;
-  if (hosts !== undefined && hosts !== packetFilter?.hosts.text)
+    firewall && (trustLevel === 'trusted' || firewall.isNodeDeleted) ? hostsText(snapshot, firewall) : undefined;
+  if (hosts !== undefined && hosts !== firewall?.hosts.text)
     actions.push({ kind: 'write_hosts', key: hostsKey, content: hosts, reason: 'addresses of services have changed' });
   return { actions, blocked: [] };
 }
 
 function stepsOfRules(
   snapshot: NodeSnapshot,
-  packetFilter: PacketFilterSnapshot,
+  firewall: FirewallSnapshot,
   work: readonly LocalInstance[],
 ): NodeAction[] {
-  if (!packetFilter.view.known) return [];
-  const { isLocal, table, written } = packetFilter.view.value;
+  if (!firewall.view.known) return [];
+  const { isLocal, table, written } = firewall.view.value;
   // Rules from the saved desired state are better than none.
   const mayChange = snapshot.trustLevel === 'trusted' || snapshot.isFromLastBoot || (table === 'absent' && !written);
-  const others = (mayChange ? desiredRulesOf(snapshot, packetFilter) : undefined) ?? written?.rules;
+  const others = (mayChange ? desiredRulesOf(snapshot, firewall) : undefined) ?? written?.rules;
   // The table of a previous agent stays. Without the instances, a new one would end the calls between machines.
-  if (!others || (table !== 'absent' && !written && packetFilter.local?.isListed === false)) return [];
-  const range = rangeOf(packetFilter);
+  if (!others || (table !== 'absent' && !written && firewall.local?.isListed === false)) return [];
+  const range = rangeOf(firewall);
   // Only the other rules make a bridge prove its service.
   const guarded = new Set<string | undefined>(others.bridges.map(({ bridge }) => bridge));
   const networks = (networksOf(snapshot) ?? []).filter(({ bridge }) => guarded.has(bridge));
   const rules = {
     ...others,
     closedApps: closedAppsOf(snapshot, work),
-    localCalls: localCallRulesOf(snapshot, packetFilter, { networks, work, hasNames: range !== undefined }),
+    localCalls: localCallRulesOf(snapshot, firewall, { networks, work, hasNames: range !== undefined }),
   };
   const isSame = sameJson(rules, written?.rules);
   if (isSame && table === 'current' && (range === undefined || isLocal)) return [];
@@ -259,14 +249,12 @@ function stepsOfRules(
     : isSame
       ? 'another program changed them'
       : 'services here have changed';
-  return [{ kind: 'write_packet_filter', key: packetFilterKey, rules, ...(range !== undefined && { range }), reason }];
+  return [{ kind: 'write_packet_filter', key: firewallKey, rules, ...(range !== undefined && { range }), reason }];
 }
 
-function stepsOfRemoval(snapshot: NodeSnapshot, { range, view }: PacketFilterSnapshot): NodeAction[] {
+function stepsOfRemoval(snapshot: NodeSnapshot, { range, view }: FirewallSnapshot): NodeAction[] {
   if (!view.known || view.value.table === 'absent' || !isIdle(snapshot)) return [];
-  return [
-    { kind: 'remove_packet_filter', key: packetFilterKey, range, reason: 'the node was removed from the cluster' },
-  ];
+  return [{ kind: 'remove_packet_filter', key: firewallKey, range, reason: 'the node was removed from the cluster' }];
 }
 
 function isIdle({ engines }: NodeSnapshot): boolean {
@@ -275,9 +263,9 @@ function isIdle({ engines }: NodeSnapshot): boolean {
   );
 }
 
-function hostsText({ clusterId, nodeId }: NodeSnapshot, packetFilter: PacketFilterSnapshot): string {
-  const { addresses, hosts } = packetFilter;
-  const named = hosts.hasNames && rangeOf(packetFilter) !== undefined ? [...addresses] : [];
+function hostsText({ clusterId, nodeId }: NodeSnapshot, firewall: FirewallSnapshot): string {
+  const { addresses, hosts } = firewall;
+  const named = hosts.hasNames && rangeOf(firewall) !== undefined ? [...addresses] : [];
   const services = named
     .filter(([name]) => parseCalledName(name).port === undefined)
     .sort(([a], [b]) => (a < b ? -1 : 1));

@@ -32,7 +32,9 @@ function addressesAfter(cluster: ModelCluster, ports: number[], service = 'shop-
   cluster.put('instance', { ...instance, service, listening_ports: ports });
   for (const action of planAddresses(cluster.snapshot())) assert.ok(cluster.apply(action));
   assert.deepEqual(planAddresses(cluster.snapshot()), []);
-  return [...cluster.tables.addresses.values()].map(({ record }) => record).filter((address) => address.service === service);
+  return [...cluster.tables.addresses.values()]
+    .map(({ record }) => record)
+    .filter((address) => address.service === service);
 }
 
 test('in a stack, each declared and each reported port gets an address; elsewhere a report changes nothing', () => {

@@ -299,7 +299,7 @@ class AnyHistory {
     const range = parseServiceRange(this.#range);
     assert.ok(range);
     const inUse = this.names.inUse();
-const needed = this.#needed();
+    const needed = this.#needed();
     for (const [user, address] of inUse) {
       const before = this.#users.get(address);
       if (before && before.name !== user)
@@ -408,7 +408,7 @@ test('policies that leave out their stack and name no existing service still use
   names.cluster.put('service', serviceOf('my-shop-web', { stack: 'my-shop' }));
   for (let at = 0; at < 300; at++) {
     const source = `from${at}`;
-const target = `my-shop-${at}`;
+    const target = `my-shop-${at}`;
     const id = at % 2 === 0 ? `${source}-to-${target}` : `my-shop-policy-${at}`;
     const fields = { environment: 'test', source_service: source, target_service: target, access: 'allow' } as const;
     names.cluster.put('policy', { policy_id: id, ...fields }, id);

@@ -22,7 +22,7 @@ import { shareOf } from '#model/placement/shares.ts';
 import { declaredPortsOf, hasEveryPort } from '#model/network/ports.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { defaultServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
-import { peopleCaller, reservedService } from '#model/network/rules.ts';
+import { portForwardCaller, reservedService } from '#model/network/rules.ts';
 import { payerOfPolicy } from '#plan/network/policies/policy-payer.ts';
 import { nameAccessOf } from '#plan/grants/reserved.ts';
 import { reservedIn } from '#plan/grants/cluster-reserved.ts';
@@ -30,7 +30,7 @@ import { accessBeyond } from '#plan/grants/host-access.ts';
 import { partsOf, withRunningSubsets } from '#plan/network/sidecars/subsets.ts';
 
 /** A transaction has room for 128 guards, and the controller adds its own. */
-const mostWrites = 100;
+const maxWrites = 100;
 
 interface AddressWrite {
   record: ServiceAddress;
@@ -77,7 +77,7 @@ function transactionsOf(writes: readonly AddressWrite[]): AddressWrite[][] {
   const transactions: AddressWrite[][] = [];
   for (const ofName of Map.groupBy(writes, ({ record }) => calledName(record)).values()) {
     const last = transactions.at(-1);
-    if (last && last.length + ofName.length <= mostWrites) last.push(...ofName);
+    if (last && last.length + ofName.length <= maxWrites) last.push(...ofName);
     else transactions.push(ofName);
   }
   return transactions;
@@ -165,7 +165,7 @@ function addressFactsOf(snapshot: ClusterSnapshot, confirmedMs: number): Address
  */
 function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean): Map<string, Naming> {
   const namings = new Map<string, Naming>();
-const reserved = reservedIn(tables);
+  const reserved = reservedIn(tables);
   const kept = [...tables.addresses.values()].flatMap(({ record }) =>
     isKept(record.service) ? [[record.service, { record }] as const] : [],
   );
@@ -221,7 +221,7 @@ class Names {
   }
 
   add(name: string, revision: number, stack: string | undefined): void {
-    if (name === reservedService || name === peopleCaller) return;
+    if (name === reservedService || name === portForwardCaller) return;
     const known = this.revisions.get(name);
     if (known === undefined) this.#counts.set(stack, (this.#counts.get(stack) ?? 0) + 1);
     this.revisions.set(name, Math.min(revision, known ?? revision));
@@ -268,7 +268,7 @@ function namesToAddress(tables: ClusterTables): Names {
 }
 
 /** With released ones, which stay reserved for a day: an app with random ports gets new ones with each instance. */
-const mostAddressesOfService = 128;
+const maxAddressesOfService = 128;
 
 /**
  * Adds the ports that nodes report. They get new addresses only from the first half of the range, so that services
@@ -282,11 +282,13 @@ function addListeningPorts({ addresses, instances, meta, services }: ClusterTabl
   for (const [service, { createRevision, record }] of [...services].sort(([a], [b]) => (a < b ? -1 : 1))) {
     if (!hasEveryPort(record)) continue;
     const own = new Set(owned.get(service)?.map((entry) => calledName(entry.record)));
-    const ports = [...(instances.get(service)?.values() ?? [])].flatMap((instance) => instance.record.listening_ports ?? []);
+    const ports = [...(instances.get(service)?.values() ?? [])].flatMap(
+      (instance) => instance.record.listening_ports ?? [],
+    );
     for (const port of ports.sort((a, b) => a - b)) {
       const name = calledName({ service, port });
       const isNew = !own.has(name);
-      if (names.revisions.has(name) || (isNew && (free < 1 || own.size >= mostAddressesOfService))) continue;
+      if (names.revisions.has(name) || (isNew && (free < 1 || own.size >= maxAddressesOfService))) continue;
       // Beyond its share, a stack gets no address for the name.
       if (isNew && names.hasRoom(record.stack)) free--;
       own.add(name);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Run } from '#model/core/generated.ts';
-import type { FilterView, PacketFilterSnapshot } from '#plan/core/node/network-view.ts';
-import { namesOf, packetFilterKey } from '#plan/network/firewall/updates.ts';
+import type { FirewallView, FirewallSnapshot } from '#plan/core/node/network-view.ts';
+import { namesOf, firewallKey } from '#plan/network/firewall/updates.ts';
 import { planNode } from '#plan/loops/node/node.ts';
 import { nodeConditionsOf } from '#plan/apps/instances/report.ts';
 import type { KeyWait, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
@@ -19,13 +19,13 @@ interface Given {
   /** The containers' file, and the machine's. */
   text?: string | undefined;
   machine?: string | undefined;
-  view?: Partial<FilterView> | 'unknown';
+  view?: Partial<FirewallView> | 'unknown';
   change?: Partial<NodeSnapshot>;
 }
 
 function node({ text, view = {}, change, ...given }: Given): NodeSnapshot {
   const written = { rules: noRules, range };
-  const packetFilter: PacketFilterSnapshot = {
+  const firewall: FirewallSnapshot = {
     view:
       view === 'unknown'
         ? { known: false, reason: 'silent' }
@@ -44,7 +44,7 @@ function node({ text, view = {}, change, ...given }: Given): NodeSnapshot {
   const state = nodeState({
     networks: { known: true, value: [network()] },
     images: new Set(['app:1']),
-    packetFilter,
+    firewall,
     ...change,
   });
   const names = namesOf(state);
@@ -112,7 +112,7 @@ test("if names stop working, running containers use Docker's DNS server; as long
   const spec = specOf({ text: current, view: conflict });
   assert.deepEqual([spec?.dns, spec?.resolvConf], [undefined, undefined]);
   // The previous rules still lead to the sidecar.
-  const waits = new Map([[packetFilterKey, failed]]);
+  const waits = new Map([[firewallKey, failed]]);
   assert.equal(
     written({ text: current, view: { written: { rules: noRules, range: '10.99.0.0/16' } }, change: { waits } }),
     undefined,

@@ -13,32 +13,32 @@ import { dockerDns, type Unit, type UnitSpec } from '#plan/core/unit.ts';
 
 export const resolvConfKey = 'resolv-conf';
 
-type Seen = Pick<NodeSnapshot, 'names' | 'packetFilter'>;
+type Seen = Pick<NodeSnapshot, 'names' | 'firewall'>;
 
 /** Writes the file if its content should change, and only while the store is trusted. */
 export function planResolvConf(snapshot: NodeSnapshot): Steps {
   const content = snapshot.trustLevel === 'trusted' ? contentOf(snapshot) : undefined;
-  if (content === undefined || content === snapshot.packetFilter?.resolvConf.text) return { actions: [], blocked: [] };
+  if (content === undefined || content === snapshot.firewall?.resolvConf.text) return { actions: [], blocked: [] };
   const reason = 'the DNS server of containers, or the search domains of the machine, have changed';
   return { actions: [{ kind: 'write_resolv_conf', key: resolvConfKey, content, reason }], blocked: [] };
 }
 
 /** Returns the desired content of the containers' resolv.conf; undefined if the file must stay as it is. */
 function contentOf(snapshot: Seen): string | undefined {
-  const { machine, text } = snapshot.packetFilter?.resolvConf ?? {};
+  const { machine, text } = snapshot.firewall?.resolvConf ?? {};
   const server = serverOf(snapshot);
   return server === undefined || (machine === undefined && text !== undefined)
     ? undefined
     : resolvConfOf(server, machine ?? '');
 }
 
-function serverOf({ names, packetFilter }: Seen): string | undefined {
-  if (!packetFilter) return undefined;
-  const { resolvConf, view } = packetFilter;
+function serverOf({ names, firewall }: Seen): string | undefined {
+  if (!firewall) return undefined;
+  const { resolvConf, view } = firewall;
   const isNew = resolvConf.text === undefined;
   // Running containers change to another address only after the firewall.
   if (names) return isNew || (view.known && view.value.written?.range === names.range) ? names.dns : undefined;
-  return isNew || mayHaveNames(packetFilter) ? undefined : dockerDns;
+  return isNew || mayHaveNames(firewall) ? undefined : dockerDns;
 }
 
 /**
@@ -71,18 +71,15 @@ function linesOf(keyword: string, text: string): string[][] {
 }
 
 /** Checks whether new containers must wait for the file. If it can't be written, they use Docker's server. */
-export function isResolvConfPending({ names, packetFilter, waits }: NodeSnapshot): boolean {
+export function isResolvConfPending({ names, firewall, waits }: NodeSnapshot): boolean {
   return (
-    names !== undefined &&
-    packetFilter !== undefined &&
-    packetFilter.resolvConf.text === undefined &&
-    !waits.has(resolvConfKey)
+    names !== undefined && firewall !== undefined && firewall.resolvConf.text === undefined && !waits.has(resolvConfKey)
   );
 }
 
 /** Returns the DNS settings with which a new container finds the names of services. */
-export function dnsOf({ names, packetFilter }: Seen, run: Run): Pick<UnitSpec, 'dns' | 'resolvConf'> {
-  const { path, text } = packetFilter?.resolvConf ?? {};
+export function dnsOf({ names, firewall }: Seen, run: Run): Pick<UnitSpec, 'dns' | 'resolvConf'> {
+  const { path, text } = firewall?.resolvConf ?? {};
   return {
     ...(names && { dns: [names.dns] }),
     ...(names &&
@@ -108,11 +105,11 @@ export function joinedResolvConfOf(
  * Checks whether the container has the file of a previous data directory: without that file, it would start without a
  * DNS server.
  */
-export function isResolvConfLost({ packetFilter }: Seen, { run }: { run?: Run }, { resolvConf }: Unit): boolean {
+export function isResolvConfLost({ firewall }: Seen, { run }: { run?: Run }, { resolvConf }: Unit): boolean {
   return (
-    packetFilter !== undefined &&
+    firewall !== undefined &&
     resolvConf !== undefined &&
-    resolvConf !== packetFilter.resolvConf.path &&
+    resolvConf !== firewall.resolvConf.path &&
     !hasOwnResolvConf(run ?? {})
   );
 }

@@ -179,7 +179,7 @@ describe('decideAccess', () => {
       'the network inner',
     ],
 
-    ['people are allowed by default', queryOf('deny'), 'port-forward', true, 'the role operator'],
+    ['users are allowed by default', queryOf('deny'), 'port-forward', true, 'the role operator'],
     ['unless a policy denies it', queryOf('allow', '* → back deny'), 'port-forward', false, 'policy p0 (* → back)'],
     [
       'also for them, a pair wins',
@@ -206,7 +206,7 @@ describe('decideAccess', () => {
       'policy p0 (front → *)',
     ],
     [
-      'a denial of people does not count',
+      'a denial of users does not count',
       queryOf('allow', 'port-forward → back deny'),
       anonymous,
       true,

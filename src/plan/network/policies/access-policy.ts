@@ -4,10 +4,10 @@
 // `mesh_access`. Routes of a service admit Caddy unless a policy denies it. A caller without an identity could be any
 // service, so it is allowed only if every service is.
 // The instances of a service with subsets call each other as on a common network.
-// People are allowed unless a policy denies it: their role could also change the policies.
+// Users are allowed unless a policy denies it: their role could also change the policies.
 import type { TargetSpec } from '#model/network/call-target.ts';
 import type { ClusterMeta, MTLSPolicy } from '#model/core/generated.ts';
-import { peopleCaller, reservedService } from '#model/network/rules.ts';
+import { portForwardCaller, reservedService } from '#model/network/rules.ts';
 import { commonNetwork, type NetworksOf } from './networks.ts';
 import {
   anyService,
@@ -81,7 +81,7 @@ export function decideAnonymous(query: AnonymousQuery): AccessDecision {
 /** Returns the policy that denies the first of the named services; undefined if all may call the target. */
 const denialOfAnyService = oncePerTarget((scope) =>
   namedSources(scope, hasAccess)
-    .filter((source) => source !== peopleCaller)
+    .filter((source) => source !== portForwardCaller)
     .map((source) => mostSpecific(scope, source, hasAccess))
     .find((policy) => policy?.access === 'deny'),
 );
@@ -118,7 +118,7 @@ function decide(query: AnonymousQuery, source: string): AccessDecision {
   if (policy) return decisionOf(policy);
   if (query.meshAccess === 'deny' && source === reservedService && isPublished(query))
     return { allowed: true, rule: { from: 'routes' } };
-  if (query.meshAccess === 'deny' && source === peopleCaller) return { allowed: true, rule: { from: 'role' } };
+  if (query.meshAccess === 'deny' && source === portForwardCaller) return { allowed: true, rule: { from: 'role' } };
   return { allowed: query.meshAccess === 'allow', rule: { from: 'mesh_access', access: query.meshAccess } };
 }
 

@@ -16,7 +16,7 @@ export function networksInAddresses(addresses: Iterable<ServiceAddress>): Joined
     if (address.port !== undefined || address.part !== undefined || address.released_at !== undefined) continue;
     // One of two addresses is outdated, such as the last valid version of an unreadable record.
     const joined = joinedNetworksOf(address);
-const other = found.get(address.service);
+    const other = found.get(address.service);
     found.set(address.service, other?.filter((network) => joined.includes(network)) ?? joined);
   }
   return new Map([...found].filter(([, networks]) => networks.length > 0));
@@ -24,7 +24,11 @@ const other = found.get(address.service);
 
 /** Returns the networks that services ask for. An absent or invalid record is undefined. */
 export function networksInServices(services: Iterable<Service | undefined>): JoinedNetworks {
-  return new Map([...services].flatMap((service) => (service?.stack === undefined ? [] : [[service.name, joinedNetworksOf(service)]])));
+  return new Map(
+    [...services].flatMap((service) =>
+      service?.stack === undefined ? [] : [[service.name, joinedNetworksOf(service)]],
+    ),
+  );
 }
 
 /** Returns `networksOf` for a query about access. */

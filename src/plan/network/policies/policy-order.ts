@@ -91,7 +91,7 @@ function rankOf({ source_service: source, target_service: target }: MTLSPolicy):
 function precedes(policy: MTLSPolicy, other: MTLSPolicy): boolean {
   if (rankOf(policy) !== rankOf(other)) return rankOf(policy) < rankOf(other);
   const at = updatedAt(policy);
-const otherAt = updatedAt(other);
+  const otherAt = updatedAt(other);
   return at === otherAt ? policy.policy_id < other.policy_id : at > otherAt;
 }
 

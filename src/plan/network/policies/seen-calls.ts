@@ -9,7 +9,7 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 /** Callers are remembered for this long. */
 export const dayMs = 86_400_000;
 /** Limit of the record. */
-export const mostCalls = 4000;
+export const maxCalls = 4000;
 /** Time between reports without a new caller. */
 export const reportEveryMs = 3 * 3_600_000;
 /** After this long without a report, calls may be missing. */
@@ -22,14 +22,14 @@ export function latestCalls(calls: readonly CallView[]): CallView[] {
     const key = pairOf(call);
     if (!latest.has(key)) latest.set(key, call);
   }
-  return [...latest.values()].slice(0, mostCalls);
+  return [...latest.values()].slice(0, maxCalls);
 }
 
 /** A call of a service to the address of a container, which the firewall has refused. */
 export type RefusedCall = NonNullable<SeenCalls['refused']>[number];
 
 /** Limit of the record. */
-const mostRefused = 100;
+const maxRefused = 100;
 
 /**
  * Returns the next report of a node; undefined if the previous one is recent, has all callers, and the same refused
@@ -45,7 +45,7 @@ export function nextReport(
   const byPair = new Map(refusedCalls.map((call) => [`${call.address} ${call.source}`, call]));
   const refused = [...byPair]
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .slice(0, mostRefused)
+    .slice(0, maxRefused)
     .map(([, call]) => call);
   const reported = (before?.calls ?? []).map((call) => ({ ...call, last_seen: parseTimestamp(call.last_seen) ?? 0 }));
   const calls = latestCalls([...reported, ...seen]).filter((call) => nowMs - call.last_seen < dayMs);
@@ -55,7 +55,7 @@ export function nextReport(
   const isSame = calls.every((call) => known.has(pairOf(call))) && sameJson(refused, before?.refused ?? []);
   if (ageMs >= 0 && ageMs < reportEveryMs && isSame) return undefined;
   const now = timestamp(nowMs);
-  const isWhole = ageMs < silentMs && calls.length < mostCalls;
+  const isWhole = ageMs < silentMs && calls.length < maxCalls;
   return {
     node_id: nodeId,
     since: (isWhole ? before?.since : undefined) ?? now,

@@ -5,7 +5,7 @@ import type { MTLSPolicy, SeenCalls } from '#model/core/generated.ts';
 import type { CallView } from '#model/network/sidecar-view.ts';
 import { timestamp } from '#model/core/time.ts';
 import { decideAccess } from './access-policy.ts';
-import { dayMs, latestCalls, mostCalls, nextReport, reportEveryMs, silentMs } from './seen-calls.ts';
+import { dayMs, latestCalls, maxCalls, nextReport, reportEveryMs, silentMs } from './seen-calls.ts';
 import { suggestPolicies, type SuggestionFacts } from './suggested-policies.ts';
 
 const now = Date.UTC(2026, 11, 20, 12);
@@ -40,11 +40,11 @@ describe('the report of a node', () => {
   it('is bounded, and counts from its own time after a gap, or if callers did not fit', () => {
     const at = now + silentMs;
     assert.equal(nextReport('n1', first, [], at)?.since, timestamp(at));
-    const many = Array.from({ length: mostCalls + 10 }, (_, n) => call(`s${n}`, 'back', now + n));
+    const many = Array.from({ length: maxCalls + 10 }, (_, n) => call(`s${n}`, 'back', now + n));
     const full = nextReport('n1', first, many, now + hour) ?? assert.fail();
     assert.deepEqual(
       [full.calls.length, full.calls[0]?.source, full.since],
-      [mostCalls, `s${mostCalls + 9}`, timestamp(now + hour)],
+      [maxCalls, `s${maxCalls + 9}`, timestamp(now + hour)],
     );
     assert.deepEqual(latestCalls([call('a', 'b', 1), call('a', 'b', 3), call('a', 'b', 2)]), [call('a', 'b', 3)]);
   });

@@ -29,7 +29,7 @@ export interface Suggestions {
 }
 
 /** A policy id is a DNS label. */
-const longestId = 63;
+const maxIdLength = 63;
 
 /**
  * Suggests a policy for each recent call that `mesh_access: deny` would refuse. Calls that a policy denies get none.
@@ -97,5 +97,5 @@ function incompleteNodes({ reports, places, nowMs }: SuggestionFacts): Suggestio
 
 function freeId(source: string, target: string, taken: ReadonlySet<string>): string {
   const id = `${source}-to-${target}`;
-  return id.length <= longestId && !taken.has(id) ? id : `access-${sha256Hex(`${source} ${target}`).slice(0, 16)}`;
+  return id.length <= maxIdLength && !taken.has(id) ? id : `access-${sha256Hex(`${source} ${target}`).slice(0, 16)}`;
 }

@@ -83,8 +83,8 @@ function appPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: Reado
   // The port of a process without ports was never checked, and may be that of another program.
   if (!isOnHost && !(app && listens(assignment) && appAbilitiesOf(assignment)?.usesMachineUsers)) return [];
   const address = app?.addr ?? snapshot.appAddr;
-const started = startedUnitsOf(snapshot, assignment);
-const driver = driverOf(assignment);
+  const started = startedUnitsOf(snapshot, assignment);
+  const driver = driverOf(assignment);
   const mayHaveStarted = started.length > 0 || !driver || snapshot.engines[driver]?.known === false;
   const state = started.some((unit) => unit.state === 'running') ? 'running' : mayHaveStarted ? 'claimed' : 'new';
   const uid = uidOf(snapshot, assignment);
@@ -108,11 +108,11 @@ function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): NodePor
   const address = needsMesh(snapshot, assignment) ? localAddress(snapshot, service) : undefined;
   if (address === undefined) return [];
   const abilities = appAbilitiesOf(assignment);
-const control = controlAddress(snapshot, service);
-const file = snapshot.mesh.files.get(service);
+  const control = controlAddress(snapshot, service);
+  const file = snapshot.mesh.files.get(service);
   const binds = (mesh.upstreams ?? []).map(({ bind }) => bind);
   const configured = localAddressesIn(file?.config);
-const inUse = addressesInUse(snapshot, meshKey(service));
+  const inUse = addressesInUse(snapshot, meshKey(service));
   const stateOf = (port: number): NodePort['state'] => {
     // The rules for a port of the sidecar would silence the cluster's program there.
     if (snapshot.ownPorts?.has(port) && portNeededByCluster(snapshot, assignment) !== undefined) return 'refused';
@@ -129,7 +129,7 @@ const inUse = addressesInUse(snapshot, meshKey(service));
     return abilities?.hasOwnNetwork ? 'public' : 'private';
   };
   // A container on the host network is known by its cgroup, and has no user.
-  const uid = service === reservedService ? snapshot.packetFilter?.caddy.uid : uidOf(snapshot, assignment);
+  const uid = service === reservedService ? snapshot.firewall?.caddy.uid : uidOf(snapshot, assignment);
   const owner = {
     program: 'sidecar',
     assignment,
@@ -175,8 +175,8 @@ export function privateSidecarPortsOf(snapshot: NodeSnapshot): Port[] {
 /**
  * Returns the admin API of an external Caddy: it asks for no password, and can add a route to any port of the sidecar.
  */
-function caddyPortsOf({ assignments, packetFilter }: NodeSnapshot): NodePort[] {
-  const { admin = '', uid } = packetFilter?.caddy ?? {};
+function caddyPortsOf({ assignments, firewall }: NodeSnapshot): NodePort[] {
+  const { admin = '', uid } = firewall?.caddy ?? {};
   const [, host, port = '80'] = /^https?:\/\/(localhost|[0-9.]+|\[[0-9a-f:]+\])(?::([0-9]+))?$/i.exec(admin) ?? [];
   if (host === undefined || !assignments.some(({ service }) => service === reservedService)) return [];
   const addresses = host.toLowerCase() === 'localhost' ? ['127.0.0.1', '::1'] : [host.replace(/^\[|\]$/g, '')];

@@ -22,7 +22,7 @@ export function uidOf(snapshot: NodeSnapshot, assignment: Assignment): number | 
   if (!appAbilitiesOf(assignment)?.usesMachineUsers) return undefined;
   const [unit] = assignment.run?.user === undefined ? startedUnitsOf(snapshot, assignment) : [];
   const user = unit ? undefined : processUserOf(snapshot.processUsers, assignment);
-  return user === undefined ? (unit?.uid ?? snapshot.packetFilter?.agentUid) : snapshot.packetFilter?.users.get(user);
+  return user === undefined ? (unit?.uid ?? snapshot.firewall?.agentUid) : snapshot.firewall?.users.get(user);
 }
 
 /**
@@ -34,7 +34,7 @@ export function ownUsersOf(snapshot: NodeSnapshot): Map<number, string> {
     const uid = uidOf(snapshot, assignment);
     if (uid !== undefined) services.set(uid, (services.get(uid) ?? new Set()).add(assignment.service));
   }
-  const { agentUid, sidecarUid } = snapshot.packetFilter ?? {};
+  const { agentUid, sidecarUid } = snapshot.firewall ?? {};
   const alone = [...services].filter(([uid, names]) => names.size === 1 && ![0, agentUid, sidecarUid].includes(uid));
   return new Map(alone.flatMap(([uid, names]) => [...names].map((service) => [uid, service])));
 }

@@ -25,7 +25,7 @@ const lastSites = new WeakMap<ClusterTables, ReadonlyMap<string, string>>();
 /** Returns the site of each node, as the same object while no site changes. */
 function currentSites(tables: ClusterTables): ReadonlyMap<string, string> {
   const sites = sitesOf(tables);
-const last = lastSites.get(tables);
+  const last = lastSites.get(tables);
   if (last?.size === sites.size && [...sites].every(([id, site]) => last.get(id) === site)) return last;
   lastSites.set(tables, sites);
   return sites;
@@ -64,7 +64,7 @@ interface Facts {
  */
 function planIngressTarget({ invalid, sites, tables }: Facts): ClusterAction[] {
   const current = tables.targets.get(reservedService);
-const broken = invalid.targets.get(reservedService);
+  const broken = invalid.targets.get(reservedService);
   const part = sitePartOf(tables, invalid, sites, reservedService);
   const record = part.sites && { service: reservedService, ...part };
   if (!broken && sameJson(current?.record, record)) return [];
@@ -76,8 +76,8 @@ const broken = invalid.targets.get(reservedService);
 /** Plans the call target record of one service. `isAsked`: a route has it in `forward_auth`. */
 function planTarget({ invalid, sites, tables }: Facts, name: string, isAsked: boolean): ClusterAction[] {
   const service = tables.services.get(name);
-const current = tables.targets.get(name);
-const broken = invalid.targets.get(name);
+  const current = tables.targets.get(name);
+  const broken = invalid.targets.get(name);
   const isInvalid = invalid.services.has(name);
   const remains = isInvalid || tables.instances.has(name) || tables.assignments.has(name) || invalid.partsOf.has(name);
   // Sidecars remember the content of a record that became invalid, and nothing here can replace it.

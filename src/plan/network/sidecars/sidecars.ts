@@ -106,7 +106,12 @@ function instanceTable(
     const bind = extraPort.mesh_port;
     if (bind === undefined) return [];
     return [
-      { port: extraPort.port, protocol: extraPort.protocol, app_addr: hostPort(host, port), mesh_bind_addr: hostPort(addr, bind) },
+      {
+        port: extraPort.port,
+        protocol: extraPort.protocol,
+        app_addr: hostPort(host, port),
+        mesh_bind_addr: hostPort(addr, bind),
+      },
     ];
   });
   return [
@@ -251,9 +256,12 @@ export function isMeshPending(
     mesh.control !== undefined && files.get(service)?.config?.service.control_addr === undefined;
   const isUnserved = (assignment: Assignment): boolean =>
     !isServed({ mesh: { served } }, assignment) ||
-    (instanceIn(files.get(assignment.service), assignment.instance_id) !== undefined && !hasMeshPorts(served, assignment));
+    (instanceIn(files.get(assignment.service), assignment.instance_id) !== undefined &&
+      !hasMeshPorts(served, assignment));
   const isAwaited = (assignment: Assignment): boolean =>
-    assignment.desired === 'running' && files.has(assignment.service) && (lacksControl(assignment) || isUnserved(assignment));
+    assignment.desired === 'running' &&
+    files.has(assignment.service) &&
+    (lacksControl(assignment) || isUnserved(assignment));
   const lacksPort = [...served.values()].some(
     ({ closedStreams, taken }) => taken.length > 0 || closedStreams !== undefined,
   );
@@ -284,7 +292,8 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
   const onBridges = work.filter((instance) => appAbilitiesOf(instance.assignment)?.hasOwnNetwork);
   const desired = new Set<string>();
   for (const instance of onBridges)
-    if (!isLeaving(instance) || phaseOf(instance, snapshot.monotonicMs) !== 'gone') desired.add(instance.assignment.service);
+    if (!isLeaving(instance) || phaseOf(instance, snapshot.monotonicMs) !== 'gone')
+      desired.add(instance.assignment.service);
   const staying = onBridges.filter((instance) => !isLeaving(instance)).map((instance) => instance.assignment);
   const withIpv6 = new Set(staying.filter(({ run }) => run?.ipv6).map(({ service }) => service));
   const forBuilds = snapshot.hasBuilds ? [buildsService] : [];
@@ -309,7 +318,8 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
     const file = snapshot.mesh.files.get(service);
     if (
       file &&
-      (!file.isIntact || localAddressesIn(file.config).some((address) => address === hostPort(network.gateway, portOf(address))))
+      (!file.isIntact ||
+        localAddressesIn(file.config).some((address) => address === hostPort(network.gateway, portOf(address))))
     )
       continue;
     steps.actions.push({
@@ -333,7 +343,9 @@ export function planMesh(snapshot: NodeSnapshot, work: readonly LocalInstance[])
   }
   const broken = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
   const unknown = new Set(
-    work.filter((instance) => phaseOf(instance, snapshot.monotonicMs) === 'unknown').map((instance) => instance.assignment.service),
+    work
+      .filter((instance) => phaseOf(instance, snapshot.monotonicMs) === 'unknown')
+      .map((instance) => instance.assignment.service),
   );
   const { files, certificates, previousCertificates, keptCertificates } = snapshot.mesh;
   // An incomplete certificate is listed only in `previousCertificates`, but its key is on disk and must be removed too.

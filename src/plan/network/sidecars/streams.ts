@@ -19,7 +19,7 @@ interface Obstacle {
 }
 
 /** A deployer can close any number of routes, and must not push other conditions out of the report. */
-const mostReasons = 8;
+const maxReasons = 8;
 
 function routesOf({ assignments, broken, leaving }: NodeSnapshot): StreamRoute[] {
   const unreadable = leaving.filter((assignment) => broken.has(instanceName(assignment)));
@@ -47,7 +47,9 @@ function obstacleOf({ grants, ownPorts, policy }: NodeSnapshot, route: StreamRou
  * resolves none.
  */
 function listenAddressesOf({ caddy }: NodeSnapshot): string[] {
-  const hosts = caddy.listen.map((address) => address.slice(0, address.lastIndexOf(':')).replace(/^([a-z0-9]+\/)?\[?|\]$/g, ''));
+  const hosts = caddy.listen.map((address) =>
+    address.slice(0, address.lastIndexOf(':')).replace(/^([a-z0-9]+\/)?\[?|\]$/g, ''),
+  );
   if (hosts.some((host) => host === '' || (isIp(host) && isUnspecified(host)))) return [];
   return [...new Set(hosts.map((host) => (isIp(host) ? host : '127.0.0.1')))];
 }
@@ -76,7 +78,7 @@ export function servedStreams(
 ): Record<string, string> | undefined {
   const routes = routesOf(snapshot);
   const loaded = loadedConfigOf(snapshot.mesh, reservedService);
-const answer = snapshot.mesh.served.get(reservedService);
+  const answer = snapshot.mesh.served.get(reservedService);
   const isServed = (route: StreamRoute): boolean =>
     loaded
       ? answer?.closedStreams?.[streamName(route)] === undefined &&
@@ -108,7 +110,7 @@ export function closedStreams(snapshot: NodeSnapshot): Reason[] {
       ? [reasonOf('route_closed', { listen, protocol, service, node: snapshot.nodeId, ...obstacle })]
       : [];
   });
-  return reasons.slice(0, mostReasons);
+  return reasons.slice(0, maxReasons);
 }
 
 function obstacleFor(code: string | undefined): Obstacle | undefined {

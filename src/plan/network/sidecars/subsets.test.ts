@@ -77,7 +77,9 @@ test('subsets are part of the revision: running instances do not get them, and l
   assert.notEqual(revisionOf(db), revisionOf(plain));
   const cluster = clusterWith(plain);
   const ways = () =>
-    cluster.assignments(db.name).map((assignment) => [assignment.subsets, assignment.mesh.needs_sidecars, assignment.mesh.every_port]);
+    cluster
+      .assignments(db.name)
+      .map((assignment) => [assignment.subsets, assignment.mesh.needs_sidecars, assignment.mesh.every_port]);
   cluster.put('service', { ...db, update: { paused: true } });
   cluster.settle();
   assert.deepEqual(

@@ -65,5 +65,7 @@ export function chooseInstance<C extends Candidate>(
   tried: ReadonlySet<string>,
 ): C | undefined {
   const rank = ({ instance_id: id }: C): number => (failed.has(id) ? 2 : id === worked ? 0 : 1);
-  return candidates.filter(({ instance_id: id }) => !tried.has(id)).sort((candidate, other) => rank(candidate) - rank(other))[0];
+  return candidates
+    .filter(({ instance_id: id }) => !tried.has(id))
+    .sort((candidate, other) => rank(candidate) - rank(other))[0];
 }

@@ -3,7 +3,7 @@ import type { IngressTable, StreamRoute } from '#model/core/generated.ts';
 import { caddyAddressesOf } from '#model/ingress/routes.ts';
 import type { WireguardState } from './peers.ts';
 
-/** What a node serves to people. */
+/** What a node serves to users. */
 export interface Served {
   address: string;
   /** Absent on a node without routes. */

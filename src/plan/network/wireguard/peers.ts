@@ -167,7 +167,7 @@ export function planPeers(state: WireguardState, observed: ObservedPeers, nowMs:
   const removals = [...observed.keys()].filter((key) => !allowed.has(key)).map((key) => ['peer', key, 'remove']);
   const changes = otherPeersOf(state).flatMap(({ endpoint: ip, public_key: key, type }) => {
     const addresses = allowed.get(key);
-const found = observed.get(key);
+    const found = observed.get(key);
     if (!addresses) return [];
     const recorded = ip === undefined ? undefined : endpointAt(ip);
     const next = !found || found.endpoint === recorded ? (state.seen[key] ?? recorded) : recorded;

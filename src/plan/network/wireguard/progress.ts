@@ -36,7 +36,7 @@ export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: st
   const isConnected = (other: string): boolean =>
     liveness.has(other) && areConnected(node, nodes.get(other)?.record ?? node);
   const connected = others.filter(isConnected);
-const missing = others.filter((other) => !isConnected(other));
+  const missing = others.filter((other) => !isConnected(other));
   const found = connected.length === 0 ? [] : [`connected to ${connected.join(', ')}`];
   if (missing.length > 0) {
     const text = [...found, `not connected to ${missing.join(', ')}`].join('; ');

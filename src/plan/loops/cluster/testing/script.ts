@@ -11,7 +11,7 @@ import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { clusterId, ModelCluster, serviceOf } from './model-cluster.ts';
 
 const separator = '----';
-const mostRounds = 200;
+const maxRounds = 200;
 
 /** Runs a script, and returns it with the planner's current output below each block. */
 export function runScript(text: string): string {
@@ -118,7 +118,7 @@ class ScriptRun {
   #settle(): string[] {
     const cluster = this.#cluster;
     const output: string[] = [];
-    for (let round = 0; round < mostRounds; round++) {
+    for (let round = 0; round < maxRounds; round++) {
       const before = cluster.revision;
       const { actions, blocked } = cluster.plan();
       // Run specs only follow the assignments.
@@ -130,7 +130,7 @@ class ScriptRun {
       if (cluster.revision === before && !isSoon) return output.length > 0 ? output : ['nothing to do'];
       cluster.pass(1);
     }
-    return assert.fail(`not settled after ${mostRounds} rounds:\n${output.slice(-20).join('\n')}`);
+    return assert.fail(`not settled after ${maxRounds} rounds:\n${output.slice(-20).join('\n')}`);
   }
 
   #reported({ key, kind, reason, writes }: ClusterAction): string[] {

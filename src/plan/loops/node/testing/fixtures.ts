@@ -190,7 +190,10 @@ function afterUnitAction(snapshot: NodeSnapshot, action: NodeAction): NodeSnapsh
         networks: { known: true, value: [...networks, (action.hasIpv6 ? ipv6Network : network)(action.service)] },
       };
     case 'remove_network':
-      return { ...snapshot, networks: { known: true, value: networks.filter((network) => network.name !== action.network) } };
+      return {
+        ...snapshot,
+        networks: { known: true, value: networks.filter((network) => network.name !== action.network) },
+      };
     case 'ensure_image':
       return { ...snapshot, images: new Set([...snapshot.images, imageKey(action.image, action.stack)]) };
     case 'create_unit': {

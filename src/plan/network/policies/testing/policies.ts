@@ -44,7 +44,9 @@ export const accessQueries: fc.Arbitrary<AccessQuery & { source: string }> = fc.
 
 /** Returns the policy with this field that decides for a pair. */
 export function firstPolicy(query: AnonymousQuery, source: string, field: 'mode' | 'access'): MTLSPolicy | undefined {
-  const mine = query.policies.filter((policy) => policy.environment === query.environment && policy[field] !== undefined);
+  const mine = query.policies.filter(
+    (policy) => policy.environment === query.environment && policy[field] !== undefined,
+  );
   const pairs = [
     [source, query.target],
     ['*', query.target],
@@ -62,7 +64,9 @@ export function firstPolicy(query: AnonymousQuery, source: string, field: 'mode'
 /** Checks whether a service may call the target. */
 export function mayCall(query: AccessQuery, source: string): boolean {
   const isPair = (policy: MTLSPolicy): boolean =>
-    policy.environment === query.environment && policy.source_service === source && policy.target_service === query.target;
+    policy.environment === query.environment &&
+    policy.source_service === source &&
+    policy.target_service === query.target;
   const isNeighbour = query.networksOf(source).some((network) => query.networksOf(query.target).includes(network));
   if (isNeighbour && !query.policies.some((policy) => isPair(policy) && policy.access !== undefined)) return true;
   return (

@@ -518,6 +518,30 @@ test('after a flush, the rules are back without a pass, and a connection that a 
   assert.equal(await isCounted(dbHost, 'tcp dport 80', sendData), false);
 });
 
+test('after a flush, the last accepted rules are back, even if the kernel has refused newer ones', async (t) => {
+  const agent = new Peer(machine.netns);
+  t.after(() => agent.kill());
+  t.after(write);
+  await agent.ask({ do: 'write', rules: facts, range });
+  await assert.rejects(agent.ask({ do: 'write', rules: { ...facts, exactAddresses: ['10.211.0.0/24'] }, range }));
+  await agent.ask({ do: 'subscribe' });
+  await waitFor('a program to watch', () => agent.children.find(receivesFilterEvents));
+
+  await inNet(machine.netns, 'nft', 'flush ruleset');
+  await waitFor('the report', async () => Number(await agent.ask({ do: 'removals' })) > 0);
+  assert.equal(((await agent.ask({ do: 'view', range })) as FilterView).table, 'current');
+});
+
+test("a neighbour behind an uplink reaches no address that ufw opens to containers, not even a bridge's broadcast", async (t) => {
+  await peers.root.ask({ do: 'write', rules: { ...facts, uplinkBridges: ['eth0'] }, range });
+  t.after(write);
+  const arrives = (to: string): Promise<boolean> =>
+    isCounted(machine, 'udp dport 7', () => peers.neighbour.knock(to, 7, { udp: true }));
+
+  for (const to of [web.gateway, '10.210.0.63', '10.211.0.200']) assert.equal(await arrives(to), false, to);
+  assert.equal(await arrives(machine.ip), true);
+});
+
 test("a neighbour's packets with an address of the containers are dropped, also by IPv6", async (t) => {
   const [unused, inOtherNetwork] = ['10.210.9.9', '10.210.7.7'];
   const routedRange = { range: '10.210.0.0/18', except: ['10.210.7.0/24'] };

@@ -67,7 +67,7 @@ class NftTable implements PacketFilter {
   #hasTable = false;
   /** Podman has no chain that lasts: a program that has removed this table has probably removed Podman's rules too. */
   #isPodmanFlushed = false;
-  /** The script of the last write. */
+  /** The last script that the kernel has accepted. */
   #script = '';
   /** Returns the table as the last write has left it. A deployment writes several times between two views. */
   #listing: (() => Promise<ListedTable | undefined>) | undefined;
@@ -114,7 +114,6 @@ class NftTable implements PacketFilter {
     // At the first write, the watch may not have begun.
     if (this.#written) this.#unreportedWrites++;
     this.#writtenAtMs = systemClock.monotonic();
-    this.#script = script;
     try {
       await (this.#applying = this.#apply(script));
     } catch (thrown) {
@@ -122,6 +121,7 @@ class NftTable implements PacketFilter {
       throw thrown;
     }
     this.#hasTable = true;
+    this.#script = script;
     if (range !== undefined && !(await isLocalRange(range))) await addLocalRange(range);
     let listing = this.#canUnshare ? undefined : this.#listWritten(script);
     this.#listing = () => (listing ??= this.#listWritten(script));

@@ -332,16 +332,17 @@ function errorsChain(): string {
 
 /**
  * Renders the chains that keep neighbours from what trusts a bridge: the table of the WireGuard mesh, and the rule of
- * ufw that admits containers to the virtual addresses.
+ * ufw that admits containers to the virtual addresses and to their subnets. The chain `input` guards the gateways.
  */
 function uplinkChains({ range, uplinkBridges = [] }: FirewallRules): string[] {
   if (uplinkBridges.length === 0) return [];
 
   const fromUplink = `iifname ${list(uplinkBridges.map(quoted))}`;
   const toVirtual = range === undefined ? [] : [`${fromUplink} ip daddr ${range} drop`];
+  const toBroadcast = `${fromUplink} ip daddr @subnets fib daddr type broadcast drop`;
   return [
     chain('uplinks', 'filter hook forward priority -5', [`${fromUplink} oifname ${quoted(wireguardInterface)} drop`]),
-    chain('uplinks_input', 'filter hook input priority -5', toVirtual),
+    chain('uplinks_input', 'filter hook input priority -5', [...toVirtual, toBroadcast]),
   ];
 }
 

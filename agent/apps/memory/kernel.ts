@@ -11,7 +11,7 @@ import { limitOfGroup, memoryOfMachine, memoryOfProcess, usageOfGroup } from '#p
 export interface UnitMemory {
   pids: number[];
   bytes: number;
-  maxBytes: number;
+  largestProcessBytes: number;
 }
 
 /** What `MemoryWatch` needs of the kernel. */
@@ -77,7 +77,7 @@ async function measureUnits(driver: Driver, units: readonly Unit[]): Promise<[Un
       );
       // Without the cgroup controller, only the processes have a size.
       const bytes = usages[at]?.memoryBytes ?? sizes.reduce((sum, size) => sum + size, 0);
-      return [unit, { pids, bytes, maxBytes: sizes.reduce((max, size) => Math.max(max, size), 0) }];
+      return [unit, { pids, bytes, largestProcessBytes: sizes.reduce((max, size) => Math.max(max, size), 0) }];
     }),
   );
 }

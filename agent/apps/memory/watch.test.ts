@@ -46,7 +46,7 @@ function simulated(t: TestContext, work: LocalInstance[], sizes: Record<string, 
         units.map(({ unit: { id } }) => {
           const own = sizes[id] ?? [];
           const pids = [Object.keys(sizes).indexOf(id)];
-          return { pids, bytes: sum(own) * mib, maxBytes: Math.max(0, ...own) * mib };
+          return { pids, bytes: sum(own) * mib, largestProcessBytes: Math.max(0, ...own) * mib };
         }),
       ),
     setScore: ([pid = 0], score) => Promise.resolve(void scores.set(Object.keys(sizes)[pid] ?? '', score)),

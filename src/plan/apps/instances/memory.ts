@@ -23,7 +23,7 @@ export interface AppRevision {
 export interface AppMemory extends AppRevision {
   bytes: number;
   /** That of its largest process. */
-  maxBytes: number;
+  largestProcessBytes: number;
   hasLimit: boolean;
   ageMs: number;
 }
@@ -67,9 +67,9 @@ const otherPrograms = 'other programs';
  */
 export function oomScoresOf({ apps, machine }: MemoryCensus): number[] {
   const totals = bytesByService(apps);
-  return apps.map(({ ageMs, hasLimit, maxBytes, service }) => {
+  return apps.map(({ ageMs, hasLimit, largestProcessBytes, service }) => {
     const countedBytes = (totals.get(service) ?? 0) / (hasLimit ? 2 : 1);
-    const score = baseScore + Math.round((maxScore * (countedBytes - maxBytes)) / machine.totalBytes);
+    const score = baseScore + Math.round((maxScore * (countedBytes - largestProcessBytes)) / machine.totalBytes);
     const least = ageMs < youngMs && !hasLimit ? initialOomScore : minOomScore;
     return Math.min(maxScore, Math.max(least, score));
   });

@@ -111,5 +111,13 @@ for (const [own, other] of [
   }
 }
 
+// The tests of the whole cluster import the programs, so the programs' own tests must not import those.
+for (const file of files.filter(
+  (path) => /^(src|agent|controller|mesh-agent)\/.*\.tsx?$/.test(path) && existsSync(path),
+)) {
+  for (const imported of importsOf(file).filter((path) => path.startsWith('e2e/')))
+    problems.push(`${file} imports ${imported}: support that several kinds of tests share belongs in src/testing`);
+}
+
 for (const problem of problems) process.stdout.write(`${problem}\n`);
 if (problems.length > 0) process.exitCode = 1;

@@ -5,10 +5,10 @@ import { once } from 'node:events';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type RunningEtcd, startStore } from '#e2e/harness/etcd.ts';
-import { commandOf } from '#e2e/harness/programs.ts';
-import { ownDirectory } from '#e2e/harness/owned.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { type RunningEtcd, startStore } from '#testing/etcd.ts';
+import { commandOf } from '#testing/programs.ts';
+import { ownDirectory } from '#testing/owned.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 

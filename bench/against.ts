@@ -4,7 +4,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { ownDirectory } from '#e2e/harness/owned.ts';
+import { ownDirectory } from '#testing/owned.ts';
 import { keep, keptRows, median, printTable, round, type Row } from '#bench/harness/report.ts';
 
 const root = join(import.meta.dirname, '..');

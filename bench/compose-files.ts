@@ -9,7 +9,7 @@ import { readLocal } from '#cli/stacks/compose-bundle.ts';
 import { composeInputOf, packBundle } from '#compose/bundle.ts';
 import { convertCompose } from '#compose/convert.ts';
 import type { Effect, Finding } from '#compose/file/findings.ts';
-import { condaProgram } from '#e2e/harness/real-parts.ts';
+import { condaProgram } from '#testing/real-parts.ts';
 
 const stack = 'app';
 /** Both programs get the same variables, whatever the shell has. */

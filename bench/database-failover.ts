@@ -2,10 +2,10 @@
 // settings.
 // One machine has both primaries, so each cut measures both under the same load. Only our writes also pass a route and
 // an app. Afterwards: how far the archive of that server falls behind.
-import { inNet } from '#e2e/harness/net.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { inNet } from '#testing/net.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { maxGapS, openShop, operatorOn } from '#e2e/machines/availability.ts';
-import { startS3 } from '#e2e/harness/servers/s3.ts';
+import { startS3 } from '#testing/servers/s3.ts';
 import { archiveLagS, s3Input } from '#e2e/machines/archives.ts';
 import { containerOf } from '#e2e/machines/databases.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';

@@ -1,8 +1,8 @@
 // The longest gap for HTTP after a power cut of the holder, beside keepalived that is set up by hand with the same
 // timings.
 // One machine holds both addresses, so each cut measures both under the same load.
-import { inNet } from '#e2e/harness/net.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { inNet } from '#testing/net.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { installCluster } from '#e2e/machines/cluster.ts';
 import { machinesWith, setFloatingAddress, settledHolder } from '#e2e/machines/floating-address.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';

@@ -1,8 +1,8 @@
 // The move of PostgreSQL with 1 GB between two booted machines, beside rsync over SSH by hand. The stops are measured
 // under pgbench, from the order to stop until the database accepts connections again.
 import assert from 'node:assert/strict';
-import { readStore } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { readStore } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { addDatabaseImages } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';

@@ -2,7 +2,7 @@
 // nodes, the cost of one change, and the placement of 10,000 new instances including the commit to a real etcd. The
 // commit is compared with the same puts alone. Also the placement with a constraint in CEL on 5,000 nodes.
 import { ClusterView } from '#controller/cluster-view.ts';
-import { startEtcd } from '#e2e/harness/etcd.ts';
+import { startEtcd } from '#testing/etcd.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { cronSchedules } from '#platform/time/cron.ts';

@@ -1,6 +1,6 @@
 // Starts and updates 20 replicas on a booted machine, and in turn with Swarm on a second one. Swarm's service is on an
 // overlay network, so that it has a name too.
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';

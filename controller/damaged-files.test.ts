@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { damages } from '#e2e/harness/damage.ts';
+import { damages } from '#testing/damage.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { StateFiles } from '#platform/system/state-files.ts';
 import { auditKey } from '#store/audit/chain.ts';

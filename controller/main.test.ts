@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { commandOf } from '#e2e/harness/programs.ts';
-import { startStore } from '#e2e/harness/etcd.ts';
-import { createScratch, freePort, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { commandOf } from '#testing/programs.ts';
+import { startStore } from '#testing/etcd.ts';
+import { createScratch, freePort, startProgram, waitFor } from '#testing/scratch.ts';
 import { createAuthorities, saveAuthorities } from '#pki/ca/authority.ts';
 
 test('a controller with an expired CA keeps leading, and reports what to do', async () => {

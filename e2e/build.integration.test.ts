@@ -8,7 +8,7 @@ import { after, before, describe, test } from 'node:test';
 import { buildPrograms } from '#build.ts';
 import { ctlCodeName, ctlStarterName, type ProgramName, programs } from '#package/programs.ts';
 import { version } from '#platform/version.ts';
-import { startStore } from '#e2e/harness/etcd.ts';
+import { startStore } from '#testing/etcd.ts';
 
 interface Ran {
   code: number;

@@ -2,11 +2,11 @@
 // of that run.
 import { existsSync } from 'node:fs';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
-import { removeNet } from '#e2e/harness/net.ts';
+import { removeNet } from '#testing/net.ts';
 import { removeMachine } from '#e2e/machines/machine.ts';
-import { removeEngine } from '#e2e/harness/dockerd.ts';
-import { abandoned, endProcesses, isRunning, kinds, processesOfAbandoned } from '#e2e/harness/owned.ts';
-import { removeScratch, waitFor } from '#e2e/harness/scratch.ts';
+import { removeEngine } from '#testing/dockerd.ts';
+import { abandoned, endProcesses, isRunning, kinds, processesOfAbandoned } from '#testing/owned.ts';
+import { removeScratch, waitFor } from '#testing/scratch.ts';
 
 /** In this order: the agents, then their Docker engine, then booted machines, then the network. */
 const removers: readonly [keyof typeof kinds, (dir: string) => Promise<void>][] = [

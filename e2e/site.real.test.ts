@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { dirname, extname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { type Browser, startBrowser } from '#e2e/harness/browser.ts';
+import { type Browser, startBrowser } from '#testing/browser.ts';
 import { runProgram } from '#platform/system/exec.ts';
 
 const root = join(import.meta.dirname, '..');

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { condaProgram } from './harness/real-parts.ts';
+import { condaProgram } from '#testing/real-parts.ts';
 
 const root = join(import.meta.dirname, '..');
 const workflows = globSync('.github/workflows/*.yml', { cwd: root });

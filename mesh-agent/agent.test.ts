@@ -10,7 +10,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { connect as connectTls } from 'node:tls';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import { callService } from '#client/index.ts';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { PhotonError } from '#model/core/errors.ts';

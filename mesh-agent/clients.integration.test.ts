@@ -12,7 +12,7 @@ import { connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { after, afterEach, before, describe, it, type TestContext } from 'node:test';
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import type { Store } from '#platform/ports.ts';
 import { Mesh } from './testing/fixture.ts';
 import { requestFor } from './testing/floods.ts';

@@ -14,8 +14,8 @@ import { connect, type Socket } from 'node:net';
 import { type Duplex, Readable } from 'node:stream';
 import { after, before, describe, it } from 'node:test';
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { type RunningEtcd, startEtcd } from '#testing/etcd.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import { Mesh } from './testing/fixture.ts';
 import { burdens, floods, requestFor } from './testing/floods.ts';
 import {

@@ -3,8 +3,8 @@
 // of the last part.
 import assert from 'node:assert/strict';
 import { after, before, describe, it, type TestContext } from 'node:test';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
-import { createScratch, freePort, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
+import { type RunningEtcd, startEtcd } from '#testing/etcd.ts';
+import { createScratch, freePort, type Scratch, waitFor } from '#testing/scratch.ts';
 import { clusterId, Mesh } from './testing/fixture.ts';
 import { type Call, largeCall, manyStreams, quickCalls, quietCalls, smallCalls } from './testing/grpc/calls.ts';
 import { changes, faults, isBeyondNode, type Seen } from './testing/grpc/outcomes.ts';

@@ -11,8 +11,8 @@ import {
 import { connect, createServer as createTcpServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type RunningEtcd, startStore } from '#e2e/harness/etcd.ts';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { type RunningEtcd, startStore } from '#testing/etcd.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import type { CallView, ConnectionView } from '#model/network/sidecar-view.ts';
 import type { ServedService } from './admin.ts';
 import { lookUp } from '#mesh-agent/names/testing/dns.ts';

@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import { callService } from '#client/index.ts';
 import { garbage } from '#model/testing/malformed-records.ts';
 import { keyOf } from '#model/core/keys.ts';

@@ -9,7 +9,7 @@ import type { Server } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { promisify } from 'node:util';
-import { createScratch, freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { createScratch, freePort, type Scratch, startProgram, waitFor } from '#testing/scratch.ts';
 import { Mesh } from './testing/fixture.ts';
 
 const execute = promisify(execFile);

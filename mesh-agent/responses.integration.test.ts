@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { after, before, describe, it } from 'node:test';
-import { freePort, patienceMs } from '#e2e/harness/scratch.ts';
+import { freePort, patienceMs } from '#testing/scratch.ts';
 import type { Service } from '#model/core/generated.ts';
 import { answer, apps, type Protocol, request, seen } from './testing/apps.ts';
 import { clients } from './testing/clients.ts';

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:http';
 import { after, before, test, type TestContext } from 'node:test';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { type RunningEtcd, startEtcd } from '#testing/etcd.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { callService } from '#client/index.ts';
 import type { ServedService } from './admin.ts';

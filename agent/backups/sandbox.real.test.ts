@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { after, before, test, type TestContext } from 'node:test';
-import { ownDirectory } from '#e2e/harness/owned.ts';
+import { ownDirectory } from '#testing/owned.ts';
 import { confined, type OpenVolume } from './sandbox.ts';
 
 let dir: string;

@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
 import { Wait } from 'testcontainers';
-import type { Output } from '#e2e/harness/cluster.ts';
-import { databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { containerOn } from '#e2e/harness/test-containers.ts';
+import type { Output } from '#testing/cluster.ts';
+import { databaseImages, databaseImport } from '#testing/database-images.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#testing/dockerd.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { containerOn } from '#testing/test-containers.ts';
 import {
   orderAppOf,
   dumpMount,

@@ -8,7 +8,7 @@ import { type TestContext, test } from 'node:test';
 import { Copies } from '#agent/volumes/orders/copies.ts';
 import type { Progress } from '#agent/volumes/orders/handler.ts';
 import { Marks } from '#agent/volumes/orders/marks.ts';
-import { condaProgram } from '#e2e/harness/real-parts.ts';
+import { condaProgram } from '#testing/real-parts.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { damages } from '#platform/system/testing/damage.ts';

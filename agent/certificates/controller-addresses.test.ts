@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { StateFiles } from '#platform/system/state-files.ts';

@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { Socket } from 'node:net';
 import { test } from 'node:test';
 import type { WebSocket } from 'ws';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import { openHttpsListener } from '#platform/net/https-listener.ts';
 import { openChannel } from '#api/agent-client.ts';
 import { selfSigned } from '#pki/ca/issue.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { get } from 'node:http';
 import { after, before, test } from 'node:test';
-import { type RunningCaddy, startCaddy } from '#e2e/harness/servers/caddy.ts';
-import { freePort } from '#e2e/harness/scratch.ts';
+import { type RunningCaddy, startCaddy } from '#testing/servers/caddy.ts';
+import { freePort } from '#testing/scratch.ts';
 import { createLog } from '#platform/log.ts';
 import { createCaddyAdmin } from './caddy.ts';
 import { caddyConformance } from '#agent/testing/caddy.conformance.ts';

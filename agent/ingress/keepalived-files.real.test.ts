@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { createScratch } from '#e2e/harness/scratch.ts';
+import { createScratch } from '#testing/scratch.ts';
 import { keepalivedScript } from './keepalived-files.ts';
 
 test('the state is that of the last notification, even if an earlier one ends later', async (t) => {

@@ -4,7 +4,7 @@ import { appendFileSync, chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
 import { LogFiles } from './log-file.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { defaultPath, launchOf } from './launch.ts';
 
 /** Starts a script whose output is a socket that is read only on request, as a log file on a disk that hangs. */

@@ -6,8 +6,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
-import { condaProgram } from '#e2e/harness/real-parts.ts';
-import { createScratch, waitFor } from '#e2e/harness/scratch.ts';
+import { condaProgram } from '#testing/real-parts.ts';
+import { createScratch, waitFor } from '#testing/scratch.ts';
 import type { DatabaseView } from '#plan/core/node/snapshot.ts';
 import { findDatabases } from './find-databases.ts';
 

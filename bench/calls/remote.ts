@@ -2,8 +2,8 @@
 // HAProxys with mTLS, and over Swarm's overlay network, which is not encrypted. The first has a cluster of its own, so
 // that the others pass no tunnel.
 import { readFileSync, rmSync } from 'node:fs';
-import { ownDirectory } from '#e2e/harness/owned.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { ownDirectory } from '#testing/owned.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
 import { createIdentities } from '#bench/mesh/identities.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createScratch, freePort, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { createScratch, freePort, startProgram, waitFor } from '#testing/scratch.ts';
 
 export interface Nomad {
   /** Calls a path below `/v1/`, and returns the response's text. Throws unless it succeeds. */

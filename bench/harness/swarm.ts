@@ -1,6 +1,6 @@
 // Prepares a comparison with Swarm. The benchmarks use the endpoint mode `dnsrr`, which needs no IPVS.
 import { spawnSync } from 'node:child_process';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 
 /** Replaces Swarm's name in a table if it cannot be measured. */

@@ -4,7 +4,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'smol-toml';
-import { freePort, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, type Program, type Scratch, startProgram, waitFor } from '#testing/scratch.ts';
 import { targetSpecOf } from '#model/network/call-target.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';

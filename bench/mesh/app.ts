@@ -2,7 +2,7 @@
 // connections and requests. Their own cost is not measured.
 import { mkdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, type Scratch, startProgram, waitFor } from '#testing/scratch.ts';
 
 export const replies = { small: '/small', large: '/64k', stream: '/1g' } as const;
 

@@ -2,7 +2,7 @@
 // See --help.
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { createScratch } from '#e2e/harness/scratch.ts';
+import { createScratch } from '#testing/scratch.ts';
 import { ours } from './agents.ts';
 import { type App, startApp, startGrpcApp } from './app.ts';
 import { missingTools } from './missing-tools.ts';

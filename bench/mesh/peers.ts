@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort, type Program, type Scratch, startProgram } from '#e2e/harness/scratch.ts';
+import { freePort, type Program, type Scratch, startProgram } from '#testing/scratch.ts';
 import { type App, nginxBasics, nginxHttpBasics } from './app.ts';
 import type { Identities } from './identities.ts';
 import { isInstalled } from './missing-tools.ts';

@@ -1,6 +1,6 @@
 // A proxy in this benchmark: two hops between client and app. Each hop is a process (with its children), like a
 // sidecar.
-import type { Program } from '#e2e/harness/scratch.ts';
+import type { Program } from '#testing/scratch.ts';
 import type { App } from './app.ts';
 
 /**

@@ -1,7 +1,7 @@
 // Finds the daemons and proxies of a booted machine among the processes of this one.
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import { cgroupPids } from '#e2e/harness/cgroups.ts';
+import { cgroupPids } from '#testing/cgroups.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 
 export interface Program {

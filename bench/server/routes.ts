@@ -2,7 +2,7 @@
 // call the same image directly on a machine without an agent. All take turns, and each rate is a median.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { InstalledCluster } from '#e2e/machines/cluster.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { spentMs } from '#bench/harness/processes.ts';

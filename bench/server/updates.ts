@@ -1,7 +1,7 @@
 // The update of an app with a volume, whose old container stops first, while a client keeps sending requests. The peer
 // is Docker Compose with a published port.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { type Figure, median, printTable } from '#bench/harness/report.ts';
 import { checkResponse } from './load.ts';

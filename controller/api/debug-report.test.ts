@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
-import { ownDirectory } from '#e2e/harness/owned.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { ownDirectory } from '#testing/owned.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';

@@ -5,9 +5,9 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import type { Request, Route } from 'playwright-core';
 import { operationPath } from '#api/user-protocol.ts';
-import { checkAccessible } from '#e2e/harness/browser.ts';
-import { startDashboard } from '#e2e/harness/dashboard.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { checkAccessible } from '#testing/browser.ts';
+import { startDashboard } from '#testing/dashboard.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { fillCluster } from './testing/large-cluster.ts';
 
 const root = `${import.meta.dirname}/../..`;

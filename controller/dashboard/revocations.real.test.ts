@@ -1,7 +1,7 @@
 // A revocation in Chromium, against the API on a store in memory.
 import { test } from 'node:test';
-import { checkAccessible } from '#e2e/harness/browser.ts';
-import { startDashboard } from '#e2e/harness/dashboard.ts';
+import { checkAccessible } from '#testing/browser.ts';
+import { startDashboard } from '#testing/dashboard.ts';
 import { keyOf } from '#model/core/keys.ts';
 
 const { api, logIn } = await startDashboard();

@@ -5,8 +5,8 @@ import { copyFileSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'n
 import { dirname } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { startTestApi } from '#controller/api/users/testing/api.ts';
-import { condaProgram } from '#e2e/harness/real-parts.ts';
-import { createScratch } from '#e2e/harness/scratch.ts';
+import { condaProgram } from '#testing/real-parts.ts';
+import { createScratch } from '#testing/scratch.ts';
 import { targetSecret } from '#model/backups/backups.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';

@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { webhookPath } from '#model/stacks/git.ts';
 import { startTestApi } from '#controller/api/users/testing/api.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { memoryDisk } from '#loop/testing/kills.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CommitAttempt } from '#model/core/generated.ts';

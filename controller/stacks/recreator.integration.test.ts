@@ -7,7 +7,7 @@ import { type TestContext, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { VolumeArchive } from '#api/agent-protocol.ts';
 import { startTestApi } from '#controller/api/users/testing/api.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import { memoryDisk } from '#loop/testing/kills.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';

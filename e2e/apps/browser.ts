@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import { run } from '#e2e/harness/cluster.ts';
-import { entering } from '#e2e/harness/net.ts';
-import type { Scratch } from '#e2e/harness/scratch.ts';
+import { run } from '#testing/cluster.ts';
+import { entering } from '#testing/net.ts';
+import type { Scratch } from '#testing/scratch.ts';
 
 /** What the clients of an app share. */
 export interface Laptop {

@@ -1,6 +1,6 @@
 // Gitea with SQLite. A note is an issue in the database, its attachment in a file, and a commit in a repository.
 import assert from 'node:assert/strict';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { account } from './app.ts';
 import { extract } from './browser.ts';
 import { testStory } from './story.ts';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import { createScratch, patienceMs, type Scratch } from '#e2e/harness/scratch.ts';
+import { createScratch, patienceMs, type Scratch } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { createPublicCertificate, type Internet, rootsFile, startInternet, trust } from '#e2e/machines/internet.ts';
 import type { Machine } from '#e2e/machines/machine.ts';

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test, type TestContext } from 'node:test';
 import { stringify } from 'yaml';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type App, createNote, type Session } from './app.ts';
 import { Browser, extract } from './browser.ts';
 import { type Stage, startStage } from './stage.ts';

@@ -5,8 +5,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { entering } from '#e2e/harness/net.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { entering } from '#testing/net.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type App, notesIn } from './app.ts';
 import { Browser, type Laptop } from './browser.ts';
 

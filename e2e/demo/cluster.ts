@@ -4,15 +4,15 @@
 // until Ctrl-C.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Cluster, run, startCluster } from '#e2e/harness/cluster.ts';
-import { labelledContainers } from '#e2e/harness/containers.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { pushPrivate, registryLogin, startPasswordRegistry } from '#e2e/harness/servers/private-registry.ts';
-import { ensureImages } from '#e2e/harness/images.ts';
-import { readRecord } from '#e2e/harness/records.ts';
-import { processesNaming, waitFor } from '#e2e/harness/scratch.ts';
-import { type EtcdMembers, securedEndpoints, startMembers } from '#e2e/harness/servers/etcd-members.ts';
-import { createNet, type Net } from '#e2e/harness/net.ts';
+import { type Cluster, run, startCluster } from '#testing/cluster.ts';
+import { labelledContainers } from '#testing/containers.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { pushPrivate, registryLogin, startPasswordRegistry } from '#testing/servers/private-registry.ts';
+import { ensureImages } from '#testing/images.ts';
+import { readRecord } from '#testing/records.ts';
+import { processesNaming, waitFor } from '#testing/scratch.ts';
+import { type EtcdMembers, securedEndpoints, startMembers } from '#testing/servers/etcd-members.ts';
+import { createNet, type Net } from '#testing/net.ts';
 import { drainDatabase } from './drain.ts';
 import {
   allowCalls,

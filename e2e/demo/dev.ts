@@ -4,12 +4,12 @@
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { run } from '#e2e/harness/cluster.ts';
-import { commandOf } from '#e2e/harness/programs.ts';
-import { ownDirectory } from '#e2e/harness/owned.ts';
-import { digestsAt, secretApp, type SecretDigests } from '#e2e/harness/secret-app.ts';
+import { run } from '#testing/cluster.ts';
+import { commandOf } from '#testing/programs.ts';
+import { ownDirectory } from '#testing/owned.ts';
+import { digestsAt, secretApp, type SecretDigests } from '#testing/secret-app.ts';
 import { sha256Hex } from '#model/core/digest.ts';
-import { patienceMs, processesNaming, removeScratch, waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, processesNaming, removeScratch, waitFor } from '#testing/scratch.ts';
 import {
   allowCalls,
   type Answer,

@@ -1,8 +1,8 @@
 // A drain takes a database along. Its nodes need disks of their own, so they are booted machines.
 // Guarantees: a failed check ends the demo, and the machines end with it.
 import { quote } from '#install/ssh/shell.ts';
-import { databaseImages } from '#e2e/harness/database-images.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { databaseImages } from '#testing/database-images.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import { installCluster } from '#e2e/machines/cluster.ts';
 import { addDatabaseImages } from '#e2e/machines/images.ts';
 import { readyInstances } from '#e2e/scenarios/support.ts';

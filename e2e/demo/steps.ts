@@ -6,9 +6,9 @@ import type { DriverName } from '#model/core/generated.ts';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { parseAllDocuments, stringify } from 'yaml';
-import { type Cluster } from '#e2e/harness/cluster.ts';
-import { demoAppPath } from '#e2e/harness/images.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { type Cluster } from '#testing/cluster.ts';
+import { demoAppPath } from '#testing/images.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { type Instance, instances, readyInstances } from '#e2e/scenarios/support.ts';
 
 const examples = join(import.meta.dirname, '../../examples');

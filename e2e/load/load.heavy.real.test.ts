@@ -5,12 +5,12 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
-import type { Cluster } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { startStore } from '#e2e/harness/etcd.ts';
-import { ensureImages } from '#e2e/harness/images.ts';
-import { startMembers } from '#e2e/harness/servers/etcd-members.ts';
-import { createNet, type Net } from '#e2e/harness/net.ts';
+import type { Cluster } from '#testing/cluster.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { startStore } from '#testing/etcd.ts';
+import { ensureImages } from '#testing/images.ts';
+import { startMembers } from '#testing/servers/etcd-members.ts';
+import { createNet, type Net } from '#testing/net.ts';
 import { type Collector, type Load, type Outcome, startCollector, startLoad, tableOf } from './load.ts';
 import {
   apply,

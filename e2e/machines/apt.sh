@@ -8,7 +8,7 @@ export PATH="$PATH:/usr/sbin:/sbin"
 
 offered=(patroni python3-etcd etcd-server etcd-client curl hello)
 
-entrypoints=$(dirname "$(realpath "$0")")/../harness/database-images
+entrypoints=$(dirname "$(realpath "$0")")/../../src/testing/database-images
 cache=/var/cache/photoncloud-machines
 result=$cache/apt-$(cat "$0" "$entrypoints"/{postgres,entrypoint}.sh | sha256sum | cut -c1-16)
 partial=$cache/apt.partial

@@ -1,7 +1,7 @@
 // Follows the archive of the server `main` from a machine of the control plane.
 import assert from 'node:assert/strict';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { s3Keys } from '#e2e/harness/servers/s3.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { s3Keys } from '#testing/servers/s3.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
 import type { Machine } from './machine.ts';
 

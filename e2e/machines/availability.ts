@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { entering } from '#e2e/harness/net.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { entering } from '#testing/net.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { quote } from '#install/ssh/shell.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
 import { addAptPostgres, aptPostgresImage, serveApt } from './apt.ts';

@@ -1,7 +1,7 @@
 // Commands that the tests of backups share. They run on the first machine of a cluster.
 import assert from 'node:assert/strict';
 import { quote } from '#install/ssh/shell.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { InstalledCluster } from './cluster.ts';
 import type { Machine } from './machine.ts';
 

@@ -2,7 +2,7 @@
 // cluster.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { servedSerial } from '#e2e/scenarios/ingress/https.ts';
 import { call, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster, type ApiUser } from './cluster.ts';

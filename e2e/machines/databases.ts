@@ -1,8 +1,8 @@
 // Apps and commands that the tests of managed databases share. They run on the first machine of a cluster.
 import assert from 'node:assert/strict';
 import { quote } from '#install/ssh/shell.ts';
-import type { Output } from '#e2e/harness/cluster.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import type { Output } from '#testing/cluster.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import type { InstalledCluster } from './cluster.ts';
 
 export const wait = `--wait=${patienceMs / 1000}s`;

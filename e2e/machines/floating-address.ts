@@ -1,6 +1,6 @@
 // The floating address of a cluster on booted machines.
-import type { Output } from '#e2e/harness/cluster.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import type { Output } from '#testing/cluster.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { FloatingState } from '#plan/ingress/floating-address.ts';
 import type { ApiUser } from './cluster.ts';
 import type { Machine } from './machine.ts';

@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { quote } from '#install/ssh/shell.ts';
-import { type DatabaseName, databaseImages, databaseImport } from '#e2e/harness/database-images.ts';
-import { ensureImages } from '#e2e/harness/images.ts';
-import { ensureDocker } from '#e2e/harness/dockerd.ts';
-import { ownDirectory } from '#e2e/harness/owned.ts';
+import { type DatabaseName, databaseImages, databaseImport } from '#testing/database-images.ts';
+import { ensureImages } from '#testing/images.ts';
+import { ensureDocker } from '#testing/dockerd.ts';
+import { ownDirectory } from '#testing/owned.ts';
 import { type Machine, onAll } from './machine.ts';
 import { path, type Shell } from './shell.ts';
 
@@ -56,7 +56,7 @@ export async function addProgramsImage(machine: Machine, programs: readonly stri
     rm -r "$dir"`);
 }
 
-/** Copies an image of e2e/harness/images.ts to the machines. This takes seconds: prefer `busyboxImage`. */
+/** Copies an image of src/testing/images.ts to the machines. This takes seconds: prefer `busyboxImage`. */
 export async function loadImage(name: string, machines: readonly Machine[]): Promise<void> {
   const engine = await ensureDocker();
   try {

@@ -3,13 +3,13 @@
 // /etc/hosts, even after a reboot.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { entering, inNet, type Net } from '#e2e/harness/net.ts';
-import { OpensslWorkshop, type Pair } from '#e2e/harness/openssl.ts';
-import { type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
-import { startAcme } from '#e2e/harness/servers/acme.ts';
-import { type PullGate, startPullGate } from '#e2e/harness/servers/pull-gate.ts';
-import { startRegistry } from '#e2e/harness/servers/registry.ts';
-import { startS3 } from '#e2e/harness/servers/s3.ts';
+import { entering, inNet, type Net } from '#testing/net.ts';
+import { OpensslWorkshop, type Pair } from '#testing/openssl.ts';
+import { type Scratch, startProgram, waitFor } from '#testing/scratch.ts';
+import { startAcme } from '#testing/servers/acme.ts';
+import { type PullGate, startPullGate } from '#testing/servers/pull-gate.ts';
+import { startRegistry } from '#testing/servers/registry.ts';
+import { startS3 } from '#testing/servers/s3.ts';
 import { hubHost } from '#plan/images/reference.ts';
 import { addressOf } from '#registry/protocol.ts';
 import { type Machine, onAll } from './machine.ts';

@@ -1,11 +1,11 @@
-// Booted machines behave like real ones. e2e/harness/owned.real.test.ts shows that they end with a killed test.
+// Booted machines behave like real ones. e2e/machines/owned.real.test.ts shows that they end with a killed test.
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
 import { after, before, test } from 'node:test';
-import { cgroupsOf } from '#e2e/harness/cgroups.ts';
-import { benchImage } from '#e2e/harness/images.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { cgroupsOf } from '#testing/cgroups.ts';
+import { benchImage } from '#testing/images.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { loadImage } from './images.ts';
 import { bootMachines, type Machine, type Site } from './machine.ts';
 

@@ -17,10 +17,10 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
-import { createCgroups, removeCgroups } from '#e2e/harness/cgroups.ts';
-import { ownDirectory } from '#e2e/harness/owned.ts';
-import { keptLogs } from '#e2e/harness/scratch.ts';
-import { type CableFaults, createNet, inNet, type Net } from '#e2e/harness/net.ts';
+import { createCgroups, removeCgroups } from '#testing/cgroups.ts';
+import { ownDirectory } from '#testing/owned.ts';
+import { keptLogs } from '#testing/scratch.ts';
+import { type CableFaults, createNet, inNet, type Net } from '#testing/net.ts';
 import { entering, follow, path, Shell, unshare } from './shell.ts';
 import { chosenSystem, findLayers, type System, type SystemName, systems } from './systems.ts';
 

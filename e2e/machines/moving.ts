@@ -2,9 +2,9 @@
 // the move's record.
 import assert from 'node:assert/strict';
 import { quote } from '#install/ssh/shell.ts';
-import { databaseImages } from '#e2e/harness/database-images.ts';
-import { readRecord, readStore } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { databaseImages } from '#testing/database-images.ts';
+import { readRecord, readStore } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Move } from '#model/core/generated.ts';
 import type { InstalledCluster } from './cluster.ts';

@@ -1,5 +1,5 @@
 // Gives a booted machine a file system of its own, which a test can freeze as if its disk hung.
-import { createDisk, type Disk } from '#e2e/harness/disk.ts';
+import { createDisk, type Disk } from '#testing/disk.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import type { Machine } from './machine.ts';
 

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream, existsSync, globSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { programDir } from '#e2e/harness/programs.ts';
+import { programDir } from '#testing/programs.ts';
 import { formatVersion } from '#model/store/format.ts';
 import { packDeb } from '#package/formats.ts';
 import { buildRelease } from '#package/release.ts';

@@ -3,8 +3,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Readable } from 'node:stream';
 import { quote } from '#install/ssh/shell.ts';
-import type { Output } from '#e2e/harness/cluster.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import type { Output } from '#testing/cluster.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 
 export interface RunOptions {
   input?: string | Buffer | Readable;

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Plugin } from 'esbuild';
 import { buildPrograms } from '#build.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { isReworded, programDir } from '#e2e/harness/programs.ts';
-import { ensureImages } from '#e2e/harness/images.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { isReworded, programDir } from '#testing/programs.ts';
+import { ensureImages } from '#testing/images.ts';
 
 let engine: DockerEngineHandle | undefined;
 

@@ -1,6 +1,6 @@
 // Decides which test files share a process, and in which order the processes start.
 // Guarantees: each file is in exactly one group.
-import { needsRealParts } from '#e2e/harness/real-parts.ts';
+import { needsRealParts } from '#testing/real-parts.ts';
 import { hasOwnMachines, hasTag, needsVm } from './tiers.ts';
 
 /** Test files that run in one process. */
@@ -27,7 +27,7 @@ export const shared = [
   ...background,
   ...['api', 'drivers/process', 'processes'].map((name) => `agent/${name}/`),
   ...['http2', 'inbound', 'names', 'processes'].map((name) => `mesh-agent/${name}/`),
-  ...['chainfire', 'cli', 'ops', 'platform'].map((name) => `src/${name}/`),
+  ...['chainfire', 'cli', 'ops', 'platform', 'testing'].map((name) => `src/${name}/`),
   'agent/',
   'controller/',
   'mesh-agent/',

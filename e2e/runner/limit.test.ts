@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { commandsBelow, countedMs, describeKill, sampleOf } from './limit.ts';
 
 for (const [state, busyMs, isRunnable, expected] of [

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
-import { needsRealParts } from '#e2e/harness/real-parts.ts';
+import { needsRealParts } from '#testing/real-parts.ts';
 import { filesOf, hasTag, selectShard, selectSubjects, tags, tagsOf } from './tiers.ts';
 
 const repository = join(import.meta.dirname, '../..');

@@ -3,7 +3,7 @@
 // one of those.
 import { globSync, statSync } from 'node:fs';
 import { basename, dirname, relative, resolve } from 'node:path';
-import { needsRealParts } from '#e2e/harness/real-parts.ts';
+import { needsRealParts } from '#testing/real-parts.ts';
 
 /** The words that may stand between the name of a file and `.test.ts`, as in `moves.heavy.real.test.ts`. */
 export const tags = ['integration', 'real', 'smoke', 'heavy', 'failover'] as const;

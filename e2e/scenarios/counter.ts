@@ -1,5 +1,5 @@
 // A container whose output `checkNumbers` can check.
-import { benchImage } from '#e2e/harness/images.ts';
+import { benchImage } from '#testing/images.ts';
 import { type Manifest, serviceOf } from './support.ts';
 
 /** Prints a thousand numbers a second for some seconds, then fewer, and a last line when it ends. */

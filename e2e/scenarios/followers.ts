@@ -1,9 +1,9 @@
 // Follows the output of instances that print numbers, to find lost, doubled and reordered lines.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import { type Cluster, ctlEnvironment } from '#e2e/harness/cluster.ts';
-import { commandOf } from '#e2e/harness/programs.ts';
-import { type Program, startProgram } from '#e2e/harness/scratch.ts';
+import { type Cluster, ctlEnvironment } from '#testing/cluster.ts';
+import { commandOf } from '#testing/programs.ts';
+import { type Program, startProgram } from '#testing/scratch.ts';
 
 /** Runs photoncloud-ctl until it is stopped. */
 export function startCtl(cluster: Cluster, ...args: string[]): Program {

@@ -4,9 +4,9 @@
 // through the mesh.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { type AgentHandle, type Cluster, type ControllerHandle, leads } from '#e2e/harness/cluster.ts';
-import type { DockerEngineHandle } from '#e2e/harness/dockerd.ts';
-import { processesNaming } from '#e2e/harness/scratch.ts';
+import { type AgentHandle, type Cluster, type ControllerHandle, leads } from '#testing/cluster.ts';
+import type { DockerEngineHandle } from '#testing/dockerd.ts';
+import { processesNaming } from '#testing/scratch.ts';
 import {
   apply,
   call,

@@ -6,13 +6,14 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
+import { docker } from '#testing/docker-cli.ts';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import type { ReasonDetails } from '#model/core/generated.ts';
-import { type Cluster, type ClusterOptions, run, startCluster, direct } from '#e2e/harness/cluster.ts';
-import type { DockerEngineHandle } from '#e2e/harness/dockerd.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { key, readRecord, readStore, type Stored } from '#e2e/harness/records.ts';
-import { patienceMs, type Program, waitFor } from '#e2e/harness/scratch.ts';
+import { type Cluster, type ClusterOptions, run, startCluster, direct } from '#testing/cluster.ts';
+import type { DockerEngineHandle } from '#testing/dockerd.ts';
+import { benchImage, ensureBenchImage } from '#testing/images.ts';
+import { key, readRecord, readStore, type Stored } from '#testing/records.ts';
+import { patienceMs, type Program, waitFor } from '#testing/scratch.ts';
 import type Docker from 'dockerode';
 
 export { readRecord, readStore };
@@ -207,12 +208,6 @@ export interface Container {
   labels: Record<string, string>;
   gateway: string;
   network: string;
-}
-
-export async function docker(engine: DockerEngineHandle, ...args: string[]): Promise<string> {
-  const out = await run('docker', ['-H', `unix://${engine.socketPath}`, ...args]);
-  if (out.code !== 0) throw new Error(`docker ${args.join(' ')}: exit ${out.code}: ${out.stderr}`);
-  return out.stdout;
 }
 
 // The API, because waits call it often and processes are slow.

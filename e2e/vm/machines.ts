@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { quote } from '#install/ssh/shell.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import { bootMachines, type Hardware, Machine, type Site } from '#e2e/machines/machine.ts';
 import { entering, Shell, unshare } from '#e2e/machines/shell.ts';
 import { findImage } from '#e2e/machines/systems.ts';

@@ -2,7 +2,7 @@
 // another machine.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test, type TestContext } from 'node:test';
-import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
+import { longLeaseS, setTimings } from '#testing/cluster.ts';
 import { type Machine, onAll, type Site } from '#e2e/machines/machine.ts';
 import { installPackage } from '#e2e/machines/packages.ts';
 import { quote } from '#install/ssh/shell.ts';

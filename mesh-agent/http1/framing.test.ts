@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { connect, createServer, type Socket } from 'node:net';
 import { after, before, describe, it } from 'node:test';
-import { freePort } from '#e2e/harness/scratch.ts';
+import { freePort } from '#testing/scratch.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';
 
 interface Row {

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { after, afterEach, before, describe, it } from 'node:test';
 import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
-import { freePort } from '#e2e/harness/scratch.ts';
+import { freePort } from '#testing/scratch.ts';
 import { answerRows, isFailure, limits, uselessGreetings } from '#mesh-agent/testing/answers.ts';
 import { rows, Trial } from '#mesh-agent/testing/conformance.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';

@@ -14,7 +14,7 @@ import {
 } from 'node:http2';
 import { connect as connectTcp, createServer as createTcpServer, type Socket } from 'node:net';
 import { after, afterEach, before, describe, it } from 'node:test';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import type { Service } from '#model/core/generated.ts';
 import { defaultLimits } from '#mesh-agent/io/limits.ts';
 import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';

@@ -9,7 +9,7 @@ import { after, afterEach, before, describe, it } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { WebSocket } from 'ws';
-import { freePort, patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, patienceMs, waitFor } from '#testing/scratch.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { apps, grpcMethods, type Protocol, request, seen } from '#mesh-agent/testing/apps.ts';
 import { type Ask, clients, type Ending } from '#mesh-agent/testing/clients.ts';

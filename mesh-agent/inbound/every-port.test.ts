@@ -5,7 +5,7 @@ import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { after, before, test } from 'node:test';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { preambleOf } from '#mesh-agent/io/called-port.ts';
 import { clusterId, Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';

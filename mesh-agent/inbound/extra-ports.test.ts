@@ -5,7 +5,7 @@ import { createServer as createHttpServer, request } from 'node:http';
 import { connect, createServer as createTcpServer, type Server } from 'node:net';
 import { after, before, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import type { InstancePort } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { defaultLimits } from '#mesh-agent/io/limits.ts';

@@ -7,9 +7,9 @@ import { createServer, connect, type Server, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { after, before, beforeEach, describe, it } from 'node:test';
 import { connect as connectTls, createSecureContext, type TLSSocket } from 'node:tls';
-import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import { shown, vectors } from '#e2e/harness/certificate-cases.ts';
+import { OpensslWorkshop } from '#testing/openssl.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
+import { shown, vectors } from '#testing/certificate-cases.ts';
 import { createAuthorities, type RootAuthority } from '#pki/ca/authority.ts';
 import { type Issued, Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { after, before, beforeEach, test } from 'node:test';
-import { freePort, patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, patienceMs, waitFor } from '#testing/scratch.ts';
 import type { ServiceAddress } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { defaultLimits } from '#mesh-agent/io/limits.ts';

@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import { defaultConfigDir, Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 
 const removals: Record<string, (mesh: Mesh, instance: { id: string; app: number; mesh: number }) => Promise<void>> = {

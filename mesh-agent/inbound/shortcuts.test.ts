@@ -7,7 +7,7 @@ import { createServer, type IncomingHttpHeaders, type RequestListener, type Serv
 import { connect as connectHttp2, createServer as createHttp2 } from 'node:http2';
 import { test, type TestContext } from 'node:test';
 import { WebSocket, WebSocketServer } from 'ws';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import { Mesh, type ServiceFile } from '#mesh-agent/testing/fixture.ts';

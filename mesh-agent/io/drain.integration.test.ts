@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { after, before, describe, it, test } from 'node:test';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { Drain, connectionsToClose, type Moment } from './drain.ts';
 import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';

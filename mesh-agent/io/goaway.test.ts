@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { type ClientHttp2Stream, connect, createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
-import { freePort } from '#e2e/harness/scratch.ts';
+import { freePort } from '#testing/scratch.ts';
 import {
   errors,
   flags,

@@ -6,7 +6,7 @@ import { createServer, type IncomingMessage, request } from 'node:http';
 import { type AddressInfo, connect, createServer as createTcp, type Server, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { Backlog } from '#http2/backlog.ts';
 import { systemClock as clock } from '#platform/time/clock.ts';
 import { writeRequestHead } from '#mesh-agent/http1/message-head.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { type DecodedPacket, decode, type OptAnswer, type RecordType, TRUNCATED_RESPONSE } from 'dns-packet';
 import fc from '#model/testing/fast-check.ts';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';
 import { parseQuery, type Query, rcodeOf, rcodes, withId } from './dns-message.ts';

@@ -7,7 +7,7 @@ import { connect, createServer as createTcpServer, type Server, type Socket } fr
 import { after, before, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 import { framed } from './dns-message.ts';
 import { queryFor } from './testing/dns.ts';

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';

@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { after, before, describe, test, type TestContext } from 'node:test';
-import { condaProgram } from '#e2e/harness/real-parts.ts';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import { type RunningCaddy, startCaddy } from '#e2e/harness/servers/caddy.ts';
+import { condaProgram } from '#testing/real-parts.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
+import { type RunningCaddy, startCaddy } from '#testing/servers/caddy.ts';
 import { type ReplicaOptions, startReplicas } from '#mesh-agent/testing/replicas.ts';
 import { desiredServer } from '#plan/ingress/node/caddy.ts';
 

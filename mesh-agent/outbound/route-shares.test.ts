@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
 import { reservedService } from '#model/network/rules.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';

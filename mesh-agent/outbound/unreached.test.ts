@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { test } from 'node:test';
-import { freePort } from '#e2e/harness/scratch.ts';
+import { freePort } from '#testing/scratch.ts';
 import type { Endpoint, Target } from '#mesh-agent/discovery/discovery.ts';
 import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 import { UnansweredConnections } from './unanswered.ts';

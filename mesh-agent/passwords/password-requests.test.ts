@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { freePort } from '#e2e/harness/scratch.ts';
+import { freePort } from '#testing/scratch.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { Mesh } from '#mesh-agent/testing/fixture.ts';
 

@@ -4,7 +4,7 @@ import { createSocket, type Socket as DatagramSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { afterEach, beforeEach, test } from 'node:test';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import type { StreamConfig } from '#mesh-agent/config/config.ts';
 import { preambleOf } from '#mesh-agent/io/called-port.ts';
 import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';

@@ -2,7 +2,7 @@
 // request is open on the same connection, and continues if the RFC asks for a stream error. The caller never receives
 // an invalid response as a valid one.
 import assert from 'node:assert/strict';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { endOf } from './conformance.ts';
 import {
   ack,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import type { Duplex } from 'node:stream';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import {
   ack,
   type Code,

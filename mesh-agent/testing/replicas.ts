@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { createServer as createHttp2 } from 'node:http2';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import type { TestContext } from 'node:test';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import type { Service } from '#model/core/generated.ts';
 import { Mesh, MeshClock } from './fixture.ts';
 

@@ -6,7 +6,7 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { after, before, describe, test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';

@@ -1,6 +1,6 @@
 // Runs the store's conformance tests, which etcd passes too, against Chainfire, through the client that the programs
 // use.
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { describeStore } from '#store/testing/conformance.ts';
 import { openEtcd } from '#store/etcd/client.ts';
 import { startChainfire } from './testing/subjects.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { startEtcd } from '#e2e/harness/etcd.ts';
-import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
+import { startEtcd } from '#testing/etcd.ts';
+import { createScratch, type Scratch } from '#testing/scratch.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { type ChainfireServer, startServer } from './server.ts';
 import { Client, RefusedCall } from './testing/client.ts';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { connect, type Socket } from 'node:net';
 import { after, before, test } from 'node:test';
 import { seed } from '#model/testing/seed.ts';
-import { createScratch, freePort, type Program, type Scratch } from '#e2e/harness/scratch.ts';
+import { createScratch, freePort, type Program, type Scratch } from '#testing/scratch.ts';
 import { readFileSync } from 'node:fs';
 import { Client } from './testing/client.ts';
 import { answering, startChainfireProgram } from './testing/subjects.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { createScratch, freePort, type Program, type Scratch } from '#e2e/harness/scratch.ts';
+import { createScratch, freePort, type Program, type Scratch } from '#testing/scratch.ts';
 import type { Client } from './testing/client.ts';
 import { answering, startChainfireProgram } from './testing/subjects.ts';
 import * as wire from './wire/etcd.ts';

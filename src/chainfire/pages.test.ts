@@ -7,7 +7,7 @@ import { get } from 'node:https';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { StoreCertificates } from '#testing/store-certificates.ts';
 import { frameTypes } from '#http2/frames.ts';
 import { Client } from './testing/client.ts';
 import { startChainfire } from './testing/subjects.ts';

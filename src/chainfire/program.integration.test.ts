@@ -22,7 +22,7 @@ import {
   type Scratch,
   startProgram,
   waitFor,
-} from '#e2e/harness/scratch.ts';
+} from '#testing/scratch.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { readSettings } from './settings.ts';
 import type { Client } from './testing/client.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { createScratch, freePort, startProgram } from '#e2e/harness/scratch.ts';
+import { createScratch, freePort, startProgram } from '#testing/scratch.ts';
 import { answering, mainFile } from './testing/subjects.ts';
 
 test('with --same-user the store answers its own user only', async (t) => {

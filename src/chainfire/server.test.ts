@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { copyFileSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { connect } from 'node:tls';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { StoreCertificates } from '#testing/store-certificates.ts';
 import { startChainfire } from '#chainfire/testing/subjects.ts';
 
 test('the store presents a renewed certificate without a restart', async (t) => {

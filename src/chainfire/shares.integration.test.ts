@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { runHere } from '#cli/testing/run.ts';
-import { createScratch } from '#e2e/harness/scratch.ts';
+import { createScratch } from '#testing/scratch.ts';
 import { keyOf, reportedKeyOf, reportsPrefix } from '#model/core/keys.ts';
 import { storeRoles, type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import { parseShareAlarm } from '#plan/store/share-limits.ts';

@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { createScratch } from '#e2e/harness/scratch.ts';
+import { createScratch } from '#testing/scratch.ts';
 import { codes } from '#chainfire/data/errors.ts';
 import { Store } from './store.ts';
 import { Client, RefusedCall } from './testing/client.ts';

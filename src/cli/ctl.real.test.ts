@@ -16,9 +16,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { programFile } from '#e2e/harness/programs.ts';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { programFile } from '#testing/programs.ts';
+import { type RunningEtcd, startEtcd } from '#testing/etcd.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';

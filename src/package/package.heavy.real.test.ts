@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { withReleases } from '#install/ssh/releases.ts';
-import { createScratch, freePort, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
+import { createScratch, freePort, type Scratch, waitFor } from '#testing/scratch.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { version } from '#platform/version.ts';
 

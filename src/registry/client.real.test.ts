@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { createHash, generateKeyPairSync, sign } from 'node:crypto';
 import { after, before, test } from 'node:test';
-import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
-import { startRegistry } from '#e2e/harness/servers/registry.ts';
+import { createScratch, type Scratch } from '#testing/scratch.ts';
+import { startRegistry } from '#testing/servers/registry.ts';
 import { checkSignatures, signatureTagOf } from './cosign.ts';
 import { RegistryClient } from './client.ts';
 

@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, beforeEach, test } from 'node:test';
 import { getCACertificates } from 'node:tls';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { startEtcd } from '#e2e/harness/etcd.ts';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
-import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { startEtcd } from '#testing/etcd.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
+import { StoreCertificates } from '#testing/store-certificates.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { systemRandom } from '#platform/random.ts';

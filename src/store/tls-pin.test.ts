@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, beforeEach, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { StoreCertificates } from '#testing/store-certificates.ts';
 import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.ts';
 import { runHere, untilAnswered } from '#cli/testing/run.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';

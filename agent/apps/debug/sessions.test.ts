@@ -8,7 +8,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { noFunctions } from '#agent/testing/no-functions.ts';
 import { type AgentApi, openAgentApi } from '#agent/api/server.ts';
 import { converse } from '#cli/apps/debug.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
 import { type AgentServer, openChannel } from '#api/agent-client.ts';

@@ -6,7 +6,7 @@ import { open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createScratch, waitFor } from '#e2e/harness/scratch.ts';
+import { createScratch, waitFor } from '#testing/scratch.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { startThrashGuard } from './thrash-guard.ts';
 

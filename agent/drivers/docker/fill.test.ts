@@ -3,7 +3,7 @@ import files, { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { createScratch } from '#e2e/harness/scratch.ts';
+import { createScratch } from '#testing/scratch.ts';
 import { moveEntries } from './fill.ts';
 
 test('the files of an image are moved without a list of them all, even if a name is not UTF-8', async (t) => {

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { createEngineServer } from '#agent/testing/engine-server.ts';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type Docker from 'dockerode';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#testing/dockerd.ts';
+import { benchImage, ensureBenchImage } from '#testing/images.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { OldContainer } from '#model/stacks/takeover.ts';
 import { isComposeContainer } from '#plan/volumes/outside-writers.ts';
 import { systemClock } from '#platform/time/clock.ts';

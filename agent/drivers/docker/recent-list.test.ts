@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { createEngineServer } from '#agent/testing/engine-server.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { DockerEngine } from './engine.ts';
 import { RecentList } from './recent-list.ts';

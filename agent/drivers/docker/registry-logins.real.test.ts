@@ -5,17 +5,17 @@ import { join } from 'node:path';
 import { after, before, beforeEach, describe, it } from 'node:test';
 import type Docker from 'dockerode';
 import { dockerClient } from './client.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { ensureBenchImage } from '#e2e/harness/images.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { ensureBenchImage } from '#testing/images.ts';
 import {
   pushPrivate,
   refreshToken,
   registryLogin,
   startPasswordRegistry,
   startTokenRegistry,
-} from '#e2e/harness/servers/private-registry.ts';
-import { startRegistry } from '#e2e/harness/servers/registry.ts';
-import { createScratch, processesNaming, type Scratch } from '#e2e/harness/scratch.ts';
+} from '#testing/servers/private-registry.ts';
+import { startRegistry } from '#testing/servers/registry.ts';
+import { createScratch, processesNaming, type Scratch } from '#testing/scratch.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
 import { DockerEngine } from './engine.ts';

@@ -5,8 +5,8 @@ import { chmodSync, copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, 
 import { join } from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { ownDirectory } from '#e2e/harness/owned.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { ownDirectory } from '#testing/owned.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { StateFiles } from '#platform/system/state-files.ts';
 import { TestLog } from '#store/testing/helpers.ts';

@@ -4,7 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import { SimulatedHost } from '#agent/testing/simulated/host.ts';
 import { assignmentOf } from '#agent/testing/testbed.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';

@@ -2,7 +2,7 @@
 // of WireGuard.
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, test } from 'node:test';
-import { createNet, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
+import { createNet, type HostNet, inNet, type Net } from '#testing/net.ts';
 import { wireguardInterface } from '#model/network/wireguard.ts';
 import type { BridgeCalls, FirewallRules, LocalCallRules } from '#plan/core/node/firewall-rules.ts';
 import { contain, Peer } from '#agent/network/firewall/testing/hosts.ts';

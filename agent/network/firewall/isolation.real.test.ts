@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
-import { createNet, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
+import { createNet, type HostNet, inNet, type Net } from '#testing/net.ts';
 import type { FirewallView } from '#plan/core/node/network-view.ts';
 import { isAlive, kernelProcess } from '#platform/system/procfs.ts';
 import { contain, Peer, table } from '#agent/network/firewall/testing/hosts.ts';
@@ -531,7 +531,7 @@ test('after a flush, the last accepted rules are back, even if the kernel has re
 
   await inNet(machine.netns, 'nft', 'flush ruleset');
   await waitFor('the report', async () => Number(await agent.ask({ do: 'removals' })) > 0);
-  assert.equal(((await agent.ask({ do: 'view', range })) as FilterView).table, 'current');
+  assert.equal(((await agent.ask({ do: 'view', range })) as FirewallView).table, 'current');
 });
 
 test("a neighbour behind an uplink reaches no address that ufw opens to containers, not even a bridge's broadcast", async (t) => {

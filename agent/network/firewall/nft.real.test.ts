@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { createScratch } from '#e2e/harness/scratch.ts';
+import { createScratch } from '#testing/scratch.ts';
 import type { FirewallView } from '#plan/core/node/network-view.ts';
 import { findProgram } from '#platform/system/exec.ts';
 import type { Request } from '#agent/network/firewall/testing/peer.ts';
@@ -124,7 +124,7 @@ test('with Podman, a flush is noticed even if the agent writes its table before 
 
 test("the agent's own writes are not reported as removals, but a replacement by another program is", () => {
   const program = `const filter = (await import('#agent/network/firewall/nft.ts')).createFirewall('${table}');
-    const { waitFor } = await import('#e2e/harness/scratch.ts');
+    const { waitFor } = await import('#testing/scratch.ts');
     const rules = JSON.parse(fs.readFileSync(0, 'utf8'));
     const views = [];
     const watch = filter.subscribe(() => views.push(filter.view('${range}')));

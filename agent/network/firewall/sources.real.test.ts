@@ -2,9 +2,9 @@
 // connection that the kernel still tracks. The kernel's own checks of sources are off, as on some machines.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { createNet, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
-import { type Link, type Opening, openingFrame, refusalFrame } from '#e2e/machines/attacks/frames.ts';
+import { createNet, type HostNet, inNet, type Net } from '#testing/net.ts';
+import { patienceMs } from '#testing/scratch.ts';
+import { type Link, type Opening, openingFrame, refusalFrame } from '#testing/frames.ts';
 import { wireguardInterface } from '#model/network/wireguard.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 import { contain, Peer } from '#agent/network/firewall/testing/hosts.ts';

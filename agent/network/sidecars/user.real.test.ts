@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { chmodSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ownDirectory } from '#e2e/harness/owned.ts';
+import { ownDirectory } from '#testing/owned.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import type { AgentConfig } from '#agent/config/config.ts';
 import { configOf } from '#agent/testing/testbed.ts';

@@ -7,7 +7,7 @@ import { Validator } from '@seriousme/openapi-schema-validator';
 import { build } from 'esbuild';
 import { generate } from 'openapi-typescript-codegen';
 import { startTestApi, type TestApi } from '#controller/api/users/testing/api.ts';
-import { ownDirectory } from '#e2e/harness/owned.ts';
+import { ownDirectory } from '#testing/owned.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { OpenApi } from './document.ts';
 

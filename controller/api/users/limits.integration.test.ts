@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { after, before, describe, test } from 'node:test';
 import { mediaTypes, operationPath } from '#api/user-protocol.ts';
 import { AgentRelay } from './relay.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { memoryDisk } from '#loop/testing/kills.ts';
 import { poisonRecords } from '#loop/testing/poison.ts';
 import { systemClock } from '#platform/time/clock.ts';

@@ -8,8 +8,8 @@ import { after, before, test, type TestContext } from 'node:test';
 import { promisify } from 'node:util';
 import type { ClientIdentity } from '#api/clients/register.ts';
 import { changesPath, mediaTypes, operationPath } from '#api/user-protocol.ts';
-import { ownDirectory } from '#e2e/harness/owned.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { ownDirectory } from '#testing/owned.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { startTestApi, type TestApi } from './testing/api.ts';
 

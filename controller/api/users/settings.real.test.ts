@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
 import { operationPath } from '#api/user-protocol.ts';
-import { checkAccessible } from '#e2e/harness/browser.ts';
-import { startDashboard } from '#e2e/harness/dashboard.ts';
-import { act, fillIn, submit } from '#e2e/harness/forms.ts';
-import { createScratch, freePort, type Scratch } from '#e2e/harness/scratch.ts';
-import { registryLogin, startPasswordRegistry } from '#e2e/harness/servers/private-registry.ts';
+import { checkAccessible } from '#testing/browser.ts';
+import { startDashboard } from '#testing/dashboard.ts';
+import { act, fillIn, submit } from '#testing/forms.ts';
+import { createScratch, freePort, type Scratch } from '#testing/scratch.ts';
+import { registryLogin, startPasswordRegistry } from '#testing/servers/private-registry.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { getRecord } from '#store/read.ts';
 

@@ -1,7 +1,7 @@
 // What the deployer of one stack can make the store keep.
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { startTestApi } from './testing/api.ts';

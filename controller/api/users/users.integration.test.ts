@@ -7,7 +7,7 @@ import { after, afterEach, before, describe, test, type TestContext } from 'node
 import { accountPaths, changesPath, loginPaths, operationPath } from '#api/user-protocol.ts';
 import { sweep } from '#controller/access/expired-tokens.ts';
 import { Refusals } from '#controller/certificates/handshake-refusals.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { revokeApiToken } from '#ops/access/credentials.ts';
 import type { CredentialsContext, CredentialSummary, RemainingAccess } from '#ops/access/logins.ts';

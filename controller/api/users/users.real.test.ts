@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
 import { loginPaths } from '#api/user-protocol.ts';
-import { checkAccessible } from '#e2e/harness/browser.ts';
-import { startDashboard } from '#e2e/harness/dashboard.ts';
+import { checkAccessible } from '#testing/browser.ts';
+import { startDashboard } from '#testing/dashboard.ts';
 import { codeOf, invite, post } from './testing/logins.ts';
 
 const host = 'cloud.example';

@@ -9,7 +9,7 @@ here=$(dirname "$(realpath "$0")")
 name=$1
 shift
 recipe=$here/$name
-databases=$here/../../harness/database-images
+databases=$here/../../../src/testing/database-images
 
 cache=/var/cache/photoncloud-apps
 result=$cache/$name-$(cat "$0" "$here/apt.conf" "$recipe"/* "$databases"/*.sh - <<<"$*" | sha256sum | cut -c1-16)

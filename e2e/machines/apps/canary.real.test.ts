@@ -1,8 +1,8 @@
 // Canaries of a stack's service under load through a route: an aborted one, and promoted ones.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, type TestContext, test } from 'node:test';
-import { checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { checkAccessible, startBrowser } from '#testing/browser.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { call, failures, probing, readyInstances, steadyCalls } from '#e2e/scenarios/support.ts';
 import type { CanaryCalls } from '#ops/explain/canary.ts';
 import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';

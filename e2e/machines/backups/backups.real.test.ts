@@ -2,8 +2,8 @@
 // their failures.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { type RunningS3, s3Keys, startS3 } from '#e2e/harness/servers/s3.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { type RunningS3, s3Keys, startS3 } from '#testing/servers/s3.ts';
 import { type BackupCommands, backupCommands } from '#e2e/machines/backups.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';

@@ -1,9 +1,9 @@
 // The default dumps of real databases are saved, loaded for a verification, and restored with their rows and users.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { databaseImages } from '#e2e/harness/database-images.ts';
-import { readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { databaseImages } from '#testing/database-images.ts';
+import { readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type BackupCommands, backupCommands } from '#e2e/machines/backups.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { addDatabaseImages, busyboxImage } from '#e2e/machines/images.ts';

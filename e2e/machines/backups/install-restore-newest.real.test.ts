@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#install/ssh/shell.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { type RunningS3, startS3 } from '#e2e/harness/servers/s3.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { type RunningS3, startS3 } from '#testing/servers/s3.ts';
 import { serviceOf } from '#e2e/scenarios/support.ts';
 import { archivedOn, s3Input } from '#e2e/machines/archives.ts';
 import { clusterBackupOfNow } from '#e2e/machines/backups.ts';

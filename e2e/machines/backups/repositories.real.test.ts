@@ -1,7 +1,7 @@
 // One flipped byte at a remote target, and a restored copy of a cluster that runs beside the original.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type BackupCommands, backupCommands, clusterBackupOfNow } from '#e2e/machines/backups.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { containerOf } from '#e2e/machines/databases.ts';

@@ -2,9 +2,9 @@
 // whole cluster.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
-import { readRecord, readStore, revokeLease } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { longLeaseS, setTimings } from '#testing/cluster.ts';
+import { readRecord, readStore, revokeLease } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Backup, Node } from '#model/core/generated.ts';
 import { topics } from '#cli/help/topics.ts';

@@ -2,8 +2,8 @@
 // dumps and restores.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { readRecord, revokeLease } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { readRecord, revokeLease } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { readyInstances } from '#e2e/scenarios/support.ts';
 import type { Backup } from '#model/core/generated.ts';
 import { alertsOn, receiveAlerts } from '#e2e/machines/backups.ts';

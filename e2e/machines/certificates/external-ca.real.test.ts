@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
-import { caExtensions, CompanyPki } from '#e2e/harness/company-pki.ts';
-import type { OpensslTerms } from '#e2e/harness/openssl.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { caExtensions, CompanyPki } from '#testing/company-pki.ts';
+import type { OpensslTerms } from '#testing/openssl.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { call, failures, policyOf, readyInstances, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
 import { trustAnchors } from '#pki/verify.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
-import { databaseImages } from '#e2e/harness/database-images.ts';
-import { condaProgram } from '#e2e/harness/real-parts.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { databaseImages } from '#testing/database-images.ts';
+import { condaProgram } from '#testing/real-parts.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { containerOf, databaseCommands, wait } from '#e2e/machines/databases.ts';
 import { addDatabaseImages, busyboxImage } from '#e2e/machines/images.ts';

@@ -2,7 +2,7 @@
 // build on each other.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine, type Site } from '#e2e/machines/machine.ts';
 import { installPrograms } from '#e2e/machines/packages.ts';

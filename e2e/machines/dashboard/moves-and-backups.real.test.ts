@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { type Browser, checkAccessible, checkFitsPhone, startBrowser, updateScreenshot } from '#e2e/harness/browser.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { type Browser, checkAccessible, checkFitsPhone, startBrowser, updateScreenshot } from '#testing/browser.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { readyInstances } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';

@@ -3,10 +3,10 @@
 // The first machine has the only store and controller, and so is not the first primary.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { failNodes } from '#e2e/harness/cluster.ts';
-import { readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { type RunningS3, startS3 } from '#e2e/harness/servers/s3.ts';
+import { failNodes } from '#testing/cluster.ts';
+import { readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { type RunningS3, startS3 } from '#testing/servers/s3.ts';
 import type { Archive } from '#model/core/generated.ts';
 import { addAptPostgres, aptPostgresImage, type AptRepository, serveApt } from '#e2e/machines/apt.ts';
 import { archivedOn, s3Input } from '#e2e/machines/archives.ts';

@@ -1,7 +1,7 @@
 // Three machines lose one at a time, while clients write: by its power, by a drain, by a reboot, and without a store.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { openShop, operatorOn, type Shop } from '#e2e/machines/availability.ts';
 import { containerOf } from '#e2e/machines/databases.ts';
 import { onAll } from '#e2e/machines/machine.ts';

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { type Browser, startBrowser } from '#e2e/harness/browser.ts';
-import { act, fillIn, submit } from '#e2e/harness/forms.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { type Browser, startBrowser } from '#testing/browser.ts';
+import { act, fillIn, submit } from '#testing/forms.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { archivedOn } from '#e2e/machines/archives.ts';
 import { alertsOn, receiveAlerts } from '#e2e/machines/backups.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';

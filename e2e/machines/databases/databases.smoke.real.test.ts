@@ -1,8 +1,8 @@
 // Apps get databases of their own on a real PostgreSQL, and keep them through new passwords and their own deletion.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import type { Output } from '#e2e/harness/cluster.ts';
-import { readStore } from '#e2e/harness/records.ts';
+import type { Output } from '#testing/cluster.ts';
+import { readStore } from '#testing/records.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { containerOf, type DatabaseCommands, databaseCommands, psql, wait } from '#e2e/machines/databases.ts';
 import { addDatabaseImages } from '#e2e/machines/images.ts';

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Page } from 'playwright-core';
-import { startBrowser } from '#e2e/harness/browser.ts';
-import { act } from '#e2e/harness/forms.ts';
-import { entering } from '#e2e/harness/net.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { startBrowser } from '#testing/browser.ts';
+import { act } from '#testing/forms.ts';
+import { entering } from '#testing/net.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { addAptPostgres, aptPostgresImage, type AptRepository, serveApt } from '#e2e/machines/apt.ts';
 import {
   operatorOn,
@@ -19,7 +19,7 @@ import {
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { wait } from '#e2e/machines/databases.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
-import { failNodes } from '#e2e/harness/cluster.ts';
+import { failNodes } from '#testing/cluster.ts';
 
 let cluster: InstalledCluster;
 let apt: AptRepository;

@@ -2,7 +2,7 @@
 // an old runc.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { instances, type Manifest, readyInstances } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { addBusyboxImage, busyboxImage } from '#e2e/machines/images.ts';

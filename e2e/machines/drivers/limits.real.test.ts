@@ -1,7 +1,7 @@
 // A machine with cgroups of version 2 and without their controllers, with Docker and then with Podman.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage, importBusybox } from '#e2e/machines/images.ts';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { digestOf, probe } from '#agent/drivers/wasi/testing/probe.ts';
-import { readRecord } from '#e2e/harness/records.ts';
-import { condaProgram } from '#e2e/harness/real-parts.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { readRecord } from '#testing/records.ts';
+import { condaProgram } from '#testing/real-parts.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { Manifest } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { copyTo } from '#e2e/machines/packages.ts';

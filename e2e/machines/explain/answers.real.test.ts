@@ -1,8 +1,8 @@
 // What an operator reads when something is wrong on an installed machine.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { readStore } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { readStore } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Event, ServiceRevision } from '#model/core/generated.ts';
 import type { Finding } from '#plan/core/finding.ts';

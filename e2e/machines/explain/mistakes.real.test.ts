@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { containerOf, databaseCommands, postgres, psql, small, wait } from '#e2e/machines/databases.ts';
 import { addDatabaseImages, busyboxImage } from '#e2e/machines/images.ts';

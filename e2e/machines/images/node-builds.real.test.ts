@@ -1,9 +1,9 @@
 // Nodes build the image of `run.build`, and pass images to each other.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { failNodes } from '#e2e/harness/cluster.ts';
-import { readRecord, readStore } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { failNodes } from '#testing/cluster.ts';
+import { readRecord, readStore } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { instances, type Manifest, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { replyTo, startResolver } from '#mesh-agent/names/testing/dns.ts';
 import { addAptPostgres, type AptRepository, aptPostgresImage, serveApt } from '#e2e/machines/apt.ts';

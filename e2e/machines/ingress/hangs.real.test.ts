@@ -1,9 +1,9 @@
 // Daemons and a disk that hang, on two ingress nodes. The first one has the store and the controller.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import type { Disk } from '#e2e/harness/disk.ts';
-import { type HostNet, inNet } from '#e2e/harness/net.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import type { Disk } from '#testing/disk.ts';
+import { type HostNet, inNet } from '#testing/net.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { serviceOf } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { machinesWith, setFloatingAddress, settledHolder } from '#e2e/machines/floating-address.ts';

@@ -1,8 +1,8 @@
 // Avahi's own client on a laptop resolves `.local` routes. The first ingress node has no Avahi, the second one has.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { revokeLease } from '#e2e/harness/records.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { revokeLease } from '#testing/records.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { quote } from '#install/ssh/shell.ts';
 import { call, probing } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';

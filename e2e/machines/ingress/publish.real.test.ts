@@ -1,11 +1,11 @@
 // The published ports of stacks, seen from a second machine that is not in the cluster.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import type { Output } from '#e2e/harness/cluster.ts';
-import { readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import type { Output } from '#testing/cluster.ts';
+import { readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { instances, serviceOf } from '#e2e/scenarios/support.ts';
-import { openingFrame } from '#e2e/machines/attacks/frames.ts';
+import { openingFrame } from '#testing/frames.ts';
 import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { quote } from '#install/ssh/shell.ts';

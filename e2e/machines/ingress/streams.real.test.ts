@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { after, afterEach, before, test } from 'node:test';
 import { promisify } from 'node:util';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { type Manifest, probing } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 

@@ -1,7 +1,7 @@
 // The first commands of the README, on machines without Node.js: the package, `install`, `node add`, and `uninstall`.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { call, serviceOf } from '#e2e/scenarios/support.ts';
 import { addBusyboxImage, busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine, onAll, type Site } from '#e2e/machines/machine.ts';

@@ -2,8 +2,8 @@
 // AppArmor.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { longLeaseS, setTimings } from '#testing/cluster.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import type { Node } from '#model/core/generated.ts';
 import { joinCommand, userAt } from '#e2e/machines/cluster.ts';
 import { busyboxImage, importBusybox } from '#e2e/machines/images.ts';

@@ -3,8 +3,8 @@
 // The tests build on each other. Both releases are builds of this checkout.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { call, failures, instances, type Manifest, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
 import { formatVersion } from '#model/store/format.ts';
 import { version as previous } from '#platform/version.ts';

@@ -2,9 +2,9 @@
 // The tests build on each other. Their releases are the package of this checkout, with patched programs.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import type { Output } from '#e2e/harness/cluster.ts';
-import { readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import type { Output } from '#testing/cluster.ts';
+import { readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { call, failures, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
 import { formatVersion as format } from '#model/store/format.ts';
 import { version as base } from '#platform/version.ts';

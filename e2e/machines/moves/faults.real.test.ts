@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Move, ServiceInstance, Volume } from '#model/core/generated.ts';
-import { failNodes } from '#e2e/harness/cluster.ts';
-import { readRecord, readStore, revokeLease } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { failNodes } from '#testing/cluster.ts';
+import { readRecord, readStore, revokeLease } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';

@@ -2,9 +2,9 @@
 // and in the dashboard.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { checkAccessible, startBrowser } from '#e2e/harness/browser.ts';
-import { readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { checkAccessible, startBrowser } from '#testing/browser.ts';
+import { readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { call, failures, serviceOf, steadyCalls } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster, joinCommand, startAgent } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';

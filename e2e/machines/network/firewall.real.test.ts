@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { after, afterEach, before, test } from 'node:test';
-import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
-import { inNet } from '#e2e/harness/net.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { longLeaseS, setTimings } from '#testing/cluster.ts';
+import { inNet } from '#testing/net.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { readRecord, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { serveMetadata } from '#e2e/machines/cloud.ts';
 import { joinCommand, type Operator, userAt } from '#e2e/machines/cluster.ts';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { type DecodedPacket, TRUNCATED_RESPONSE } from 'dns-packet';
 import { quote } from '#install/ssh/shell.ts';
-import { createScratch, patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { createScratch, patienceMs, waitFor } from '#testing/scratch.ts';
 import { type Manifest, policyOf, probing, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';
 import { replyTo, startResolver } from '#mesh-agent/names/testing/dns.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';

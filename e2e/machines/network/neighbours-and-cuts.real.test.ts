@@ -2,8 +2,8 @@
 // is stopped, and a cut between two nodes that both still reach the store.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { inNet } from '#e2e/harness/net.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { inNet } from '#testing/net.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster, joinCommand } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';

@@ -1,7 +1,7 @@
 // Two machines at two sites, each with a route and an instance: real sidecars prefer their own site.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { call, failures, type Manifest, probing, readyInstances, steadyCalls } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';

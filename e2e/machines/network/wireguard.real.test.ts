@@ -2,9 +2,9 @@
 // user's device.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { setTimings } from '#e2e/harness/cluster.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { inNet } from '#e2e/harness/net.ts';
+import { setTimings } from '#testing/cluster.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { inNet } from '#testing/net.ts';
 import { type Manifest, serviceOf } from '#e2e/scenarios/support.ts';
 import type { ContainerRange, Node, Peer } from '#model/core/generated.ts';
 import { defaultDataDir, pathsOf } from '#model/nodes/node-files.ts';

@@ -11,8 +11,8 @@ import { createAuthorities } from '#pki/ca/authority.ts';
 import { findRoot } from '#api/find-root.ts';
 import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { revokeLease } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { revokeLease } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import {
   call,
   instances,

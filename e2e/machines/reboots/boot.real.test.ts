@@ -1,8 +1,8 @@
 // Reboots and power cuts: under load, in the order of dependencies, without the store, and without a mount.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { readStore } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { readStore } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import {
   call,
   failures,

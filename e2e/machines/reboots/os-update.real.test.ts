@@ -1,7 +1,7 @@
 // `node update-os` with real apt, against a repository on each machine. e2e/vm has RAUC, which needs a boot loader.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test, type TestContext } from 'node:test';
-import { readRecord } from '#e2e/harness/records.ts';
+import { readRecord } from '#testing/records.ts';
 import { quote } from '#install/ssh/shell.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';

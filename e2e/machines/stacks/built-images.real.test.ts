@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
-import { failNodes } from '#e2e/harness/cluster.ts';
-import { type GitServer, startGitServer } from '#e2e/harness/git-server.ts';
-import { readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { failNodes } from '#testing/cluster.ts';
+import { type GitServer, startGitServer } from '#testing/git-server.ts';
+import { readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { Node, Service } from '#model/core/generated.ts';
 import { serveMetadata } from '#e2e/machines/cloud.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';

@@ -1,8 +1,8 @@
 // Two commands lead from an installed machine to an app of a catalog, which a real git server has.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { type GitServer, startGitServer } from '#e2e/harness/git-server.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { type GitServer, startGitServer } from '#testing/git-server.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import { catalogFiles } from '#ops/testing/templates.ts';
 import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage as image } from '#e2e/machines/images.ts';

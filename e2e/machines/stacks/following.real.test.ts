@@ -9,11 +9,11 @@ import type { AddressInfo } from 'node:net';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { after, afterEach, before, test } from 'node:test';
-import { type Changes, type Gitea, startGitea } from '#e2e/harness/gitea.ts';
-import { entering } from '#e2e/harness/net.ts';
-import { readRecord, readStore, revokeLease } from '#e2e/harness/records.ts';
-import { createScratch, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
-import { type AcmeServer, startAcme } from '#e2e/harness/servers/acme.ts';
+import { type Changes, type Gitea, startGitea } from '#testing/gitea.ts';
+import { entering } from '#testing/net.ts';
+import { readRecord, readStore, revokeLease } from '#testing/records.ts';
+import { createScratch, type Scratch, waitFor } from '#testing/scratch.ts';
+import { type AcmeServer, startAcme } from '#testing/servers/acme.ts';
 import type { CommitAttempt, Stack, StackStatus } from '#model/core/generated.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 

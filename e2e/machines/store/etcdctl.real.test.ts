@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { dirname } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#install/ssh/shell.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { installPorts } from '#model/install/installation.ts';
 import type { ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';

@@ -1,7 +1,7 @@
 // Processes as units of systemd, and an existing unit, on an installed cluster. The tests build on each other.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { hasControllers } from '#e2e/machines/systems.ts';

@@ -2,9 +2,9 @@
 // it back.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
-import { revokeLease } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { longLeaseS, setTimings } from '#testing/cluster.ts';
+import { revokeLease } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { Manifest } from '#e2e/scenarios/support.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import { type InstalledCluster, installCluster, joinCommand } from '#e2e/machines/cluster.ts';

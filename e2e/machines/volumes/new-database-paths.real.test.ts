@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#install/ssh/shell.ts';
-import { readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { Volume } from '#model/core/generated.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { containerOf, postgres, psql, wait } from '#e2e/machines/databases.ts';

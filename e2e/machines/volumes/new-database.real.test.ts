@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#install/ssh/shell.ts';
-import { databaseImages } from '#e2e/harness/database-images.ts';
-import { putRecord, readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { databaseImages } from '#testing/database-images.ts';
+import { putRecord, readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { Volume } from '#model/core/generated.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { containerOf, postgres, psql, small, wait } from '#e2e/machines/databases.ts';

@@ -1,8 +1,8 @@
 // Volumes in the pools of two machines: a mergerfs union of two disks, and a small disk on each machine.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
-import { condaProgram } from '#e2e/harness/real-parts.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { condaProgram } from '#testing/real-parts.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { quote } from '#install/ssh/shell.ts';
 import { type InstalledCluster, installCluster, joinCommand } from '#e2e/machines/cluster.ts';
 import { addProgramsImage, busyboxImage, machineProgramsImage } from '#e2e/machines/images.ts';

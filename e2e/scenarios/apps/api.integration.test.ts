@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { runHere } from '#cli/testing/run.ts';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { type Cluster, startCluster } from '#testing/cluster.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { checkNumbers, numbersIn, startCtl } from '#e2e/scenarios/followers.ts';
 import {
   apply,

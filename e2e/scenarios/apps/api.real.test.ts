@@ -4,10 +4,11 @@ import { createHash, randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Cluster, logIn } from '#e2e/harness/cluster.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { docker, startScene } from '#e2e/scenarios/support.ts';
+import { type Cluster, logIn } from '#testing/cluster.ts';
+import { benchImage, ensureBenchImage } from '#testing/images.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#testing/dockerd.ts';
+import { startScene } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;

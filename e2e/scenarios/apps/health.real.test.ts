@@ -1,13 +1,12 @@
 // Health checks that run in containers: what depends on them, and what operators see.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import type { Cluster } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
+import type { Cluster } from '#testing/cluster.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { benchImage, ensureBenchImage } from '#testing/images.ts';
 import {
   apply,
   containers,
-  docker,
   eventually,
   instances,
   type Manifest,
@@ -17,6 +16,7 @@ import {
   startScene,
   statusOf,
 } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 
 let engine: DockerEngineHandle;

@@ -5,9 +5,9 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync }
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import type { Cluster } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { ensureImages } from '#e2e/harness/images.ts';
+import type { Cluster } from '#testing/cluster.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { ensureImages } from '#testing/images.ts';
 import {
   apply,
   call,
@@ -26,7 +26,7 @@ import {
   statusOf,
   steadyCalls,
 } from '#e2e/scenarios/support.ts';
-import { revokeLease } from '#e2e/harness/records.ts';
+import { revokeLease } from '#testing/records.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;

@@ -8,22 +8,22 @@ import { after, before, test } from 'node:test';
 import { commandLine } from '#agent/processes/command-line.ts';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
 import { startCopy, startExec } from '#agent/drivers/docker/exec.ts';
-import { type Cluster, ctlEnvironment } from '#e2e/harness/cluster.ts';
-import { benchImage } from '#e2e/harness/images.ts';
-import { commandOf } from '#e2e/harness/programs.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { startSocketProxy } from '#e2e/harness/socket-proxy.ts';
+import { type Cluster, ctlEnvironment } from '#testing/cluster.ts';
+import { benchImage } from '#testing/images.ts';
+import { commandOf } from '#testing/programs.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#testing/dockerd.ts';
+import { startSocketProxy } from '#testing/socket-proxy.ts';
 import {
   addBusybox,
   apply,
   containers,
-  docker,
   eventually,
   instances,
   readRecord,
   startScene,
 } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import { systemClock } from '#platform/time/clock.ts';
 

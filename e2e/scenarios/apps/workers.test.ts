@@ -1,7 +1,7 @@
 // A queue worker: a service without ports, which calls others and which nothing calls.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { type Cluster, startCluster } from '#testing/cluster.ts';
 import {
   apply,
   eventually,

@@ -4,9 +4,9 @@ import { chmodSync, copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { run } from '#e2e/harness/cluster.ts';
-import { demoAppPath } from '#e2e/harness/images.ts';
-import { createScratch, processesNaming, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { run } from '#testing/cluster.ts';
+import { demoAppPath } from '#testing/images.ts';
+import { createScratch, processesNaming, startProgram, waitFor } from '#testing/scratch.ts';
 import { demoPasses } from '#e2e/scenarios/support.ts';
 
 const repository = join(import.meta.dirname, '../../..');

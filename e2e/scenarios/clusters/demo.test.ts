@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { createScratch, processesNaming } from '#e2e/harness/scratch.ts';
+import { createScratch, processesNaming } from '#testing/scratch.ts';
 import { demoPasses } from '#e2e/scenarios/support.ts';
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, '../../..', path), 'utf8');

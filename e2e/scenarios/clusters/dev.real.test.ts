@@ -4,17 +4,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { run } from '#e2e/harness/cluster.ts';
-import { commandOf } from '#e2e/harness/programs.ts';
-import { demoAppPath } from '#e2e/harness/images.ts';
-import {
-  createScratch,
-  type Program,
-  processesNaming,
-  type Scratch,
-  startProgram,
-  waitFor,
-} from '#e2e/harness/scratch.ts';
+import { run } from '#testing/cluster.ts';
+import { commandOf } from '#testing/programs.ts';
+import { demoAppPath } from '#testing/images.ts';
+import { createScratch, type Program, processesNaming, type Scratch, startProgram, waitFor } from '#testing/scratch.ts';
 
 const [node, ctl] = commandOf('ctl') as [string, string];
 

@@ -3,20 +3,12 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import type { Locator, Page } from 'playwright-core';
-import { type Browser, checkAccessible, checkFitsPhone, startBrowser, updateScreenshot } from '#e2e/harness/browser.ts';
-import { type Cluster, type ControllerHandle, leads } from '#e2e/harness/cluster.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import {
-  apply,
-  docker,
-  eventually,
-  type Manifest,
-  nodesOf,
-  readRecord,
-  rollOut,
-  startScene,
-} from '#e2e/scenarios/support.ts';
+import { type Browser, checkAccessible, checkFitsPhone, startBrowser, updateScreenshot } from '#testing/browser.ts';
+import { type Cluster, type ControllerHandle, leads } from '#testing/cluster.ts';
+import { benchImage, ensureBenchImage } from '#testing/images.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { apply, eventually, type Manifest, nodesOf, readRecord, rollOut, startScene } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 import type { Service } from '#model/core/generated.ts';
 
 let engine: DockerEngineHandle;

@@ -2,7 +2,7 @@
 // the time until the next acknowledged write.
 import assert from 'node:assert/strict';
 import { after, beforeEach, test, type TestContext } from 'node:test';
-import { createDisk, type Disk } from '#e2e/harness/disk.ts';
+import { createDisk, type Disk } from '#testing/disk.ts';
 import {
   allReady,
   docker,
@@ -17,7 +17,7 @@ import {
   without,
   write,
 } from '#e2e/machines/member-containers.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { memberFiles } from '#plan/databases/member-script.ts';
 
 /** Of slot 0. */

@@ -24,7 +24,7 @@ import {
   without,
   write,
 } from '#e2e/machines/member-containers.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { partHost } from '#model/network/subsets.ts';
 import { planDatabaseUpgrade } from '#plan/databases/upgrade.ts';
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
-import { startCluster } from '#e2e/harness/cluster.ts';
+import { startCluster } from '#testing/cluster.ts';
 import { eventually } from '#e2e/scenarios/support.ts';
 
 test('one command starts a heartbeat, and refuses a URL that the monitor does not know', async (t) => {

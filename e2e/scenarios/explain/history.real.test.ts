@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { type Cluster, startCluster } from '#testing/cluster.ts';
 import { apply, eventually, nodesActive, nodesOf, rollOut, serviceOf } from '#e2e/scenarios/support.ts';
 import type { PastRow } from '#plan/explain/usage/history.ts';
 

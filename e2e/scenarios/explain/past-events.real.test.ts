@@ -1,8 +1,8 @@
 // The past of a cluster with two controllers, through the API and with direct access.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { type Cluster, direct, startCluster } from '#e2e/harness/cluster.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { type Cluster, direct, startCluster } from '#testing/cluster.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { apply, nodesActive, nodesOf } from '#e2e/scenarios/support.ts';
 import { clusterPrefix } from '#model/core/keys.ts';
 import type { ListedEvent, PastProblem } from '#plan/explain/past-events.ts';

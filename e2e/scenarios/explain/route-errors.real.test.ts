@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startCluster } from '#e2e/harness/cluster.ts';
+import { startCluster } from '#testing/cluster.ts';
 import { apply, call, eventually, ingressOf, nodesActive, nodesOf, serviceOf } from '#e2e/scenarios/support.ts';
 import type { Alert } from '#plan/explain/problems/alerts.ts';
 

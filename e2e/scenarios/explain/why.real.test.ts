@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:net';
 import { after, before, test } from 'node:test';
-import type { Cluster, Output } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { freePort } from '#e2e/harness/scratch.ts';
+import type { Cluster, Output } from '#testing/cluster.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { benchImage, ensureBenchImage } from '#testing/images.ts';
+import { freePort } from '#testing/scratch.ts';
 import {
   apply,
   eventually,
@@ -21,7 +21,7 @@ import {
   startScene,
 } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
-import { revokeLease } from '#e2e/harness/records.ts';
+import { revokeLease } from '#testing/records.ts';
 
 interface Answer {
   desired: string[];

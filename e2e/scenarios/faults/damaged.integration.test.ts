@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { filesBelow } from '#e2e/harness/live-files.ts';
-import { damages } from '#e2e/harness/damage.ts';
-import { demoAppPath } from '#e2e/harness/images.ts';
-import { processesNaming } from '#e2e/harness/scratch.ts';
+import { type Cluster, startCluster } from '#testing/cluster.ts';
+import { filesBelow } from '#testing/live-files.ts';
+import { damages } from '#testing/damage.ts';
+import { demoAppPath } from '#testing/images.ts';
+import { processesNaming } from '#testing/scratch.ts';
 import { pidsOf } from '#e2e/scenarios/killing.ts';
 import {
   apply,

@@ -5,13 +5,12 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Condition } from '#model/core/generated.ts';
-import type { Cluster } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker, type PrivateDocker, startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { serveImage } from '#e2e/harness/servers/registry.ts';
+import type { Cluster } from '#testing/cluster.ts';
+import { type DockerEngineHandle, ensureDocker, type PrivateDocker, startPrivateDocker } from '#testing/dockerd.ts';
+import { benchImage, ensureBenchImage } from '#testing/images.ts';
+import { serveImage } from '#testing/servers/registry.ts';
 import {
   apply,
-  docker,
   eventually,
   instances,
   type Manifest,
@@ -20,6 +19,7 @@ import {
   serviceOf,
   startScene,
 } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 
 const mebibyte = 1024 * 1024;

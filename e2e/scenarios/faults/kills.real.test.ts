@@ -5,13 +5,12 @@ import assert from 'node:assert/strict';
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Cluster, logLines, run } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { ensureImages } from '#e2e/harness/images.ts';
+import { type Cluster, logLines, run } from '#testing/cluster.ts';
+import { type DockerEngineHandle, startPrivateDocker } from '#testing/dockerd.ts';
+import { ensureImages } from '#testing/images.ts';
 import { first, host, type KillScene, pidsOf, startKillScene } from '#e2e/scenarios/killing.ts';
 import {
   containers,
-  docker,
   eventually,
   failures,
   ingressOf,
@@ -20,7 +19,8 @@ import {
   readStore,
   steadyCalls,
 } from '#e2e/scenarios/support.ts';
-import { revokeLease } from '#e2e/harness/records.ts';
+import { docker } from '#testing/docker-cli.ts';
+import { revokeLease } from '#testing/records.ts';
 
 let engine: DockerEngineHandle;
 let scene: KillScene;

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Cluster, logIn, startCluster } from '#e2e/harness/cluster.ts';
-import { demoAppPath } from '#e2e/harness/images.ts';
-import { key } from '#e2e/harness/records.ts';
+import { type Cluster, logIn, startCluster } from '#testing/cluster.ts';
+import { demoAppPath } from '#testing/images.ts';
+import { key } from '#testing/records.ts';
 import {
   apply,
   deleteByHand,

@@ -16,17 +16,16 @@ import {
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { NodeActionKind } from '#plan/core/node/snapshot.ts';
-import { type AgentHandle, type Cluster, run } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { ensureImages } from '#e2e/harness/images.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { type AgentHandle, type Cluster, run } from '#testing/cluster.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { ensureImages } from '#testing/images.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import { first, type KillScene, pidsOf, startKillScene } from '#e2e/scenarios/killing.ts';
 import {
   apply,
   call,
   containers,
   deleteByHand,
-  docker,
   eventually,
   ingressOf,
   instances,
@@ -36,6 +35,7 @@ import {
   readyInstances,
   serviceOf,
 } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 
 let engine: DockerEngineHandle;
 let scene: KillScene;

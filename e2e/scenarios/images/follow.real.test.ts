@@ -3,14 +3,13 @@ import assert from 'node:assert/strict';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type { Cluster } from '#e2e/harness/cluster.ts';
-import { benchImage, ensureImages } from '#e2e/harness/images.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { startRegistry } from '#e2e/harness/servers/registry.ts';
+import type { Cluster } from '#testing/cluster.ts';
+import { benchImage, ensureImages } from '#testing/images.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { startRegistry } from '#testing/servers/registry.ts';
 import {
   apply,
   containers,
-  docker,
   eventually,
   type Manifest,
   putByHand,
@@ -19,6 +18,7 @@ import {
   serviceOf,
   startScene,
 } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 import type { ServiceStatus } from '#model/core/generated.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 

@@ -3,14 +3,13 @@ import assert from 'node:assert/strict';
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type { Cluster } from '#e2e/harness/cluster.ts';
-import { benchImage, demoImages, ensureImages } from '#e2e/harness/images.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { startRegistry } from '#e2e/harness/servers/registry.ts';
+import type { Cluster } from '#testing/cluster.ts';
+import { benchImage, demoImages, ensureImages } from '#testing/images.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { startRegistry } from '#testing/servers/registry.ts';
 import {
   apply,
   containers,
-  docker,
   eventually,
   instances,
   readStore,
@@ -19,6 +18,7 @@ import {
   serviceOf,
   startScene,
 } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 
 let engine: DockerEngineHandle;

@@ -4,15 +4,15 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
-import { type Cluster, type Output, run } from '#e2e/harness/cluster.ts';
-import { ensureBenchImage } from '#e2e/harness/images.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
+import { type Cluster, type Output, run } from '#testing/cluster.ts';
+import { ensureBenchImage } from '#testing/images.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
 import {
   pushPrivate,
   registryLogin,
   startPasswordRegistry,
   startTokenRegistry,
-} from '#e2e/harness/servers/private-registry.ts';
+} from '#testing/servers/private-registry.ts';
 import {
   apply,
   eventually,

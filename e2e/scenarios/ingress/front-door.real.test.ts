@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 import type { Node } from '#model/core/generated.ts';
 import type { Finding } from '#plan/core/finding.ts';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { type Cluster, startCluster } from '#testing/cluster.ts';
 import {
   apply,
   eventually,

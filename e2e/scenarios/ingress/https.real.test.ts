@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { Explanation } from '#plan/explain/why/parts.ts';
-import { revokeLease } from '#e2e/harness/records.ts';
+import { revokeLease } from '#testing/records.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import { apply, call, eventually } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
@@ -14,10 +14,10 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 import type { Run } from '#model/core/generated.ts';
 import type { HostCertificate } from '#plan/explain/why/https.ts';
-import { run } from '#e2e/harness/cluster.ts';
-import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
-import { commandOf } from '#e2e/harness/programs.ts';
-import { processesNaming } from '#e2e/harness/scratch.ts';
+import { run } from '#testing/cluster.ts';
+import { OpensslWorkshop } from '#testing/openssl.ts';
+import { commandOf } from '#testing/programs.ts';
+import { processesNaming } from '#testing/scratch.ts';
 import { writePrivateKey } from '#pki/x509/keys.ts';
 
 let front: Front;

@@ -5,10 +5,10 @@ import { createServer } from 'node:http';
 import { request } from 'node:https';
 import type { TLSSocket } from 'node:tls';
 import type { HostCertificate } from '#plan/explain/why/https.ts';
-import { type Cluster, type Output, startCluster } from '#e2e/harness/cluster.ts';
-import { demoAppPath } from '#e2e/harness/images.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
-import { type AcmeServer, startAcme } from '#e2e/harness/servers/acme.ts';
+import { type Cluster, type Output, startCluster } from '#testing/cluster.ts';
+import { demoAppPath } from '#testing/images.ts';
+import { patienceMs } from '#testing/scratch.ts';
+import { type AcmeServer, startAcme } from '#testing/servers/acme.ts';
 import {
   apply,
   call,

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { Client } from '#chainfire/testing/client.ts';
 import { RangeRequest, RangeResponse } from '#chainfire/wire/etcd.ts';
-import { identityIn, type Output, processUser, run } from '#e2e/harness/cluster.ts';
-import { commandOf, programDir } from '#e2e/harness/programs.ts';
-import { type Identity, readRecord, readStore } from '#e2e/harness/records.ts';
-import { createScratch, freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
-import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { identityIn, type Output, processUser, run } from '#testing/cluster.ts';
+import { commandOf, programDir } from '#testing/programs.ts';
+import { type Identity, readRecord, readStore } from '#testing/records.ts';
+import { createScratch, freePort, type Scratch, startProgram, waitFor } from '#testing/scratch.ts';
+import { StoreCertificates } from '#testing/store-certificates.ts';
 import { call, probing, readyInstances } from '#e2e/scenarios/support.ts';
 
 const ip = '127.0.1.1';

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { commandOf } from '#e2e/harness/programs.ts';
-import { type RunningEtcd, startStore } from '#e2e/harness/etcd.ts';
-import { demoAppPath } from '#e2e/harness/images.ts';
+import { type Cluster, startCluster } from '#testing/cluster.ts';
+import { commandOf } from '#testing/programs.ts';
+import { type RunningEtcd, startStore } from '#testing/etcd.ts';
+import { demoAppPath } from '#testing/images.ts';
 import { kernelProcess } from '#platform/system/procfs.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {

@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { JobRun, ServiceStatus } from '#model/core/generated.ts';
 import { scheduledRunId } from '#plan/jobs/schedule.ts';
-import type { AgentHandle, Cluster, Output } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { processesNaming } from '#e2e/harness/scratch.ts';
-import { benchImage, ensureImages } from '#e2e/harness/images.ts';
+import type { AgentHandle, Cluster, Output } from '#testing/cluster.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { processesNaming } from '#testing/scratch.ts';
+import { benchImage, ensureImages } from '#testing/images.ts';
 import {
   apply,
   containers,

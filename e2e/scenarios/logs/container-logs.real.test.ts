@@ -1,10 +1,10 @@
 // The output of containers through an update and a drain. logs.test.ts tests the command with processes.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import type { Cluster } from '#e2e/harness/cluster.ts';
-import { ensureBenchImage } from '#e2e/harness/images.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
+import type { Cluster } from '#testing/cluster.ts';
+import { ensureBenchImage } from '#testing/images.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
 import { counterOf } from '#e2e/scenarios/counter.ts';
 import { checkNumbers, numbersIn, startCtl } from '#e2e/scenarios/followers.ts';
 import { type Manifest, readyInstances, rollOut, startScene } from '#e2e/scenarios/support.ts';

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { syncBuiltinESMExports } from 'node:module';
 import { after, before, test } from 'node:test';
 import tls from 'node:tls';
-import { type Cluster, direct, startCluster } from '#e2e/harness/cluster.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { type Cluster, direct, startCluster } from '#testing/cluster.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { checkNumbers, numbersIn, startCtl } from '#e2e/scenarios/followers.ts';
 import {
   apply,

@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { get } from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';
 import { after, before, test } from 'node:test';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { freePort, type Program, waitFor } from '#e2e/harness/scratch.ts';
+import { type Cluster, startCluster } from '#testing/cluster.ts';
+import { freePort, type Program, waitFor } from '#testing/scratch.ts';
 import {
   apply,
   type Manifest,

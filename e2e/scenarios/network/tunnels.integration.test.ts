@@ -32,7 +32,7 @@ import { localInstancesOf } from '#plan/apps/instances/local-instances.ts';
 import { assignment, nodeState, unit } from '#plan/loops/node/testing/fixtures.ts';
 import { type Mirror, openMirror } from '#store/mirror.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 
 const mb = 1_000_000;
 const store = new MemoryStore(systemClock).client('test');

@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { copyWhileInUse } from '#e2e/harness/live-files.ts';
-import { commandOf } from '#e2e/harness/programs.ts';
-import { freePort, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { type Cluster, startCluster } from '#testing/cluster.ts';
+import { copyWhileInUse } from '#testing/live-files.ts';
+import { commandOf } from '#testing/programs.ts';
+import { freePort, startProgram, waitFor } from '#testing/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {
   apply,
@@ -19,7 +19,7 @@ import {
   readRecord,
   readyInstances,
 } from '#e2e/scenarios/support.ts';
-import { revokeLease } from '#e2e/harness/records.ts';
+import { revokeLease } from '#testing/records.ts';
 
 let cluster: Cluster;
 

@@ -2,13 +2,12 @@
 // another architecture.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import type { Cluster } from '#e2e/harness/cluster.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { startRegistry } from '#e2e/harness/servers/registry.ts';
+import type { Cluster } from '#testing/cluster.ts';
+import { benchImage, ensureBenchImage } from '#testing/images.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { startRegistry } from '#testing/servers/registry.ts';
 import {
   apply,
-  docker,
   eventually,
   instances,
   type Manifest,
@@ -19,6 +18,7 @@ import {
   serviceOf,
   startScene,
 } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 
 const [own, other] = process.arch === 'x64' ? ['amd64', 'arm64'] : ['arm64', 'amd64'];

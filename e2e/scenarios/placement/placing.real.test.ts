@@ -3,17 +3,16 @@
 import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:net';
 import { after, before, test } from 'node:test';
-import { type AgentHandle, type Cluster, logLines } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { benchImage, ensureImages } from '#e2e/harness/images.ts';
-import { freePort } from '#e2e/harness/scratch.ts';
-import { containerOn } from '#e2e/harness/test-containers.ts';
+import { type AgentHandle, type Cluster, logLines } from '#testing/cluster.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { benchImage, ensureImages } from '#testing/images.ts';
+import { freePort } from '#testing/scratch.ts';
+import { containerOn } from '#testing/test-containers.ts';
 import {
   apply,
   call,
   containers,
   deleteByHand,
-  docker,
   eventually,
   failures,
   ingressOf,
@@ -27,6 +26,7 @@ import {
   steadyCalls,
   watchWrites,
 } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 
 let engine: DockerEngineHandle;
 /** Three nodes, on which the tests run. */

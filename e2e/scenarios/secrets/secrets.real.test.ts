@@ -6,14 +6,13 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { TLSSocket } from 'node:tls';
 import { openMemoryFiles } from '#agent/secrets/memory-directory.ts';
-import { type AgentHandle, type Cluster, run } from '#e2e/harness/cluster.ts';
-import { benchImage, ensureBenchImage, ensureNginxImage, nginxImage } from '#e2e/harness/images.ts';
-import { freePort } from '#e2e/harness/scratch.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
+import { type AgentHandle, type Cluster, run } from '#testing/cluster.ts';
+import { benchImage, ensureBenchImage, ensureNginxImage, nginxImage } from '#testing/images.ts';
+import { freePort } from '#testing/scratch.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
 import {
   call,
   containers,
-  docker,
   eventually,
   failures,
   ingressOf,
@@ -21,6 +20,7 @@ import {
   lifeOf,
   readyInstances,
 } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 import { rollOut, serviceOf, startScene, steadyCalls } from '#e2e/scenarios/support.ts';
 
 let engine: DockerEngineHandle;

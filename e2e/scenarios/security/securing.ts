@@ -1,7 +1,7 @@
 // Secures the store of a running cluster, with the steps of docs/guides/store.md.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import type { Cluster } from '#e2e/harness/cluster.ts';
+import type { Cluster } from '#testing/cluster.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import { eventually } from '#e2e/scenarios/support.ts';
 import type { Store } from '#platform/ports.ts';

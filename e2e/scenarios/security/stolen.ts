@@ -7,10 +7,10 @@ import { connect as connectTls } from 'node:tls';
 import type { Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import type { AgentHandle, Cluster } from '#e2e/harness/cluster.ts';
+import type { AgentHandle, Cluster } from '#testing/cluster.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import type { Instance } from '#e2e/scenarios/support.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { patienceMs } from '#testing/scratch.ts';
 
 export interface Credentials {
   fingerprint: string;

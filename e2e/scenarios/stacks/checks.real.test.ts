@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { docker, ingressOf, lifeOf, type Scene, startScene } from '#e2e/scenarios/support.ts';
+import { startPrivateDocker } from '#testing/dockerd.ts';
+import { benchImage, ensureBenchImage } from '#testing/images.ts';
+import { ingressOf, lifeOf, type Scene, startScene } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 
 let scene: Scene;
 

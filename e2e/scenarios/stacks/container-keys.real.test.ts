@@ -3,10 +3,11 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type { Cluster } from '#e2e/harness/cluster.ts';
-import { benchImage, ensureBenchImage, ensureProgramsImage, programsImage } from '#e2e/harness/images.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { containers, docker, eventually, startScene } from '#e2e/scenarios/support.ts';
+import type { Cluster } from '#testing/cluster.ts';
+import { benchImage, ensureBenchImage, ensureProgramsImage, programsImage } from '#testing/images.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { containers, eventually, startScene } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;

@@ -6,14 +6,13 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { ctlEnvironment } from '#e2e/harness/cluster.ts';
-import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { type PullGate, startPullGate } from '#e2e/harness/servers/pull-gate.ts';
-import { startRegistry } from '#e2e/harness/servers/registry.ts';
+import { ctlEnvironment } from '#testing/cluster.ts';
+import { startPrivateDocker } from '#testing/dockerd.ts';
+import { benchImage, ensureBenchImage } from '#testing/images.ts';
+import { type PullGate, startPullGate } from '#testing/servers/pull-gate.ts';
+import { startRegistry } from '#testing/servers/registry.ts';
 import {
   call,
-  docker,
   eventually,
   ingressOf,
   instances,
@@ -22,6 +21,7 @@ import {
   type Scene,
   startScene,
 } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 import type { DeploymentStatus } from '#model/core/generated.ts';
 
 /** An app that needs the right password, and whose versions `bad…` crash. */

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
-import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { startRegistry } from '#e2e/harness/servers/registry.ts';
+import { benchImage, ensureBenchImage } from '#testing/images.ts';
+import { startPrivateDocker } from '#testing/dockerd.ts';
+import { startRegistry } from '#testing/servers/registry.ts';
 import { apply, eventually, instances, readRecord, readStore, type Scene, startScene } from '#e2e/scenarios/support.ts';
 import type { JobSummary } from '#ops/jobs/list.ts';
 

@@ -4,8 +4,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { benchImage, ensureBenchImage } from '#e2e/harness/images.ts';
+import { startPrivateDocker } from '#testing/dockerd.ts';
+import { benchImage, ensureBenchImage } from '#testing/images.ts';
 import { apply, call, ingressOf, nodesOf, readRecord, startScene } from '#e2e/scenarios/support.ts';
 import type { ServiceStatus } from '#model/core/generated.ts';
 

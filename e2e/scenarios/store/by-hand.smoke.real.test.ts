@@ -3,17 +3,16 @@ import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:http';
 import { connect } from 'node:net';
 import { after, before, test } from 'node:test';
-import { type Cluster, logLines, startCluster } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { ensureImages } from '#e2e/harness/images.ts';
-import { freePort } from '#e2e/harness/scratch.ts';
+import { type Cluster, logLines, startCluster } from '#testing/cluster.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { ensureImages } from '#testing/images.ts';
+import { freePort } from '#testing/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {
   apply,
   call,
   containers,
   deleteByHand,
-  docker,
   eventually,
   failures,
   ingressOf,
@@ -32,6 +31,7 @@ import {
   steadyCalls,
   watchWrites,
 } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;

@@ -5,10 +5,10 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { JobRun, Node } from '#model/core/generated.ts';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { type RunningEtcd, startStore } from '#e2e/harness/etcd.ts';
+import { type Cluster, startCluster } from '#testing/cluster.ts';
+import { type RunningEtcd, startStore } from '#testing/etcd.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import {
   apply,
   instances,

@@ -9,7 +9,7 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { freePort, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, type Program, type Scratch, startProgram, waitFor } from '#testing/scratch.ts';
 import { type Order, type Outcome, pingTimeoutMs } from './calls.ts';
 import type { Seen } from './outcomes.ts';
 

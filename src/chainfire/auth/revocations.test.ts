@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
-import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { StoreCertificates } from '#testing/store-certificates.ts';
 import { Client } from '#chainfire/testing/client.ts';
 import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.ts';
 import type { Draft, Message } from '#chainfire/wire/protobuf.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { roundsOf } from '#model/testing/rounds.ts';
-import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
+import { createScratch, type Scratch } from '#testing/scratch.ts';
 import { encoded } from '#chainfire/wire/protobuf.ts';
 import { KeyValue, RangeRequest } from '#chainfire/wire/etcd.ts';
 import { type Data, openDatabase } from './database.ts';

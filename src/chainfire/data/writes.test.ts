@@ -1,7 +1,7 @@
 // Long writes that fail between their steps, and the order of writes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { createScratch } from '#e2e/harness/scratch.ts';
+import { createScratch } from '#testing/scratch.ts';
 import { Store } from '#chainfire/store.ts';
 import { encoded } from '#chainfire/wire/protobuf.ts';
 import { DeleteRangeRequest, PutRequest, RangeRequest } from '#chainfire/wire/etcd.ts';

@@ -1,7 +1,7 @@
 // Features of etcd's API beyond keys and values, tested against etcd and Chainfire: watches, leases, limits.
 import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { codes } from '#chainfire/data/errors.ts';
 import { Client, type Conversation, RefusedCall } from './client.ts';
 import type { RunningServer } from './subjects.ts';

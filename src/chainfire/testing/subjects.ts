@@ -1,8 +1,8 @@
 // The servers that the same tests run against.
 import { join } from 'node:path';
-import { programFile } from '#e2e/harness/programs.ts';
-import { startEtcd } from '#e2e/harness/etcd.ts';
-import { createScratch, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { programFile } from '#testing/programs.ts';
+import { startEtcd } from '#testing/etcd.ts';
+import { createScratch, type Program, type Scratch, startProgram, waitFor } from '#testing/scratch.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { type ServerOptions, startServer } from '#chainfire/server.ts';
 import * as wire from '#chainfire/wire/etcd.ts';

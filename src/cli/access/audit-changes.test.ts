@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { StoreCertificates } from '#testing/store-certificates.ts';
 import { startChainfire } from '#chainfire/testing/subjects.ts';
 import { runHere } from '#cli/testing/run.ts';
 import type { AuditRecord } from '#model/core/generated.ts';

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { loginPaths, mediaTypes, operationPath } from '#api/user-protocol.ts';
 import { testContext } from '#cli/testing/context.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';

@@ -5,8 +5,8 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, statSync, writeFile
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { ctl, testContext } from '#cli/testing/context.ts';
-import { caExtensions, CompanyPki, inDays } from '#e2e/harness/company-pki.ts';
-import type { OpensslTerms } from '#e2e/harness/openssl.ts';
+import { caExtensions, CompanyPki, inDays } from '#testing/company-pki.ts';
+import type { OpensslTerms } from '#testing/openssl.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { dayMs } from '#model/core/time.ts';

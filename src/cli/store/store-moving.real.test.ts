@@ -4,8 +4,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
-import { type ClientFiles, StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { type RunningEtcd, startEtcd } from '#testing/etcd.ts';
+import { type ClientFiles, StoreCertificates } from '#testing/store-certificates.ts';
 import { Client } from '#chainfire/testing/client.ts';
 import { type RunningServer, startChainfire, subjects } from '#chainfire/testing/subjects.ts';
 import * as wire from '#chainfire/wire/etcd.ts';

@@ -14,10 +14,10 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { run } from '#e2e/harness/cluster.ts';
-import { type RunningEtcd, startEtcd, startStore } from '#e2e/harness/etcd.ts';
+import { run } from '#testing/cluster.ts';
+import { type RunningEtcd, startEtcd, startStore } from '#testing/etcd.ts';
 import { startChainfire } from '#chainfire/testing/subjects.ts';
-import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { StoreCertificates } from '#testing/store-certificates.ts';
 import { saveAuthorities } from '#pki/ca/authority.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { openEtcd } from '#store/etcd/client.ts';

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { StoreCertificates } from '#testing/store-certificates.ts';
 import { type RunningServer, startChainfire } from '#chainfire/testing/subjects.ts';
 import { runHere } from '#cli/testing/run.ts';
 import { sha256Hex } from '#model/core/digest.ts';

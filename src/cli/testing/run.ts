@@ -1,6 +1,6 @@
 // Runs the whole command line of ctl in this process, which is faster and lighter than a process for each test.
 import { Readable, Writable } from 'node:stream';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { runCommand } from '#cli/program.ts';
 
 interface RunOptions {

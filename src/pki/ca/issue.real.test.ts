@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { type KeyObject, X509Certificate } from 'node:crypto';
 import { after, describe, test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
-import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
+import { OpensslWorkshop } from '#testing/openssl.ts';
 import { createAuthorities } from './authority.ts';
 import { readCertificates } from '#pki/x509/certificate.ts';
 import * as der from '#pki/x509/der.ts';

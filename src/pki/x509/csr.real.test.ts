@@ -1,7 +1,7 @@
 // Requests that OpenSSL makes and reads.
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
-import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
+import { OpensslWorkshop } from '#testing/openssl.ts';
 import { createCsr, readCsr } from './csr.ts';
 import { generateKey } from './keys.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { silentLog } from '#platform/silent-log.ts';

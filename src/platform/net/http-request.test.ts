@@ -4,7 +4,7 @@ import { Agent as PlainAgent, createServer, type RequestListener } from 'node:ht
 import { Agent } from 'node:https';
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { test } from 'node:test';
-import { patienceMs, waitFor } from '#e2e/harness/scratch.ts';
+import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { exchange, type HttpRequest, openResponse, readBody } from './http-request.ts';
 
 test('returns a whole response, or the reason: no response, a slow one, or one over the limit', async () => {

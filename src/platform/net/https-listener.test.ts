@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { test } from 'node:test';
 import { connect } from 'node:tls';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { openHttpsListener } from './https-listener.ts';

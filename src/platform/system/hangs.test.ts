@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { test, type TestContext } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { busyWriteCalls, hangsAfterMs, watchForHang } from './hangs.ts';
 import { type Activity, activityOf } from './procfs.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { createScratch } from '#e2e/harness/scratch.ts';
+import { createScratch } from '#testing/scratch.ts';
 import { maintain } from './maintenance.ts';
 import { Restic } from './restic.ts';
 

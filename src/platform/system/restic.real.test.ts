@@ -6,9 +6,9 @@ import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { condaProgram } from '#e2e/harness/real-parts.ts';
-import { createScratch, freePort, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
-import { type RunningS3, s3Keys, startS3 } from '#e2e/harness/servers/s3.ts';
+import { condaProgram } from '#testing/real-parts.ts';
+import { createScratch, freePort, type Scratch, waitFor } from '#testing/scratch.ts';
+import { type RunningS3, s3Keys, startS3 } from '#testing/servers/s3.ts';
 import type { PhotonError } from '#model/core/errors.ts';
 import { Restic, type ResticKeys, type ResticOptions, ResticUnfinished } from './restic.ts';
 

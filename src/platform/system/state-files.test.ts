@@ -3,7 +3,7 @@ import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { damages } from '#e2e/harness/damage.ts';
+import { damages } from '#testing/damage.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { TestLog } from '#store/testing/helpers.ts';
 import { diskFiles, fileError } from './files.ts';

@@ -1,8 +1,8 @@
 // Permissions in a real etcd whose users log in with client certificates.
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
-import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { type RunningEtcd, startEtcd } from '#testing/etcd.ts';
+import { StoreCertificates } from '#testing/store-certificates.ts';
 import type { Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';

@@ -1,5 +1,5 @@
-import { startEtcd } from '#e2e/harness/etcd.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { startEtcd } from '#testing/etcd.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { describeStore } from '#store/testing/conformance.ts';
 import { openEtcd } from './client.ts';
 

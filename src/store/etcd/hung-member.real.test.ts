@@ -1,9 +1,9 @@
 // Three members of a real etcd, of which the one that the client uses hangs.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { createDisk, type Disk } from '#e2e/harness/disk.ts';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { createDisk, type Disk } from '#testing/disk.ts';
+import { type RunningEtcd, startEtcd } from '#testing/etcd.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import { systemRandom } from '#platform/random.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { openMirror } from '#store/mirror.ts';

@@ -1,9 +1,9 @@
 // Several watches over one connection to a real etcd: the end of one does not affect the others.
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
-import { startFaultyProxy } from '#e2e/harness/faulty-proxy.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { type RunningEtcd, startEtcd } from '#testing/etcd.ts';
+import { startFaultyProxy } from '#testing/faulty-proxy.ts';
 import type { Store, WatchHandlers } from '#platform/ports.ts';
 import { openEtcd } from './client.ts';
 

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, test, type TestContext } from 'node:test';
-import { type RunningEtcd, startEtcd } from '#e2e/harness/etcd.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { StoreCertificates } from '#e2e/harness/store-certificates.ts';
+import { type RunningEtcd, startEtcd } from '#testing/etcd.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { StoreCertificates } from '#testing/store-certificates.ts';
 import { systemRandom } from '#platform/random.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { Election } from '#store/election.ts';

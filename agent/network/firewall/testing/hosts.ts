@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { entering, type HostNet, inNet, type Net } from '#e2e/harness/net.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import { entering, type HostNet, inNet, type Net } from '#testing/net.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import type { Dial, Request } from './peer.ts';
 
 export const table = 'photoncloud_test_node-1';

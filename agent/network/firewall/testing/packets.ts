@@ -1,6 +1,6 @@
 // Sends single frames between network namespaces, and observes which packets arrive.
 import assert from 'node:assert/strict';
-import { type HostNet, inNet } from '#e2e/harness/net.ts';
+import { type HostNet, inNet } from '#testing/net.ts';
 
 /** Sends a frame on the interface with this index. 17 is AF_PACKET. */
 const frameSender = `($index, $frame) = @ARGV; socket(S, 17, 3, 0) or die $!;

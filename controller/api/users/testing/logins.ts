@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
 import { text } from 'node:stream/consumers';
 import { loginPaths, sessionKeyHeader } from '#api/user-protocol.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import type { CredentialSummary } from '#ops/access/logins.ts';

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { quote } from '#install/ssh/shell.ts';
-import { databaseImages } from '#e2e/harness/database-images.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { databaseImages } from '#testing/database-images.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { archivedOn } from '#e2e/machines/archives.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { appOf, type DatabaseCommands, databaseCommands, psql, small, wait } from '#e2e/machines/databases.ts';

@@ -1,7 +1,7 @@
 // A pipeline's token destroys the data of its stack, and tries to push the good backup out of the target.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { backupCommands } from '#e2e/machines/backups.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { postgres, psql, small, wait } from '#e2e/machines/databases.ts';

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
-import type { Output } from '#e2e/harness/cluster.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import type { Output } from '#testing/cluster.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage, compile } from '#e2e/machines/images.ts';
 import { quote } from '#install/ssh/shell.ts';
@@ -18,7 +18,7 @@ import {
   openingFrame,
   refusalFrame,
   routerFrame,
-} from '#e2e/machines/attacks/frames.ts';
+} from '#testing/frames.ts';
 
 const image = 'localhost/frames:1';
 const caller = '#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n"\nenv | grep -o "spiffe://.*"\n';

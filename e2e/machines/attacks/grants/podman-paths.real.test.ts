@@ -2,7 +2,7 @@
 // allows that, and the agent keeps the paths of an image in the container.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { addUser, configureAgent, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage, importBusybox } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine, type Site } from '#e2e/machines/machine.ts';

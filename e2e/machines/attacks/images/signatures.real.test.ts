@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
-import { condaProgram } from '#e2e/harness/real-parts.ts';
-import { readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { condaProgram } from '#testing/real-parts.ts';
+import { readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { instances, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';

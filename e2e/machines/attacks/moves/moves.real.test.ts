@@ -2,8 +2,8 @@
 // runs on its data.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { readStore } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { readStore } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';

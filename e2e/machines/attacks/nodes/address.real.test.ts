@@ -2,8 +2,8 @@
 // controller and Caddy.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { key, readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { key, readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster, joinCommand, startAgent } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { quote } from '#install/ssh/shell.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { ClusterAgents } from '#api/cluster-agents.ts';
-import { type GitServer, startGitServer } from '#e2e/harness/git-server.ts';
+import { type GitServer, startGitServer } from '#testing/git-server.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage as image } from '#e2e/machines/images.ts';
 import { readyInstances, serviceOf } from '#e2e/scenarios/support.ts';

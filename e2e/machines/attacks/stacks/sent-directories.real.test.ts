@@ -1,8 +1,8 @@
 // A deployer knows the files of a read-only directory, and sends them before the operator does.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { readRecord } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { readRecord } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster, type ApiUser } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { instances } from '#e2e/scenarios/support.ts';

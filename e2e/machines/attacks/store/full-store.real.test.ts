@@ -2,8 +2,8 @@
 // is honest.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { key, readRecord, readStore, revokeLease } from '#e2e/harness/records.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { key, readRecord, readStore, revokeLease } from '#testing/records.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { instances, readyInstances, serviceOf } from '#e2e/scenarios/support.ts';

@@ -10,7 +10,7 @@ import { driverConformance } from '#agent/testing/driver.conformance.ts';
 import { driverContextOf } from '#agent/testing/driver-context.ts';
 import { unitSpec } from '#agent/testing/unit-spec.ts';
 import type { LogItem, LogQuery } from '#api/agent-protocol.ts';
-import { freePort, waitFor } from '#e2e/harness/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import type { UnitSpec } from '#platform/ports.ts';
 import { processesWith } from '#platform/system/procfs.ts';
 

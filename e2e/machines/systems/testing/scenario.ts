@@ -2,8 +2,8 @@
 // file that runs it.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { longLeaseS, setTimings } from '#e2e/harness/cluster.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { longLeaseS, setTimings } from '#testing/cluster.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { type Operator, userAt } from '#e2e/machines/cluster.ts';
 import { addBusyboxImage, busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines, type Machine, onAll, type Site } from '#e2e/machines/machine.ts';

@@ -15,7 +15,7 @@ import { runHere } from '#cli/testing/run.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import { post } from '#controller/api/users/testing/logins.ts';
 import { startTestApi, type TestApi } from '#controller/api/users/testing/api.ts';
-import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
+import { createScratch, type Scratch } from '#testing/scratch.ts';
 import type { InstallHost } from '#install/context.ts';
 import { firstLogin } from '#install/installer/first-admin.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';

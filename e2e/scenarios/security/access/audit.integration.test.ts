@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test';
 import { ClusterSecrets } from '#api/cluster-secrets.ts';
 import { runHere } from '#cli/testing/run.ts';
 import { startTestApi, type TestApi } from '#controller/api/users/testing/api.ts';
-import { createScratch, type Scratch, waitFor } from '#e2e/harness/scratch.ts';
+import { createScratch, type Scratch, waitFor } from '#testing/scratch.ts';
 import type { AuditRecord } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { gitSecret } from '#model/secrets/secrets.ts';

@@ -7,7 +7,7 @@ import { json } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 import { type BrowserSession, loginPaths, operationPath, sessionKeyHeader } from '#api/user-protocol.ts';
 import { doublingBundle } from '#controller/api/users/testing/doubling.ts';
-import { type Cluster, logIn, startCluster } from '#e2e/harness/cluster.ts';
+import { type Cluster, logIn, startCluster } from '#testing/cluster.ts';
 import { eventually } from '#e2e/scenarios/support.ts';
 import type { CredentialSummary } from '#ops/access/logins.ts';
 import { secureStore } from '#e2e/scenarios/security/securing.ts';

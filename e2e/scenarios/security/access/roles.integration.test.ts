@@ -11,7 +11,7 @@ import type { AgentApi } from '#agent/api/server.ts';
 import { noFunctions } from '#agent/testing/no-functions.ts';
 import { startTestApi, type TestApi } from '#controller/api/users/testing/api.ts';
 import { operationPath } from '#api/user-protocol.ts';
-import { startAgentApi } from '#e2e/harness/agent-api.ts';
+import { startAgentApi } from '#testing/agent-api.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type UserRole, userRoles, type RoleBinding } from '#plan/access/principal.ts';

@@ -12,7 +12,7 @@ import { controllersPath, loginPaths, mediaTypes } from '#api/user-protocol.ts';
 import { runHere } from '#cli/testing/run.ts';
 import { startTestApi, type TestApi } from '#controller/api/users/testing/api.ts';
 import { post } from '#controller/api/users/testing/logins.ts';
-import { createScratch, type Scratch } from '#e2e/harness/scratch.ts';
+import { createScratch, type Scratch } from '#testing/scratch.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
 import { issueServerCertificate } from '#pki/ca/issue.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';

@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { operationPath } from '#api/user-protocol.ts';
 import { startTestApi } from '#controller/api/users/testing/api.ts';
-import { serveArchivedLogs } from '#e2e/harness/archived-logs.ts';
+import { serveArchivedLogs } from '#testing/archived-logs.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 

@@ -10,8 +10,8 @@ import { after, before, test } from 'node:test';
 import type { Condition } from '#model/core/generated.ts';
 import { callApi } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
-import { type AgentHandle, type Cluster, direct, startCluster } from '#e2e/harness/cluster.ts';
-import { contentOf, filesBelow } from '#e2e/harness/live-files.ts';
+import { type AgentHandle, type Cluster, direct, startCluster } from '#testing/cluster.ts';
+import { contentOf, filesBelow } from '#testing/live-files.ts';
 import { first, pidsOf } from '#e2e/scenarios/killing.ts';
 import {
   apply,

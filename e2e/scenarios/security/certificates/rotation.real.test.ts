@@ -2,9 +2,9 @@
 // programs must use new certificates at once. ROTATION_S=180 LEAF_S=10 repeats the rotation for 180 seconds.
 import assert from 'node:assert/strict';
 import { after, before, test, type TestContext } from 'node:test';
-import type { Cluster } from '#e2e/harness/cluster.ts';
-import { startCluster } from '#e2e/harness/cluster.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
+import type { Cluster } from '#testing/cluster.ts';
+import { startCluster } from '#testing/cluster.ts';
+import { patienceMs } from '#testing/scratch.ts';
 import {
   apply,
   eventually,

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import type { SeenCalls } from '#model/core/generated.ts';
-import { type Cluster, startCluster } from '#e2e/harness/cluster.ts';
+import { type Cluster, startCluster } from '#testing/cluster.ts';
 import {
   apply,
   call,

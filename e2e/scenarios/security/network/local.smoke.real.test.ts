@@ -9,18 +9,17 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { promisify } from 'node:util';
-import { type AgentHandle, type Cluster, direct, run } from '#e2e/harness/cluster.ts';
-import { ensureImages } from '#e2e/harness/images.ts';
-import { contentOf, filesBelow } from '#e2e/harness/live-files.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
+import { type AgentHandle, type Cluster, direct, run } from '#testing/cluster.ts';
+import { ensureImages } from '#testing/images.ts';
+import { contentOf, filesBelow } from '#testing/live-files.ts';
+import { waitFor } from '#testing/scratch.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
 import { tableOf } from '#plan/network/firewall/table-names.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {
   apply,
   call,
   containers,
-  docker,
   eventually,
   ingressOf,
   lifeOf,
@@ -33,6 +32,7 @@ import {
   serviceOf,
   startScene,
 } from '#e2e/scenarios/support.ts';
+import { docker } from '#testing/docker-cli.ts';
 
 /** User of the processes of `tool`. */
 const owner = 4011;

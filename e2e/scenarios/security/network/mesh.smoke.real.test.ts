@@ -6,9 +6,9 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { type Cluster, run, startCluster } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { benchImage, ensureImages } from '#e2e/harness/images.ts';
+import { type Cluster, run, startCluster } from '#testing/cluster.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { benchImage, ensureImages } from '#testing/images.ts';
 import { type Authorities, createAuthorities, loadAuthorities } from '#pki/ca/authority.ts';
 import type { EndpointsView } from '#model/network/sidecar-view.ts';
 import { issueLeaf } from '#pki/ca/issue.ts';
@@ -28,8 +28,8 @@ import {
   serviceOf,
   startScene,
 } from '#e2e/scenarios/support.ts';
-import { patienceMs } from '#e2e/harness/scratch.ts';
-import { containerOn } from '#e2e/harness/test-containers.ts';
+import { patienceMs } from '#testing/scratch.ts';
+import { containerOn } from '#testing/test-containers.ts';
 
 let engine: DockerEngineHandle;
 let cluster: Cluster;

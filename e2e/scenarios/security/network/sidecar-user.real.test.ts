@@ -6,10 +6,10 @@ import { chmodSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { createSidecarAdmin } from '#agent/network/sidecars/sidecar.ts';
-import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { type DockerEngineHandle, ensureDocker } from '#e2e/harness/dockerd.ts';
-import { filesBelow } from '#e2e/harness/live-files.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { type AgentHandle, type Cluster, startCluster } from '#testing/cluster.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { filesBelow } from '#testing/live-files.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {
   apply,

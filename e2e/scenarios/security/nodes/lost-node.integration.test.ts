@@ -15,9 +15,9 @@ import { oids, subjectAltName } from '#pki/x509/extensions.ts';
 import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';
 import { writePem } from '#pki/x509/pem.ts';
 import { openEtcd } from '#store/etcd/client.ts';
-import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { isHermetic } from '#e2e/harness/real-parts.ts';
-import { key } from '#e2e/harness/records.ts';
+import { type AgentHandle, type Cluster, startCluster } from '#testing/cluster.ts';
+import { isHermetic } from '#testing/real-parts.ts';
+import { key } from '#testing/records.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {
   apply,

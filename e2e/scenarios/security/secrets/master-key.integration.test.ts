@@ -4,11 +4,11 @@ import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { combine } from 'shamir-secret-sharing';
-import { type Cluster, ctlEnvironment, startCluster } from '#e2e/harness/cluster.ts';
-import { contentOf, filesBelow } from '#e2e/harness/live-files.ts';
-import { commandOf } from '#e2e/harness/programs.ts';
-import { revokeLease } from '#e2e/harness/records.ts';
-import { startProgram } from '#e2e/harness/scratch.ts';
+import { type Cluster, ctlEnvironment, startCluster } from '#testing/cluster.ts';
+import { contentOf, filesBelow } from '#testing/live-files.ts';
+import { commandOf } from '#testing/programs.ts';
+import { revokeLease } from '#testing/records.ts';
+import { startProgram } from '#testing/scratch.ts';
 import {
   apply,
   eventually,

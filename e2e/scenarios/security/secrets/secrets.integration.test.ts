@@ -7,9 +7,9 @@ import { after, before, test } from 'node:test';
 import { openMemoryFiles } from '#agent/secrets/memory-directory.ts';
 import { callApi } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
-import { type AgentHandle, type Cluster, logIn, startCluster } from '#e2e/harness/cluster.ts';
-import { filesBelow } from '#e2e/harness/live-files.ts';
-import { digestsAt, secretApp } from '#e2e/harness/secret-app.ts';
+import { type AgentHandle, type Cluster, logIn, startCluster } from '#testing/cluster.ts';
+import { filesBelow } from '#testing/live-files.ts';
+import { digestsAt, secretApp } from '#testing/secret-app.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {
   apply,

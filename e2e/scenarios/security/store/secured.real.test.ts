@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { CompanyPki } from '#e2e/harness/company-pki.ts';
-import { commandOf } from '#e2e/harness/programs.ts';
-import { freePort, patienceMs, type Program, startProgram } from '#e2e/harness/scratch.ts';
+import { type AgentHandle, type Cluster, startCluster } from '#testing/cluster.ts';
+import { CompanyPki } from '#testing/company-pki.ts';
+import { commandOf } from '#testing/programs.ts';
+import { freePort, patienceMs, type Program, startProgram } from '#testing/scratch.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import {
   apply,

@@ -2,8 +2,8 @@
 // it.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { type AgentHandle, type Cluster, startCluster } from '#e2e/harness/cluster.ts';
-import { key } from '#e2e/harness/records.ts';
+import { type AgentHandle, type Cluster, startCluster } from '#testing/cluster.ts';
+import { key } from '#testing/records.ts';
 import { first } from '#e2e/scenarios/killing.ts';
 import { apply, eventually, nodesActive, nodesOf } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { stringify } from 'smol-toml';
 import { sha256Hex } from '#model/core/digest.ts';
-import { createScratch, freePort, startProgram } from '#e2e/harness/scratch.ts';
+import { createScratch, freePort, startProgram } from '#testing/scratch.ts';
 import { answering, mainFile } from '#chainfire/testing/subjects.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { pathsOf } from '#model/nodes/node-files.ts';

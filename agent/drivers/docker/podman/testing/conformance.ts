@@ -7,7 +7,7 @@ import { openDockerDriver } from '#agent/drivers/docker/driver.ts';
 import type { Driver } from '#agent/core/driver.ts';
 import { driverConformance } from '#agent/testing/driver.conformance.ts';
 import { driverContextOf } from '#agent/testing/driver-context.ts';
-import { waitFor } from '#e2e/harness/scratch.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { dockerCapabilities } from '#model/apps/run.ts';
 
 const clusterId = 'conformance';

@@ -7,10 +7,10 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { dockerClient } from '#agent/drivers/docker/client.ts';
-import { benchImage } from '#e2e/harness/images.ts';
-import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
-import { freePort, type Scratch } from '#e2e/harness/scratch.ts';
-import type { DockerEngineHandle } from '#e2e/harness/dockerd.ts';
+import { benchImage } from '#testing/images.ts';
+import { OpensslWorkshop } from '#testing/openssl.ts';
+import { freePort, type Scratch } from '#testing/scratch.ts';
+import type { DockerEngineHandle } from '#testing/dockerd.ts';
 import { startRegistry } from './registry.ts';
 
 export const registryLogin = { username: 'ops', password: 'open sesame' };

@@ -26,7 +26,10 @@ export function startsRealPart(part: string): void {
  */
 export function condaProgram(name: string): string {
   startsRealPart(name);
-  return execFileSync(join(import.meta.dirname, '../conda.sh'), [name], { encoding: 'utf8', stdio: 'pipe' }).trim();
+  return execFileSync(join(import.meta.dirname, '../../e2e/conda.sh'), [name], {
+    encoding: 'utf8',
+    stdio: 'pipe',
+  }).trim();
 }
 
 const refusalFile = '.refuse';
@@ -39,7 +42,7 @@ export const isRefused = (path: string): boolean => basename(realpathSync(path))
  * ones.
  */
 export function hermeticPath(dir: string): string {
-  const commands = execFileSync(join(import.meta.dirname, '../setup.sh'), ['list'], { encoding: 'utf8' });
+  const commands = execFileSync(join(import.meta.dirname, '../../e2e/setup.sh'), ['list'], { encoding: 'utf8' });
   rmSync(dir, { recursive: true, force: true });
   mkdirSync(dir, { recursive: true });
   const refusal = join(dir, refusalFile);

@@ -5,8 +5,8 @@ import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { condaProgram } from '#e2e/harness/real-parts.ts';
-import { createScratch, freePort, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { condaProgram } from '#testing/real-parts.ts';
+import { createScratch, freePort, startProgram, waitFor } from '#testing/scratch.ts';
 
 export const s3Keys = { access_key_id: 'test-key-id', secret_access_key: 'test-secret-key-5f0c1a2e' };
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
-import type { Scratch } from '#e2e/harness/scratch.ts';
+import type { Scratch } from '#testing/scratch.ts';
 
 export interface PullGate {
   /** `HOST:PORT`. */

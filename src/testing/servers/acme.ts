@@ -3,8 +3,8 @@
 import { writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
-import { OpensslWorkshop } from '#e2e/harness/openssl.ts';
-import { freePort, type Program, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { OpensslWorkshop } from '#testing/openssl.ts';
+import { freePort, type Program, type Scratch, startProgram, waitFor } from '#testing/scratch.ts';
 
 export interface AcmeServer {
   /** URL of its directory. */

@@ -4,8 +4,8 @@
 import { writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
-import { startsRealPart } from '#e2e/harness/real-parts.ts';
-import { createScratch, freePort, type Program, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { startsRealPart } from '#testing/real-parts.ts';
+import { createScratch, freePort, type Program, startProgram, waitFor } from '#testing/scratch.ts';
 
 export interface RunningCaddy {
   /** `http://127.0.0.1:PORT` */

@@ -31,7 +31,7 @@ exec mariadb --defaults-extra-file=/var/lib/mysql/.my-healthcheck.cnf --host=127
     ;;
   mysql)
     user=mysql packages=() directories=(run/mysqld var/lib/mysql)
-    prefix=$(realpath "$(dirname "$("$here/../../conda.sh" mysql)")/..")
+    prefix=$(realpath "$(dirname "$("$here/../../../e2e/conda.sh" mysql)")/..")
     extra=$(find "$prefix"/bin/mysql{,d,admin,dump} "$prefix/share/mysql")
     ln -s "$prefix"/bin/mysql{,d,admin,dump} usr/bin/
     printf '%s\n' '[mysqld]' datadir=/var/lib/mysql skip-name-resolve innodb_redo_log_capacity=8M socket=/run/mysqld/mysqld.sock \

@@ -20,7 +20,7 @@ export const kinds = {
 const ownerVariable = 'PHOTONCLOUD_OWNER';
 /** startProgram, a private Docker engine, agents and `photoncloud-ctl dev` set these for all their children. */
 const directoryVariables = ['PHOTONCLOUD_SCRATCH', 'PHOTONCLOUD_PROCESS', 'PHOTONCLOUD_DEV'];
-const removeProgram = join(import.meta.dirname, '../remove-abandoned.ts');
+const removeProgram = join(import.meta.dirname, '../../e2e/remove-abandoned.ts');
 
 const self = `${process.pid} ${kernelProcess(process.pid)?.startTime}`;
 

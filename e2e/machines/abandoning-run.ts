@@ -3,14 +3,14 @@
 // host: also starts a network, a private Docker engine, and a booted machine with a container.
 import { execFileSync, spawn } from 'node:child_process';
 import { basename, join } from 'node:path';
-import { entering } from '#e2e/harness/net.ts';
+import { entering } from '#testing/net.ts';
 import { addBusyboxImage, busyboxImage } from '#e2e/machines/images.ts';
 import { bootMachines } from '#e2e/machines/machine.ts';
-import { cgroupsOf } from '#e2e/harness/cgroups.ts';
-import { noteContainers } from '#e2e/harness/containers.ts';
-import { startPrivateDocker } from '#e2e/harness/dockerd.ts';
-import { startEtcd } from '#e2e/harness/etcd.ts';
-import { createScratch, startProgram } from '#e2e/harness/scratch.ts';
+import { cgroupsOf } from '#testing/cgroups.ts';
+import { noteContainers } from '#testing/containers.ts';
+import { startPrivateDocker } from '#testing/dockerd.ts';
+import { startEtcd } from '#testing/etcd.ts';
+import { createScratch, startProgram } from '#testing/scratch.ts';
 
 const [socketPath = '', image = '', host] = process.argv.slice(2);
 const scratch = await createScratch('owned');

@@ -5,9 +5,9 @@ import { createReadStream, mkdirSync, readFileSync, statSync, writeFileSync } fr
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { run } from '#e2e/harness/cluster.ts';
-import type { DockerEngineHandle } from '#e2e/harness/dockerd.ts';
-import { freePort, type Scratch, startProgram, waitFor } from '#e2e/harness/scratch.ts';
+import { run } from '#testing/cluster.ts';
+import type { DockerEngineHandle } from '#testing/dockerd.ts';
+import { freePort, type Scratch, startProgram, waitFor } from '#testing/scratch.ts';
 
 const manifestType = 'application/vnd.docker.distribution.manifest.v2+json';
 

@@ -4,7 +4,7 @@
 set -euo pipefail
 here=$(dirname "$(realpath "$0")")
 cache=$here/../../../.work/images
-digest=$(cat "$here"/*.sh "$here/../../conda.sh" /var/lib/dpkg/status | sha256sum | cut -c1-16)
+digest=$(cat "$here"/*.sh "$here/../../../e2e/conda.sh" /var/lib/dpkg/status | sha256sum | cut -c1-16)
 archive=$cache/$1-$digest.tar
 
 mkdir -p "$cache"

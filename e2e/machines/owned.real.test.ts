@@ -5,9 +5,9 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { isAlive, kernelProcess } from '#platform/system/procfs.ts';
-import { labelledContainers } from './containers.ts';
-import { type DockerEngineHandle, ensureDocker } from './dockerd.ts';
-import { waitFor } from './scratch.ts';
+import { labelledContainers } from '#testing/containers.ts';
+import { type DockerEngineHandle, ensureDocker } from '#testing/dockerd.ts';
+import { waitFor } from '#testing/scratch.ts';
 
 const image = 'localhost/empty:1';
 let engine: DockerEngineHandle;
@@ -39,7 +39,7 @@ interface Run {
 
 /** Starts a test run with one process or container of each kind, which runs until it is ended. */
 async function startRun(...more: string[]): Promise<Run> {
-  const program = join(import.meta.dirname, 'testing/run.ts');
+  const program = join(import.meta.dirname, 'abandoning-run.ts');
   const child = spawn(process.execPath, [program, engine.socketPath, image, ...more], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });

@@ -118,6 +118,8 @@ export interface PrivateDockerOptions {
 export interface PrivateDocker extends DockerEngineHandle {
   /** Changes the size of the separate disk. */
   resizeDisk(bytes: number): Promise<void>;
+  /** Returns the pid of the containerd that was started for this engine. */
+  containerdPid(): number;
 }
 
 /** Starts a private dockerd; needs root. */
@@ -183,6 +185,12 @@ class PrivateEngine implements PrivateDocker {
 
   async resizeDisk(bytes: number): Promise<void> {
     await run('mount', ['-o', `remount,size=${bytes}`, this.#dataDir]);
+  }
+
+  containerdPid(): number {
+    const pid = runningFrom(this.#containerdPidFile, this.#dir);
+    if (!pid) throw new Error('the containerd of the private Docker engine does not run');
+    return pid;
   }
 
   async #startContainerd(): Promise<void> {

@@ -7,13 +7,14 @@ import { get, createServer as createHttpServer } from 'node:http';
 import { createServer } from 'node:net';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, describe, it } from 'node:test';
+import { after, before, describe, it, type TestContext } from 'node:test';
 import type Docker from 'dockerode';
 import { dockerClient } from './client.ts';
-import { type DockerEngineHandle, startPrivateDocker } from '#e2e/harness/dockerd.ts';
+import { type PrivateDocker, startPrivateDocker } from '#e2e/harness/dockerd.ts';
 import { benchImage, demoImages, ensureImages } from '#e2e/harness/images.ts';
 import { startRegistry } from '#e2e/harness/servers/registry.ts';
 import { createScratch, freePort, processesNaming, waitFor } from '#e2e/harness/scratch.ts';
+import { activityOf } from '#platform/system/procfs.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import type { ContainerEngine, Unit, UnitNetwork, UnitSpec } from '#platform/ports.ts';
 import { addressOfNumber } from '#model/core/address.ts';
@@ -33,7 +34,7 @@ import { openDockerDriver } from './driver.ts';
 
 const clusterId = `dt-${randomBytes(3).toString('hex')}`;
 const pool = '10.216.0.0/16';
-let handle: DockerEngineHandle;
+let handle: PrivateDocker;
 let docker: Docker;
 
 const options = { clusterId, appAddr: '127.0.0.1', filesDirectory: join(tmpdir(), clusterId) };
@@ -79,6 +80,31 @@ async function withNetwork(engine: ContainerEngine, test: (network: UnitNetwork)
 }
 
 const hostAt = ({ subnet }: UnitNetwork, at: number): string => addressOfNumber((parseSubnet(subnet)?.base ?? 0) + at);
+
+/** Returns an engine with cached answers, 12 seconds after its containerd was stopped, and a way to resume that. */
+async function afterContainerdStopped(t: TestContext) {
+  const clock = new SimulatedClock();
+  const node = { nodeId: 'node-1', networkPool: pool, networkPrefix: 28 };
+  const engine = new DockerEngine({ ...options, ...node, socketPath: handle.agentSocketPath, clock });
+  let notices = 0;
+  const subscription = engine.subscribe(() => notices++);
+  t.after(() => subscription.cancel());
+  await waitFor('the event stream', () => notices > 0);
+  await engine.list();
+
+  const pid = handle.containerdPid();
+  const resume = (): void => void process.kill(pid, 'SIGCONT');
+  t.after(resume);
+  process.kill(pid, 'SIGSTOP');
+  await waitFor('containerd to stop', () => activityOf(pid).states.every((state) => state === 'T'));
+
+  notices = 0;
+  await clock.advance(10_000);
+  // dockerd responds without containerd. So it would have responded to a check that does not reach containerd.
+  await docker.listContainers();
+  await clock.advance(2000);
+  return { engine, notices, resume };
+}
 
 const signal = new AbortController().signal;
 
@@ -587,6 +613,23 @@ describe('docker', () => {
       handle.resume();
       subscription.cancel();
     }
+  });
+
+  it('a hung containerd starts a pass within 12 seconds, for which the engine is unreachable', async (t) => {
+    const { engine, notices, resume } = await afterContainerdStopped(t);
+    await assert.rejects(engine.list(), { code: 'engine_unreachable' });
+    assert.ok(notices > 0);
+
+    resume();
+    await engine.list();
+  });
+
+  it('a containerd that responds late only delays the list of containers', async (t) => {
+    const { engine, resume } = await afterContainerdStopped(t);
+    const listed = engine.list();
+    await docker.listContainers();
+    resume();
+    await assert.doesNotReject(listed);
   });
 
   it('containers survive a killed dockerd; calls fail until it is restarted, then changes are reported again', async () => {

@@ -501,7 +501,7 @@ export class DockerEngine implements ContainerEngine {
 
   /**
    * Returns the facts of the engine's machine, which may be another one. Asks once for each connection of the event
-   * stream.
+   * stream, and again after a slow ping.
    */
   async #asked(): Promise<EngineMachine> {
     try {
@@ -781,10 +781,11 @@ export class DockerEngine implements ContainerEngine {
   }
 
   #follow(): DockerEvents {
-    const { clusterId, nodeId } = this.#options;
+    const { clusterId, isPodman, nodeId } = this.#options;
     return new DockerEvents({
       stream: this.#stream,
-      unary: this.#ask,
+      // dockerd responds to `/_ping` and to lists by itself. For `/version` and `/info` it asks containerd.
+      ping: () => (isPodman ? this.#ask.ping() : this.#ask.version()),
       clusterId,
       nodeId,
       clock: this.#clock,
@@ -798,7 +799,11 @@ export class DockerEngine implements ContainerEngine {
       },
       onForeignStart: () => void this.secondWriters.killAll(),
       onOomKill: (id) => this.#oomKills.set(id, (this.#oomKills.get(id) ?? 0) + 1),
-      onSilence: () => this.#notify(),
+      onSilence: () => {
+        // The next list then asks for `/info`, and fails if containerd hangs.
+        this.#machine = undefined;
+        this.#notify();
+      },
       onLive: (live) => {
         if (live) this.#live = true;
         else this.#stopCaching();

@@ -1,7 +1,7 @@
 // Follows Docker's event stream and reports possible changes of this node's containers.
 // Guarantees: reconnects by itself and continues after the last event. After each connection it reports that everything
-// may have changed, because a broken stream looks like a quiet one. Pings detect half-open connections, and each stream
-// is replaced after five minutes.
+// may have changed, because a broken stream looks like a quiet one. Pings detect half-open connections and an engine
+// that hangs, and each stream is replaced after five minutes.
 import type { Readable } from 'node:stream';
 import { contain } from '#platform/exceptions.ts';
 import type { NodePorts, Timer } from '#platform/ports.ts';
@@ -12,8 +12,8 @@ import { labelsOf } from './container-spec.ts';
 export interface EventOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'log' | 'nodeId'> {
   /** For the stream; must have no idle timeout. */
   stream: Docker;
-  /** For pings; must have a short timeout. */
-  unary: Docker;
+  /** Sends a request that needs each daemon of the engine; must have a short timeout. */
+  ping: () => Promise<unknown>;
   onChange: (instance: string | undefined, containerId: string | undefined) => void;
   /** Called if a container of another program may have started. */
   onForeignStart: () => void;
@@ -133,12 +133,11 @@ export class DockerEvents {
   }
 
   #watchdog(abort: AbortController): void {
-    const { clock, onSilence, unary } = this.#options;
+    const { clock, onSilence, ping } = this.#options;
     this.#timers.push(
       clock.after(pingEveryMs, () => {
         const slow = clock.after(slowPingMs, onSilence);
-        unary
-          .ping()
+        ping()
           .finally(() => slow.cancel())
           .then(
             () => {

@@ -145,6 +145,11 @@ test('a node whose dockerd hangs loses what can move', async () => {
   await worker.must('systemctl kill --kill-who=main -s CONT docker');
 });
 
+test('a node whose containerd hangs loses what can move', async () => {
+  await movesAfter('stuck', 'engine_unreachable', () => worker.must('kill -STOP $(pgrep -x containerd)'));
+  await worker.must('kill -CONT $(pgrep -x containerd)');
+});
+
 test('a node with a full or read-only disk loses what can move', async () => {
   // The disks of the machines are directories of the tests' own disk.
   const cover = (options: string): Promise<string> =>

@@ -470,6 +470,25 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     assert.ok((statuses.get(429)?.length ?? 0) > 750);
   });
 
+  test('while six addresses keep the queue of a route full of guesses, a new user logs in', async (t) => {
+    await serve([await protectedRoute(t)], undefined, `alice:${hashSync('right', 9)}`);
+    const attack = new AbortController();
+    const queueFull = Promise.withResolvers<void>();
+    // With eight at once, no address exceeds its own limit.
+    const attackers = Array.from({ length: 48 }, async (_, index) => {
+      for (let round = 0; !attack.signal.aborted; round++) {
+        const { status } = await ask('/', as(`alice:${index} ${round}`), { from: `127.0.0.${60 + (index % 6)}` });
+        if (status === 429) queueFull.resolve();
+      }
+    });
+
+    await queueFull.promise;
+    const { status } = await ask('/', as('alice:right'));
+    attack.abort();
+    await Promise.all(attackers);
+    assert.equal(status, 200);
+  });
+
   for (const protocol of ['http', 'tcp'] as const)
     test(`a visitor of an app of protocol ${protocol} cannot take part in the check of passwords`, async (t) => {
       const users = await protectedRoute(t, protocol);

@@ -11,6 +11,7 @@ function setUp() {
   const checks = new PasswordChecks(async (password, hash) => {
     compared.push(password);
     await gate.promise;
+    await nextTurn();
     return password === hash;
   });
   const accounts = new Map([['alice', 'right']]);
@@ -65,6 +66,7 @@ test('guesses run one at a time, and one sender leaves room for others', async (
 test('many senders fill only the queue of their route, and delay no user who has logged in', async () => {
   const { check, compared, hold } = setUp();
   await check();
+  await nextTurn();
   const release = hold();
   const guesses = times(100, (index) => check({ password: `guess ${index}`, sender: `192.0.2.${index}` }));
   const elsewhere = check({ route: 'blog', password: 'blog' });
@@ -73,6 +75,47 @@ test('many senders fill only the queue of their route, and delay no user who has
   release();
   await Promise.all([...guesses, elsewhere]);
   assert.deepEqual([compared.slice(1, 3), compared.length], [['guess 0', 'blog'], 34]);
+});
+
+test('a new user displaces a guess from the full queue of four senders, and is compared next', async () => {
+  const { check, compared, hold } = setUp();
+  const release = hold();
+  const guesses = times(32, (index) => check({ password: `guess ${index}`, sender: `198.51.100.${index % 4}` }));
+  const login = check();
+
+  release();
+  const { limited = [], wrong = [] } = Object.groupBy(await Promise.all(guesses), (result) => result);
+  assert.deepEqual([await login, compared.indexOf('right'), wrong.length, limited.length], ['right', 1, 31, 1]);
+});
+
+test('senders that pause their guesses do not count as new afterwards', async () => {
+  const { check } = setUp();
+  const burst = () => times(32, (index) => check({ password: `guess ${index}`, sender: `198.51.100.${index}` }));
+  await Promise.all(burst());
+  await nextTurn();
+
+  const [login] = (await Promise.all([...burst(), check()])).slice(-1);
+  assert.equal(login, 'right');
+});
+
+test('while 100 senders keep guessing, a new user gets in, even after a typo', async () => {
+  const { check, compared } = setUp();
+  const attack = new AbortController();
+  let guesses = 0;
+  const attackers = times(100, async (index) => {
+    while (!attack.signal.aborted) {
+      await check({ password: `guess ${guesses++}`, sender: `198.51.100.${index}` });
+      await nextTurn();
+    }
+  });
+  while (compared.length < 300) await nextTurn();
+
+  const before = compared.length;
+  const results = [await check({ password: 'typo' }), await check()];
+  attack.abort();
+  await Promise.all(attackers);
+  assert.deepEqual(results, ['wrong', 'right']);
+  assert.ok(compared.indexOf('right') - before <= 3, `after ${compared.indexOf('right') - before} comparisons`);
 });
 
 test('guesses at many routes of a stack delay a login of another stack by one comparison', async () => {

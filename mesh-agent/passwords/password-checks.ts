@@ -1,7 +1,7 @@
 // Checks the passwords of routes with `basic_auth` (ADR 56).
 // Guarantees: guesses use one thread at most, which serves no request. A password that was right before never waits.
-// Stacks take turns, and so do the routes of a stack. One sender cannot fill the queue of a route. An unknown user
-// takes as long as a known one.
+// Stacks take turns, and so do the routes of a stack. Within a route, the sender with the fewest recent failures goes
+// first, and displaces others from a full queue. An unknown user takes as long as a known one.
 import { hash as digest } from 'node:crypto';
 import { once } from 'node:events';
 import PQueue from 'p-queue';
@@ -11,6 +11,7 @@ import { startThread } from './password-thread/program.ts';
 /** The passwords that may wait for their check. One check takes about 0.3 s with the cost 12. */
 const maxWaitingPerRoute = 32;
 const maxWaitingPerSender = 8;
+const maxRecentFailures = 1024;
 const maxCachedLogins = 4096;
 
 export interface Login {
@@ -26,17 +27,33 @@ export interface Login {
 }
 
 interface Waiting {
-  sender: string;
-  isRight: Promise<boolean>;
+  key: string;
+  login: Login;
+  result: PromiseWithResolvers<PasswordResult>;
 }
 
 interface RouteQueue {
   stack: string;
-  queue: PQueue;
   /** Shared by the routes of the stack. Has at most one check of each. */
   stackQueue: PQueue;
   /** By the digest of the login: a browser sends many requests with one password at once. */
   waiting: Map<string, Waiting>;
+}
+
+/** Sorts the waiting logins by how many wrong and waiting passwords their senders have, and then by arrival. */
+function inTurn({ waiting }: RouteQueue, failures: readonly string[]): Waiting[] {
+  const logins = [...waiting.values()];
+  const senders = [...failures, ...logins.map(({ login }) => login.sender)];
+  const bySender = Map.groupBy(senders, (sender) => sender);
+  const countOf = ({ login }: Waiting): number => bySender.get(login.sender)?.length ?? 0;
+  return logins.sort((a, b) => countOf(a) - countOf(b));
+}
+
+/** Removes a login from the queue, and returns its open result; undefined if it was displaced. */
+function take({ waiting }: RouteQueue, key: string): Waiting['result'] | undefined {
+  const result = waiting.get(key)?.result;
+  waiting.delete(key);
+  return result;
 }
 
 async function compareInThread(password: string, hash: string): Promise<boolean> {
@@ -52,6 +69,8 @@ export class PasswordChecks {
   readonly #routes = new Map<string, RouteQueue>();
   /** The digests of right logins, the least recently used first. */
   readonly #cached = new Set<string>();
+  /** The sender of each recent wrong password, at any route. */
+  #failures: string[] = [];
 
   constructor(compare = compareInThread) {
     this.#compare = compare;
@@ -62,38 +81,54 @@ export class PasswordChecks {
     const { accounts, password, user } = login;
     const key = digest('sha256', JSON.stringify([user, accounts.get(user), password]));
 
-    if (!this.#cached.has(key)) {
-      const waiting = this.#routes.get(login.route)?.waiting.get(key) ?? this.#enqueue(key, login);
-      if (!waiting) return 'limited';
-      if (!(await waiting.isRight)) return 'wrong';
-    }
-    this.#cache(key);
-    return 'right';
+    const result = this.#cached.has(key) ? 'right' : await this.#enqueue(key, login);
+    if (result === 'right') this.#cache(key);
+    return result;
   }
 
-  /** Queues the comparison of a login. Returns undefined if its route or its sender has too many. */
-  #enqueue(key: string, login: Login): Waiting | undefined {
-    const { route, sender } = login;
-    const routeQueue = this.#routes.get(route) ?? this.#newRouteQueue(login.stack);
-    const { queue, stackQueue, waiting } = routeQueue;
-    const ofSender = [...waiting.values()].filter((other) => other.sender === sender);
-    if (waiting.size >= maxWaitingPerRoute || ofSender.length >= maxWaitingPerSender) return undefined;
+  /** Queues the comparison of a login. In a full queue, the last login in turn is `limited`, which may be this one. */
+  async #enqueue(key: string, login: Login): Promise<PasswordResult> {
+    const { route, sender, stack } = login;
+    const queue = this.#routes.get(route) ?? this.#newRouteQueue(stack);
+    const same = queue.waiting.get(key);
+    if (same) return same.result.promise;
 
-    const isRight = queue
-      .add(() => stackQueue.add(() => this.#thread.add(() => this.#isRight(login))))
-      .finally(() => {
-        waiting.delete(key);
-        if (waiting.size === 0) this.#routes.delete(route);
-      });
-    this.#routes.set(route, routeQueue);
-    waiting.set(key, { sender, isRight });
-    return waiting.get(key);
+    const ofSender = [...queue.waiting.values()].filter((other) => other.login.sender === sender);
+    if (ofSender.length >= maxWaitingPerSender) return 'limited';
+
+    const result = Promise.withResolvers<PasswordResult>();
+    queue.waiting.set(key, { key, login, result });
+    const displaced = queue.waiting.size > maxWaitingPerRoute ? inTurn(queue, this.#failures).at(-1) : undefined;
+    if (displaced) take(queue, displaced.key)?.resolve('limited');
+
+    if (!this.#routes.has(route)) void this.#serve(route, queue);
+    return result.promise;
   }
 
   #newRouteQueue(stack: string): RouteQueue {
     const sibling = [...this.#routes.values()].find((other) => other.stack === stack);
     const stackQueue = sibling?.stackQueue ?? new PQueue({ concurrency: 1 });
-    return { stack, queue: new PQueue({ concurrency: 1 }), stackQueue, waiting: new Map() };
+    return { stack, stackQueue, waiting: new Map() };
+  }
+
+  /** Keeps the queue of a route, and compares its logins, until it is empty. */
+  async #serve(route: string, queue: RouteQueue): Promise<void> {
+    this.#routes.set(route, queue);
+    while (queue.waiting.size > 0) await queue.stackQueue.add(() => this.#thread.add(() => this.#compareNext(queue)));
+    this.#routes.delete(route);
+  }
+
+  async #compareNext(queue: RouteQueue): Promise<void> {
+    const [next] = inTurn(queue, this.#failures);
+    if (!next) return;
+
+    try {
+      const isRight = await this.#isRight(next.login);
+      if (!isRight) this.#failures = [...this.#failures, next.login.sender].slice(-maxRecentFailures);
+      take(queue, next.key)?.resolve(isRight ? 'right' : 'wrong');
+    } catch (error) {
+      take(queue, next.key)?.reject(error);
+    }
   }
 
   async #isRight({ accounts, password, user }: Login): Promise<boolean> {

@@ -40,6 +40,9 @@ interface Daemon {
   isAdminApi?: boolean;
 }
 
+/** Caddy's admin API is silent during a reload. A restart would stop all routes, and begin the same reload again. */
+const maxReloadMs = 600_000;
+
 const keyOf = ({ isAdminApi = false, pid }: Daemon): string => `${pid} ${isAdminApi}`;
 const withoutWrites = (pid: number): Activity => ({ ...activityOf(pid), writeCalls: 0 });
 
@@ -126,7 +129,9 @@ export class HangWatch implements Part {
       const hung = explain('process_hung', { process: name, seconds: hangsAfterMs / 1000 });
       events.note([{ kind: 'node', id: config.node.node_id, ...hung }]);
     };
-    return watchForHang(clock, { pid, responds: () => responds(pid), onHang }, isAdminApi ? withoutWrites : activityOf);
+    const watched = { pid, responds: () => responds(pid), onHang };
+    if (isAdminApi) return watchForHang(clock, { ...watched, maxComputingMs: maxReloadMs }, withoutWrites);
+    return watchForHang(clock, watched);
   }
 }
 

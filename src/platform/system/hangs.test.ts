@@ -100,3 +100,26 @@ test('a process that swaps does not hang, and one in an endless loop does', asyn
   assert.equal(await hangsWith(['S', 'D']), false);
   assert.equal(await hangsWith(['R', 'S']), true);
 });
+
+test('a process that may compute for long hangs only after that time, or once it is idle', async () => {
+  const maxComputingMs = 10 * hangsAfterMs;
+  const hangsAtMs = async (activityAt: (ms: number) => Pick<Activity, 'cpuS' | 'states'>): Promise<number> => {
+    const clock = new SimulatedClock();
+    const startMs = clock.monotonic();
+    const elapsedMs = (): number => clock.monotonic() - startMs;
+    const observe = (): Activity => ({ writeCalls: 0, isOutOfDescriptors: false, ...activityAt(elapsedMs()) });
+    let atMs = Number.NaN;
+    watchForHang(clock, { pid: 0, responds: never, maxComputingMs, onHang: () => (atMs = elapsedMs()) }, observe);
+    await clock.advance(2 * maxComputingMs);
+    return atMs;
+  };
+
+  const withLittleProcessor = await hangsAtMs((ms) => ({ cpuS: ms / 10_000, states: ['R', 'S'] }));
+  const asleepAtEachCheck = await hangsAtMs((ms) => ({ cpuS: ms / 1000, states: ['S'] }));
+  const idleAfterAMinute = await hangsAtMs((ms) => ({ cpuS: Math.min(ms / 1000, 60), states: ['S'] }));
+  const idle = await hangsAtMs(() => ({ cpuS: 0, states: ['S'] }));
+  assert.deepEqual(
+    [withLittleProcessor, asleepAtEachCheck, idleAfterAMinute, idle],
+    [205_000, 205_000, 65_000, 25_000],
+  );
+});

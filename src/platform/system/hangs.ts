@@ -15,11 +15,15 @@ export const hangsAfterMs = maxMissedChecks * checkEveryMs;
 export const busyWriteCalls = 10;
 /** A process that has had this much processor time without a response is in an endless loop. */
 const spinsAfterCpuS = 5;
+/** The processor time between two checks from which a process counts as computing. */
+const computingCpuS = 1;
 
 export interface Watched {
   pid: number;
   /** Resolves with true for a response. It may take any time, and must not reject. */
   responds: () => Promise<boolean>;
+  /** How long it may stay silent while it computes; default: as long as while it is idle. */
+  maxComputingMs?: number | undefined;
   /** Called once, and ends the watch. */
   onHang: () => void;
 }
@@ -30,10 +34,17 @@ function waitsForMachine(before: Activity, now: Activity): boolean {
   return now.states.includes('R') && now.cpuS - before.cpuS < spinsAfterCpuS;
 }
 
+/** Checks whether a process has used a processor since the previous check, or is ready to. */
+function isComputing(before: Activity, now: Activity): boolean {
+  return now.states.includes('R') || now.cpuS - before.cpuS >= computingCpuS;
+}
+
 /** Checks a process until the result is cancelled. */
-export function watchForHang(clock: Clock, { onHang, pid, responds }: Watched, observe = activityOf): Timer {
+export function watchForHang(clock: Clock, watched: Watched, observe = activityOf): Timer {
+  const { maxComputingMs = hangsAfterMs, onHang, pid, responds } = watched;
   let missedChecks = 0;
   let atLastResponse = observe(pid);
+  let atLastCheck = atLastResponse;
   const noteLife = (): void => {
     const activity = observe(pid);
     if (activity.isOutOfDescriptors) return;
@@ -44,7 +55,10 @@ export function watchForHang(clock: Clock, { onHang, pid, responds }: Watched, o
   const timer = repeat(clock, checkEveryMs, 'probe', async () => {
     const activity = observe(pid);
     if (activity.writeCalls - atLastResponse.writeCalls >= busyWriteCalls) noteLife();
-    if (missedChecks >= maxMissedChecks && !waitsForMachine(atLastResponse, activity)) {
+    const maxSilenceMs = isComputing(atLastCheck, activity) ? maxComputingMs : hangsAfterMs;
+    atLastCheck = activity;
+
+    if (missedChecks * checkEveryMs >= maxSilenceMs && !waitsForMachine(atLastResponse, activity)) {
       timer.cancel();
       return onHang();
     }

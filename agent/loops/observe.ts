@@ -44,6 +44,8 @@ interface RequestOptions<T> {
   onLate?: () => void;
   /** Without `onLate`: called when the program responds again after it has hung. */
   onBack?: () => void;
+  /** Another request to the same program. While that hangs, this one is not sent. */
+  needs?: SingleRequest<unknown> | undefined;
 }
 
 /** A request to one program. Only one is open at a time. */
@@ -58,8 +60,9 @@ class SingleRequest<T> {
   }
 
   async answer(): Promise<Observed<T>> {
-    const { clock, what, onBack, onLate } = this.#options;
+    const { clock, what, onBack, onLate, needs } = this.#options;
     const silence: Observed<T> = { known: false, reason: `${what} does not respond` };
+    if (needs && needs.#hangs) return silence;
     if (this.#open && !onLate) return silence;
     const late = this.#late;
     this.#late = undefined;
@@ -174,8 +177,10 @@ export class Observer {
       units: new SingleRequest({ clock, what: engine.title, ask: () => engine.list(), onBack: onLate }),
       info: new SingleRequest({ clock, what: engine.title, ask: () => engine.info(), onLate }),
     }));
-    const { networks, title = '' } = engines.find((engine) => engine.networks) ?? {};
-    this.#networks = networks && new SingleRequest({ clock, what: title, ask: () => networks.list(), onBack: onLate });
+    const { driver, networks, title = '' } = engines.find((engine) => engine.networks) ?? {};
+    const needs = this.#engines.find((engine) => engine.driver === driver)?.units;
+    this.#networks =
+      networks && new SingleRequest({ clock, what: title, ask: () => networks.list(), onBack: onLate, needs });
     this.#processes = new SingleRequest({ clock, what: 'the process starter', ask: () => processes.list() });
     const ask = async (): Promise<unknown> => {
       const config = await caddy?.config();

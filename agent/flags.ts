@@ -1,6 +1,7 @@
 // The command line of the agent: `--config FILE` starts it, `join URL…` first gives the machine an identity.
 import { readFile } from 'node:fs/promises';
 import { Command, Option } from 'commander';
+import { commandLine } from '#model/core/advice.ts';
 import { parseCommandLine } from '#platform/program/command-line.ts';
 import { logSection } from '#platform/config.ts';
 import type { LogFormat, LogLevel } from '#platform/log.ts';
@@ -55,7 +56,12 @@ export async function readFlags(args: readonly string[]): Promise<Flags | undefi
   const agent = command('photoncloud-agent', 'run the PhotonCloud agent of this node')
     .version(version)
     .requiredOption('--config <file>', 'configuration file: node-agent.toml')
-    .addOption(new Option('--try-network', 'run the trial of photoncloud-ctl doctor, and print its result').hideHelp())
+    .addOption(
+      new Option(
+        '--try-network',
+        `run the trial of ${commandLine('diagnoseCluster')}, and print its result`,
+      ).hideHelp(),
+    )
     .allowExcessArguments(false)
     .addHelpText('after', '\nTo join a cluster first: photoncloud-agent join --help');
   return parseCommandLine(agent, args, next) ? agent.opts<Flags>() : undefined;
@@ -67,7 +73,7 @@ async function readJoin(args: readonly string[]): Promise<Flags | undefined> {
     .requiredOption('--ca-fingerprint <sha256:hex>', "fingerprint of the cluster's root CA")
     .option(
       '--token <token>',
-      `token from photoncloud-ctl node token create (${tokenVariable}); without it, an operator must approve the machine`,
+      `token from ${commandLine('createToken')} (${tokenVariable}); without it, an operator must approve the machine`,
     )
     .option('--token-file <file>', 'file with the token')
     .option('--config <file>', 'configuration file; created if missing, never changed', defaultConfigFile)

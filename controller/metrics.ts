@@ -1,5 +1,6 @@
 // The metrics of a controller.
 import { Gauge, type Registry } from 'prom-client';
+import { commandLine } from '#model/core/advice.ts';
 import { nodeStateOf } from '#model/nodes/defaults.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -33,7 +34,7 @@ export function createControllerMetrics(registry: Registry): ControllerMetrics {
   const blocked = gauge('blocked', 'Number of things that the controller cannot do now, by reason.', ['reason']);
   const events = counter(
     'events_total',
-    'Number of events for `photoncloud-ctl events`. `dropped`: not written, because the store refused them or too many waited.',
+    `Number of events for \`${commandLine('listEvents')}\`. \`dropped\`: not written, because the store refused them or too many waited.`,
     ['outcome'],
   );
   const certificates = counter('certificate_requests_total', 'Number of requests for certificates, by outcome.', [

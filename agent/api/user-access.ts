@@ -2,6 +2,7 @@
 // Guarantees: an invalid record keeps its last valid version. While the store is unreachable, the last known policies
 // apply.
 // The caller must: call `close`.
+import { commandLine } from '#model/core/advice.ts';
 import type { ClusterPorts } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
@@ -61,7 +62,7 @@ export class UserAccess {
     };
     const { allowed, rule } = decideAccess({ ...query, networksOf: () => [] }, portForwardCaller);
     if (allowed) return undefined;
-    const explain = `photoncloud-ctl policy explain ${portForwardCaller} ${service}`;
+    const explain = commandLine('explainPolicy', { source: portForwardCaller, target: service });
     return `${portForwardCaller} may not call ${service}: ${describeAccess(rule)}. To see why: ${explain}`;
   }
 

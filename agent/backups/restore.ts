@@ -9,6 +9,7 @@ import { withRegularFile } from '#agent/grants/host-paths.ts';
 import { type OpenCopy, unusable } from '#agent/volumes/orders/copies.ts';
 import type { OrderRun, Progress } from '#agent/volumes/orders/handler.ts';
 import { mountBelow } from '#agent/volumes/orders/directory-in-use.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { imagesOfOrder, type OrderVolume } from '#model/volumes/orders.ts';
 import { restoreCommand } from '#model/core/commands.ts';
@@ -239,7 +240,7 @@ function withOffer(
 ): ResticDamaged {
   const next = order.skips_damaged
     ? 'The repository needs a repair first, which the controller starts within an hour. Then run the command again'
-    : `Restore another backup, or only the undamaged files of this one, into a new volume: ${restoreCommand(slot)} ${id} --skip-damaged --as NAME`;
+    : `Restore another backup, or only the undamaged files of this one, into a new volume: ${restoreCommand(slot).text} ${id} --skip-damaged --as NAME`;
   return new ResticDamaged(code, message, { next });
 }
 
@@ -338,7 +339,7 @@ async function chosen(
       'process_failed',
       `the backup ${unreadable.id} is damaged: restic cannot read its snapshot`,
       {
-        next: 'Name another one of: photoncloud-ctl backup list',
+        next: `Name another one of: ${commandLine('listBackups')}`,
       },
     );
   const found = chooseSnapshot(all, id, at);
@@ -348,7 +349,7 @@ async function chosen(
     ? ''
     : `. This is the directory of ${node}: for a backup that another node has made, restore with --to NODE`;
   throw new PhotonError('not_found', `${app.service}/${app.slot} has no backup ${which}`, {
-    next: `See: photoncloud-ctl backup list${elsewhere}`,
+    next: `See: ${commandLine('listBackups')}${elsewhere}`,
   });
 }
 

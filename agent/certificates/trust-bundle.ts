@@ -2,6 +2,7 @@
 // Guarantees: once there is a bundle, it is never empty. Its copy replaces a damaged file, because the node needs the
 // roots to reach the store and the controllers. New roots must match a published fingerprint, or come with a
 // certificate from a controller.
+import { commandLine } from '#model/core/advice.ts';
 import type { Files, Signer } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
@@ -67,7 +68,7 @@ export class TrustBundle {
     if (trusted.size > 0) await this.#write(trusted);
     if (trusted.size === fingerprints.length) return;
     throw new PhotonError('api_unreachable', 'could not fetch a new root CA: no reachable controller has it', {
-      next: 'See photoncloud-ctl cert rotate-ca --status',
+      next: `See ${commandLine('caRotationStatus')}`,
     });
   }
 

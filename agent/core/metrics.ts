@@ -1,5 +1,6 @@
 // Prometheus metrics of an agent.
 import type { Registry } from 'prom-client';
+import { commandLine } from '#model/core/advice.ts';
 import type { NodeAction, TrustLevel } from '#plan/core/node/snapshot.ts';
 import type { EventOutcome } from '#store/events.ts';
 import { metricsIn } from '#platform/metrics.ts';
@@ -57,7 +58,7 @@ export function createAgentMetrics(registry: Registry, name: AgentName): AgentMe
   );
   const events = counter(
     'events_total',
-    'Number of events for `photoncloud-ctl events`. `dropped`: not written, because the store refused them or too many waited.',
+    `Number of events for \`${commandLine('listEvents')}\`. \`dropped\`: not written, because the store refused them or too many waited.`,
     ['outcome'],
   );
   return {

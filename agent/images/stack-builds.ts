@@ -8,6 +8,7 @@ import { pipeline } from 'node:stream/promises';
 import { plainText } from '#api/agent-protocol.ts';
 import type { BuildQuestion, BuildRequest, BuiltImages } from '#api/build-protocol.ts';
 import type { Kills } from '#loop/kills.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
@@ -331,7 +332,7 @@ export class StackBuilds {
     const secrets = [];
     for (const { from, id, name } of build.secrets) {
       const value = from === 'src' ? await files.read(name) : ownField(request.variables, name);
-      const next = from === 'env' ? `Set it with: photoncloud-ctl stack set-env ${stack} ${name}` : undefined;
+      const next = from === 'env' ? `Set it with: ${commandLine('setStackVariable', { stack, name })}` : undefined;
       secrets.push({
         id,
         value: Buffer.from((value as Buffer | string | undefined) ?? missing(`${name}, for the secret ${id},`, next)),

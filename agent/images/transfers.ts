@@ -9,6 +9,7 @@ import { pipeline } from 'node:stream/promises';
 import type { TLSSocket } from 'node:tls';
 import { refuse } from '#api/clients/gate.ts';
 import { parseSizes } from '#api/image-protocol.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
@@ -70,7 +71,7 @@ export class ImageTransfers {
       `could not get image ${image} from another node: ${problems.slice(0, 3).join('; ')}`,
       {
         facts: { image },
-        next: 'Check that the nodes reach each other: photoncloud-ctl doctor. The agent retries',
+        next: `Check that the nodes reach each other: ${commandLine('diagnoseCluster')}. The agent retries`,
       },
     );
   }

@@ -3,6 +3,7 @@
 // refuses contradicting flags before it sends or writes anything. The key never leaves this machine. After an
 // interruption the same command continues; on a machine that has joined, it does nothing. If the controllers refuse the
 // machine's certificate, it joins again with a new token.
+import { commandLine, commandName } from '#model/core/advice.ts';
 import type { Clock, Files, Random } from '#platform/ports.ts';
 import { normalizedIp } from '#model/core/address.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -106,7 +107,7 @@ export async function joinCluster(
   const kept = options.ip === undefined || joined.wireguard ? undefined : await recordedIp(made, interfaces, apis);
   if (kept !== undefined && normalizedIp(kept) !== normalizedIp(options.ip ?? ''))
     say(
-      `--ip had no effect: the record of the node has the address ${kept}. To change it: photoncloud-ctl edit node ${joined.nodeId}`,
+      `--ip had no effect: the record of the node has the address ${kept}. To change it: ${commandLine('readForEdit', { kind: 'node', id: joined.nodeId })}`,
     );
   return made;
 }
@@ -191,7 +192,7 @@ async function refuseIgnoredFlags(
   const actual = mesh
     ? mesh.peers.find(({ address }) => address === mesh.address)?.endpoint
     : await recordedIp(config, interfaces, apis);
-  const change = `photoncloud-ctl edit ${mesh ? `peer ${mesh.address}` : `node ${nodeId}`}`;
+  const change = commandLine('readForEdit', { kind: mesh ? `peer ${mesh.address}` : `node ${nodeId}` });
   if (actual === undefined)
     interfaces.say(`--ip has no effect on a node, and its address is not known here. To change it: ${change}`);
   else if (normalizedIp(actual) !== normalizedIp(ip))
@@ -332,14 +333,13 @@ async function ask(
   }
 }
 
-const adviceForToken = 'The token may be used, expired or revoked. Create another: photoncloud-ctl node token create';
-const adviceForWaiting =
-  'If photoncloud-ctl node list --pending shows another key for this machine, remove that request: photoncloud-ctl node reject. Or join with a token: photoncloud-ctl node token create';
+const adviceForToken = `The token may be used, expired or revoked. Create another: ${commandLine('createToken')}`;
+const adviceForWaiting = `If ${commandLine('listPendingMachines')} shows another key for this machine, remove that request: ${commandName('rejectMachine').text}. Or join with a token: ${commandLine('createToken')}`;
 
 function waitingText(machineId: string, keySha256: string): string {
-  return `waiting for an operator to approve this machine: photoncloud-ctl node approve ${machineId}
+  return `waiting for an operator to approve this machine: ${commandLine('approveMachine', { machine: machineId })}
   machine id  ${machineId}
-  key         sha256:${keySha256}  (photoncloud-ctl node list --pending must show the same)`;
+  key         sha256:${keySha256}  (${commandLine('listPendingMachines')} must show the same)`;
 }
 
 /** Asks the controllers in order until one answers, and prints why the others did not. */

@@ -267,7 +267,7 @@ test('an app that the kernel kills for lack of memory is reported with its limit
     await bed.assign('web-0', { resources: { memory_bytes: 64 * 1024 ** 2 } });
     const { reason, reason_details: details } = await bed.untilState('web-0', 'unhealthy');
     assert.equal(reason, 'out_of_memory: killed: out of memory, with a limit of 64 MiB');
-    assert.match(adviceOn('out_of_memory', {}, details), /raise its limit: mem_limit/);
+    assert.match(adviceOn('out_of_memory', {}, details).text, /raise its limit: mem_limit/);
   }));
 
 test('a missing image gives the instance a reason and growing pauses, and its record does not flap', () =>

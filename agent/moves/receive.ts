@@ -6,6 +6,7 @@ import { statfs } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { TLSSocket } from 'node:tls';
 import { refuse } from '#api/clients/gate.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { VolumeOrder } from '#model/core/generated.ts';
 import { imagesOfOrder, type OrderVolume } from '#model/volumes/orders.ts';
@@ -114,7 +115,7 @@ export class Receiver implements OrderHandler {
     if (source.startsWith('/')) throw taken('is not empty');
     throw taken(
       'has other data',
-      `Choose another node, or delete that data: photoncloud-ctl volume delete ${source} --node ${node}`,
+      `Choose another node, or delete that data: ${commandLine('deleteVolume', { name: source, node })}`,
     );
   }
 

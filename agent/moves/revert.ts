@@ -1,6 +1,7 @@
 // The task `revert`: makes outdated copies current again, if an operator chooses them.
 // Guarantees: changes no file. `prepare` is done only if each copy is outdated and they are not all empty. Only
 // `commit` removes marks.
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { OrderHandler } from '#agent/volumes/orders/handler.ts';
@@ -17,7 +18,7 @@ export function revertHandler(copies: Copies, marks: Marks): OrderHandler {
       const missing = sources.filter((source) => !hasData || !isOutdated(source));
       if (missing.length === 0) return undefined;
       throw new PhotonError('not_found', `it has no outdated copy of ${missing.join(', ')}`, {
-        next: 'List the copies: photoncloud-ctl volume list',
+        next: `List the copies: ${commandLine('listVolumes')}`,
       });
     },
   };

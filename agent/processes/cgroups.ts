@@ -15,6 +15,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Writable } from 'node:stream';
+import { advise } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { nextStep } from '#model/explain/advice.ts';
@@ -113,7 +114,7 @@ export class Cgroups {
     if (missing.length === 0) return;
     const problem = `this machine lacks the cgroup controller ${missing.join(' and ')}`;
     throw new PhotonError('process_failed', `could not set the resource limits of ${name}: ${problem}`, {
-      next: `${nextStep('limits_off')}; or remove resources from the service`,
+      next: advise`${nextStep('limits_off')}; or remove resources from the service`,
     });
   }
 

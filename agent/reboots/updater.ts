@@ -4,6 +4,7 @@
 import { type AgentConfig, defaultConfigFile, pathsOf } from '#agent/config/config.ts';
 import type { OsUpdater } from '#agent/core/interfaces.ts';
 import { readOs } from '#agent/nodes/os.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 import { type SavedUpdate, withState } from '#plan/reboots/os-update.ts';
@@ -75,7 +76,7 @@ export async function runUpdateStep(
   const saved = parseUpdate(await diskFiles.read(path));
   const { bundle = '', updater } = config.os_update ?? {};
   if (!updater || (saved?.state !== 'checking' && saved?.state !== 'installing'))
-    throw new PhotonError('conflict', 'no update is ordered', { next: 'To start one: photoncloud-ctl node update-os' });
+    throw new PhotonError('conflict', 'no update is ordered', { next: `To start one: ${commandLine('updateOs')}` });
   const save = (next: SavedUpdate): Promise<void> => diskFiles.write(path, `${JSON.stringify(next)}\n`, 0o600);
   const onWait = (cause: string): Promise<void> => save({ ...saved, waits_for: cause });
   const steps = {

@@ -4,6 +4,7 @@
 // and its audit record are in the store before it is returned. Runs on any controller.
 // Callers must: authenticate the node.
 import type { KeyObject } from 'node:crypto';
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { ClusterPorts, Guard, KeyValue } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { Slices } from '#platform/time/time-slices.ts';
@@ -139,7 +140,7 @@ export class Signing {
     } catch (error) {
       // An expired CA is not an error of the request.
       throw new PhotonError('internal', asPhotonError(error).message, {
-        next: 'Rotate the CA: photoncloud-ctl cert rotate-ca',
+        next: advise`Rotate the CA: ${commandFor('rotateCa')}`,
         cause: error,
       });
     }

@@ -3,6 +3,7 @@
 // written in one transaction before the certificate is returned; a replayed request is refused. Machines without a
 // token wait in the store, in a limited list, and are identified by their key.
 import { timingSafeEqual } from 'node:crypto';
+import { type Advice, advise, commandFor, commandName } from '#model/core/advice.ts';
 import type { Guard, KeyValue } from '#platform/ports.ts';
 import { isLoopback, normalizedIp, senderOf } from '#model/core/address.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -347,7 +348,7 @@ export class Joining {
 function waitingRefusal(reason: 'other_key_waits' | 'rejected', machineId: string): PhotonError {
   if (reason === 'rejected') return denied(`an operator has rejected the machine ${machineId}`);
   return denied(
-    `the machine ${machineId} is waiting with another key. To make room for this one: photoncloud-ctl node reject`,
+    `the machine ${machineId} is waiting with another key. To make room for this one: ${commandName('rejectMachine').text}`,
   );
 }
 
@@ -379,15 +380,18 @@ function nodeWrites(
  * used up.
  */
 function joinError(reason: JoinRefusal, nodeId: string): PhotonError {
-  const again = `photoncloud-ctl node token create --node ${nodeId}`;
-  const advice: Partial<Record<JoinRefusal, [message: string, next: string]>> = {
+  const again = commandFor('createToken', { node: nodeId });
+  const advice: Partial<Record<JoinRefusal, [message: string, next: string | Advice]>> = {
     node_not_named: [`this token is for the node ${nodeId}`, `Leave out --node-id, or set it to ${nodeId}`],
     node_alive: [
       `the node ${nodeId} is alive`,
       "Choose another --node-id, or stop that node's agent and retry within a minute, when its lease has expired",
     ],
-    node_joined_before: [`the node ${nodeId} has joined before`, `If this machine replaces it: ${again} --replace`],
-    node_declared: [`the node ${nodeId} is already declared`, `If this is its machine: ${again}`],
+    node_joined_before: [
+      `the node ${nodeId} has joined before`,
+      advise`If this machine replaces it: ${commandFor('createToken', { node: nodeId, replace: true })}`,
+    ],
+    node_declared: [`the node ${nodeId} is already declared`, advise`If this is its machine: ${again}`],
   };
   const [message, next] = advice[reason] ?? [];
   if (message === undefined || next === undefined) return denied(reason);

@@ -4,6 +4,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { combine, split } from 'shamir-secret-sharing';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MasterKeys } from '#model/core/generated.ts';
@@ -113,7 +114,9 @@ export class KeyApi {
   #checkRotation(record: MasterKeys | undefined, { is_lost: isLost = false }: Pick<KeyRequest, 'is_lost'>): string[] {
     const { isTrusted, keyring, known } = this.#options;
     if (!isTrusted())
-      throw new PhotonError('store_foreign', 'the cluster is frozen', { next: 'See: photoncloud-ctl status' });
+      throw new PhotonError('store_foreign', 'the cluster is frozen', {
+        next: advise`See: ${commandFor('clusterStatus')}`,
+      });
     if (!record && !isLost) throw noKey();
     if (!record) return [];
     const lost = lostKeys(record, keyring.reported(), known.liveControllers());
@@ -139,7 +142,7 @@ export class KeyApi {
     const lost = this.#checkRotation(record, request);
     if (record && isSealed(record, record.current) && !seals && !request.to_disk)
       throw new PhotonError('invalid_argument', 'the master key is in shares, and the new one would be on disk', {
-        next: 'For a new key with new shares: photoncloud-ctl cluster seal. To keep it on disk from now on, add --to-disk',
+        next: advise`For a new key with new shares: ${commandFor('seal')}. To keep it on disk from now on, add --to-disk`,
       });
     const next = startRotation(record, { id: key.id, isSealed: seals }, lost);
     const own = request.is_lost ? await ownKeyDeletions(this.#options, keysInUse(next)) : [];

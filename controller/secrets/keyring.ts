@@ -5,6 +5,7 @@
 // Callers must: call `close`.
 import { callApi, controllerError } from '#api/client.ts';
 import { paths } from '#api/protocol.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -220,7 +221,7 @@ export const keyTitle = (id: string): string => `master-key/${id}`;
 
 export const noKey = (): PhotonError =>
   new PhotonError('invalid_config', 'the cluster has no master key', {
-    next: 'Put its record master-keys back, or create a new key: photoncloud-ctl secret rotate-key --key-is-lost',
+    next: advise`Put its record master-keys back, or create a new key: ${commandFor('rotateKey', { is_lost: true })}`,
   });
 
 export function lacksKey(record: MasterKeys, key: string): PhotonError {
@@ -229,6 +230,6 @@ export function lacksKey(record: MasterKeys, key: string): PhotonError {
         next: nextStep('sealed', {}, { key }),
       })
     : new PhotonError('invalid_config', `this controller lacks the master key ${key}`, {
-        next: 'See: photoncloud-ctl status',
+        next: advise`See: ${commandFor('clusterStatus')}`,
       });
 }

@@ -16,6 +16,7 @@ import type {
   SecretsAnswer,
   SecretsRequest,
 } from '#api/protocol.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { targetIn } from '#model/backups/backups.ts';
@@ -261,7 +262,7 @@ export class SecretsApi {
     for (let block = blocksOf(bytes); block > 0; block--)
       if (this.#written.fail('deployer') === 'limited')
         throw new PhotonError('too_many_requests', 'deployers have written or read too many secrets in a short time', {
-          next: 'Try again in a minute. See also: photoncloud-ctl audit list',
+          next: advise`Try again in a minute. See also: ${commandFor('listAudit')}`,
         });
   }
 
@@ -338,9 +339,9 @@ export class SecretsApi {
     const unchecked = login && (await checkLogin(isOperator, login.registry, content.value));
     const current = unchecked === undefined ? undefined : await vault.current(content);
     if (!login || current === undefined || current === (await vault.versionsOf([content]))[0]) return unchecked;
-    const logout = `photoncloud-ctl registry logout ${login.registry}${login.stack === undefined ? '' : ` --stack ${login.stack}`}`;
+    const logout = commandFor('logoutRegistry', { registry: login.registry, stack: login.stack });
     throw new PhotonError('conflict', `could not check the new login, so the previous one stays: ${unchecked}`, {
-      next: `Try again later. To replace it without a check, first remove it: ${logout}`,
+      next: advise`Try again later. To replace it without a check, first remove it: ${logout}`,
     });
   }
 

@@ -3,6 +3,7 @@
 // of a stack, so that gets no text of an error, which may quote a variable.
 // Callers must: call `close`.
 import type { Lead } from '#controller/alerts/alerts.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, type ErrorCode, type PhotonError } from '#model/core/errors.ts';
 import type { StackStatus } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
@@ -154,7 +155,7 @@ function describeFailure(error: PhotonError, stack: string): { code: ErrorCode; 
   const { code } = error;
   if (error instanceof GrantNeeded) return { code, message: 'the new image needs the grant of an operator' };
   if (code === 'process_failed')
-    return { code, message: `the build has failed, see photoncloud-ctl stack logs ${stack} --build` };
+    return { code, message: `the build has failed, see ${commandLine('buildLog', { stack })}` };
   if (code === 'unsupported') return { code, message: 'no commit is deployed, or no node is a builder' };
   return { code, message: `could not fetch, build or deploy the commit (${code})` };
 }

@@ -1,4 +1,5 @@
 // Keeps the store's last space for controllers and operators.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { hasRole, type Principal } from '#plan/access/principal.ts';
@@ -15,7 +16,7 @@ export async function keepReserve(inspector: OpContext['inspector'], principal: 
       'store_full',
       'the store is almost full: the rest is reserved for controllers and operators',
       {
-        next: 'Delete what you do not need, and ask an operator to make room: photoncloud-ctl doctor store',
+        next: advise`Delete what you do not need, and ask an operator to make room: ${commandFor('diagnoseCluster', { topics: ['store'] })}`,
       },
     );
 }

@@ -1,6 +1,7 @@
 // Finds root certificates by their fingerprints, before the caller trusts any.
 // Guarantees: the caller sends nothing beyond the handshake until the server's chain contains a requested root;
 // otherwise it fails with `certificate_invalid`.
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { CertificateAuthorities, Controller } from '#model/core/generated.ts';
 import { trustedRoots } from '#plan/certificates/ca-record.ts';
 import { X509Certificate } from 'node:crypto';
@@ -37,7 +38,7 @@ export async function findRoot(api: string, fingerprints: readonly string[], tim
       {
         where: api,
         expected: fingerprints.map((fingerprint) => `sha256:${fingerprint}`).join(' or '),
-        next: 'Compare both with: photoncloud-ctl get ca. If yours is right, this address belongs to another server',
+        next: advise`Compare both with: ${commandFor('getRecords', { kind: 'ca' })}. If yours is right, this address belongs to another server`,
       },
     );
   }

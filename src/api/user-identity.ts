@@ -1,4 +1,5 @@
 // How a user reaches the APIs of a cluster: with which certificate, and at which controllers.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate } from '#model/core/generated.ts';
 import { trustedRoots } from '#plan/certificates/ca-record.ts';
@@ -45,7 +46,7 @@ export async function withController<R>(
   const roots = authorities ? trustedRoots(authorities) : [];
   const fingerprints = roots.map(({ fingerprint_sha256 }) => fingerprint_sha256);
   let last: unknown = new PhotonError('api_unreachable', 'no controller with an API runs', {
-    next: 'See: photoncloud-ctl status',
+    next: advise`See: ${commandFor('clusterStatus')}`,
   });
   for (const api of only ?? apis) {
     let rootPem: string | undefined;

@@ -3,6 +3,7 @@
 //     `deployStack`
 //   GET  /v1/changes           server-sent events: `changes` with ChangeNotice[], and `reset`
 // An operation with progress answers with one OperationLine per line if the request accepts `application/x-ndjson`.
+import type { WithActions } from '#model/core/advice.ts';
 
 export const changesPath = '/v1/changes';
 
@@ -16,7 +17,7 @@ export const mediaTypes = { lines: 'application/x-ndjson', error: 'application/p
 export const nextCursorHeader = 'next-cursor';
 
 /** An error as RFC 9457 defines it. */
-export interface ApiError {
+export interface ApiError extends WithActions {
   /** `urn:photoncloud:error:CODE` */
   type: string;
   title: string;

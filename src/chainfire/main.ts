@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 // photoncloud-chainfire: an etcd-compatible store for one machine.
+import { commandLine } from '#model/core/advice.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { createLog } from '#platform/log.ts';
 import { runMain } from '#platform/program/main.ts';
@@ -47,6 +48,6 @@ await runMain({
 
 function unreadyFor({ store }: ChainfireServer): string | undefined {
   return store.isFull
-    ? 'out of space: run photoncloud-ctl store compact, then photoncloud-ctl store defrag'
+    ? `out of space: run ${commandLine('compactStore')}, then ${commandLine('defragStore')}`
     : undefined;
 }

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { parseCommandLine } from '#platform/program/command-line.ts';
 import type { LogFormat, LogLevel } from '#platform/log.ts';
 import { parseListen } from '#platform/net/health-server.ts';
@@ -135,7 +136,7 @@ function refuseExposed(exposed: string): never {
   throw new PhotonError('invalid_argument', exposure, {
     where: `--listen-client-url ${exposed}`,
     expected: 'https',
-    next: 'photoncloud-ctl init --store-dir creates a store with certificates. To accept the risk, add --insecure',
+    next: advise`${commandFor('init', { storeDirectory: 'creates' })} a store with certificates. To accept the risk, add --insecure`,
   });
 }
 

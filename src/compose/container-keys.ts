@@ -1,4 +1,5 @@
 // Keys of a service that only set options of its container.
+import { commandLine, commandName } from '#model/core/advice.ts';
 import { referenceOf } from '#plan/images/reference.ts';
 import type { PullPolicy } from '#plan/stacks/pulls.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -159,7 +160,7 @@ const memswapLimit: Rule = (part, scope) => {
 
 const logging: Rule = (part, scope) => {
   const keys = fieldsOf(part);
-  const why = 'the engine of the machine decides; photoncloud-ctl logs shows the output';
+  const why = `the engine of the machine decides; ${commandName('readLogs').text} shows the output`;
   if (!['', 'json-file', 'local'].includes(textOf(keys.get('driver')))) {
     scope.report('ignored', part, 'logging', why);
     return {};
@@ -201,7 +202,7 @@ export function pullPolicyOf({ keys }: Scope): PullPolicy | undefined {
 const pullPolicy: Rule = (part, { keys, report }) => {
   const image = textOf(keys.get('image'));
   if (textOf(part) === 'never' && !keys.has('build') && !/^(localhost\/|sha256:)/.test(image)) {
-    const instead = `to run only an image that the machines have, name it localhost/…, or use: photoncloud-ctl image push ${image}`;
+    const instead = `to run only an image that the machines have, name it localhost/…, or use: ${commandLine('pushLocalImage', { image })}`;
     report(
       'ignored',
       part,

@@ -1,6 +1,7 @@
 // Converts compose files to records. Pure: all files are read through `files`.
 // Guarantees: each key of the files is in the records or in the findings. Records are valid, and there are none if a
 // key is refused.
+import { commandLine } from '#model/core/advice.ts';
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import type { Service, Stack } from '#model/core/generated.ts';
 import { dataVolumes, hasCommonVolume } from '#model/volumes/mounts.ts';
@@ -327,7 +328,8 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
     );
     for (const key of ignored)
       scope.report('ignored', scope.keys.get(key) ?? scope.at, key, 'a job has no callers and one task');
-    const start = stack === undefined ? `start it with photoncloud-ctl job run ${name}` : 'stack deploy starts it';
+    const start =
+      stack === undefined ? `start it with ${commandLine('runJob', { job: name })}` : 'stack deploy starts it';
     if (!hasSchedule(scope.at) && !knownJobs?.has(name))
       scope.report('note', scope.at, 'the job', `other services wait until it has succeeded; ${start}`);
     return { ...base, kind: 'job', ...others };

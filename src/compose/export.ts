@@ -1,6 +1,7 @@
 // Turns a bundle into a directory in which `docker compose up` needs no flag and no variable of the shell.
 // Guarantees: has only files that the compose files read or mount. Only `.env` differs from the files of the bundle,
 // and keeps its lines. Each path is relative, and has no `..`.
+import { commandLine } from '#model/core/advice.ts';
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
 import { isServiceVariable } from '#model/stacks/rules.ts';
 import { type ComposeBundle, composeInputOf, convertPacked, packBundle, usualFiles } from './bundle.ts';
@@ -63,7 +64,7 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
   const lacking = relative.filter(
     ({ kind, path }) => kind !== undefined && !kept.some((directory) => isWithin(path, directory)),
   );
-  const volumes = `photoncloud-ctl volume list shows where the cluster has it`;
+  const volumes = `${commandLine('listVolumes')} shows where the cluster has it`;
   return {
     directory: relativePath(root, directory),
     files: [...files].map(([path, file]) => ({ path: relativePath(root, path), ...file })),
@@ -81,7 +82,9 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
       ),
       ...Object.keys(variables)
         .filter(isServiceVariable)
-        .map((name) => `The export lacks the variable ${name}; to print it: photoncloud-ctl stack env ${stack}`),
+        .map(
+          (name) => `The export lacks the variable ${name}; to print it: ${commandLine('stackVariables', { stack })}`,
+        ),
       ...builds.map(({ image }) => `The export lacks the build context of ${image}`),
       ...(root === directory
         ? []

@@ -1,4 +1,5 @@
 // The ports that a service publishes on its machine: the key `ports`.
+import { commandName } from '#model/core/advice.ts';
 import { isLoopback, normalizedIp } from '#model/core/address.ts';
 import type { Publication } from '#model/core/generated.ts';
 import { type Fields, fieldsOf, itemsOf, type Part, textOf } from './file/part.ts';
@@ -97,7 +98,7 @@ function publicationsOf(
     const isDeclaration = app !== '' || fieldsOf(keys.get('x-photoncloud')).has('routes');
     return isDeclaration
       ? []
-      : none('ignored', 'on a loopback address it needs a number; add one, or use photoncloud-ctl port-forward');
+      : none('ignored', `on a loopback address it needs a number; add one, or use ${commandName('portForward').text}`);
   }
   return portsIn(inside).map((port, at) => ({
     ...(ip !== undefined && { address: ip }),

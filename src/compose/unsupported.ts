@@ -1,5 +1,6 @@
 // Keys of services that have no equivalent. A key is refused if the app would not work without it, or be less protected
 // than requested.
+import { commandName } from '#model/core/advice.ts';
 import type { Effect } from './file/findings.ts';
 
 const engine = 'the engine of the machine decides';
@@ -22,7 +23,7 @@ export const unsupported: ReadonlyMap<string, readonly [effect: Effect, why: str
     oom_score_adj: ['ignored', engine],
     pre_stop: ['ignored', 'the app gets its stop signal at once'],
     provider: ['refused', 'there are no providers'],
-    pull_refresh_after: ['ignored', 'photoncloud-ctl rollout restart resolves a tag again'],
+    pull_refresh_after: ['ignored', `${commandName('restartService').text} resolves a tag again`],
     storage_opt: ['ignored', engine],
     use_api_socket: ['refused', 'mount the socket of the engine as a volume'],
     userns_mode: ['ignored', engine],

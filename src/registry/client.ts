@@ -12,6 +12,7 @@ import type { LookupFunction } from 'node:net';
 import { join } from 'node:path';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import { urlToHttpOptions } from 'node:url';
+import type { Advice } from '#model/core/advice.ts';
 import { isIp } from '#model/core/address.ts';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import {
@@ -297,7 +298,7 @@ interface RepositoryOptions {
   path: string | undefined;
   login: RegistryLogin | undefined;
   /** The next step if the registry requires a login, or another one. */
-  advice: string;
+  advice: string | Advice;
   /** For TLS. */
   context: () => SecureContext;
   timeoutMs: number;

@@ -1,6 +1,7 @@
 // Finds the login for an image's registry in a Docker configuration. Pure.
 // Guarantees: the same order as `docker pull`: the registry's credential helper, the default helper, the file itself.
 // No message contains a value of the file.
+import { type Advice, advise } from '#model/core/advice.ts';
 import { loginCommand } from '#model/core/commands.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
 import { hubHost } from '#plan/images/reference.ts';
@@ -77,14 +78,20 @@ export interface FoundLogin {
 }
 
 /** The next step if a registry requires a login, or another one. `found`: the result of `findLogin` in `directory`. */
-export function loginAdvice(host: string, ofCluster: ClusterLogin, found: FoundLogin, directory: string): string {
+export function loginAdvice(
+  host: string,
+  ofCluster: ClusterLogin,
+  found: FoundLogin,
+  directory: string,
+): string | Advice {
   const command = loginCommand(host, ofCluster.stack);
   if (ofCluster.problem !== undefined)
     return `Let the node get the cluster's login from a controller: ${ofCluster.problem}`;
-  if (ofCluster.login) return `Check the name of the image, or replace the refused login: ${command}`;
-  if (found.problem !== undefined) return `Add a login: ${command}; or fix that of the machine: ${found.problem}`;
-  if (found.login) return `Renew the refused login in ${directory}/config.json, or add one to the cluster: ${command}`;
-  return `Check the name of the image, or add the missing login: ${command}`;
+  if (ofCluster.login) return advise`Check the name of the image, or replace the refused login: ${command}`;
+  if (found.problem !== undefined) return advise`Add a login: ${command}; or fix that of the machine: ${found.problem}`;
+  if (found.login)
+    return advise`Renew the refused login in ${directory}/config.json, or add one to the cluster: ${command}`;
+  return advise`Check the name of the image, or add the missing login: ${command}`;
 }
 
 const refusal =

@@ -8,6 +8,7 @@ import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket } from 'ws';
 import { grantChannel } from '#agent/core/channel.ts';
 import type { DebugRun, DebugTarget, FindDebugTarget } from '#agent/core/driver.ts';
+import { commandFor } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { plainText } from '#api/agent-protocol.ts';
@@ -80,7 +81,7 @@ export class DebugSessions {
           );
         if (asked.exec && forbidden !== undefined)
           throw new PhotonError('policy_refused', forbidden, {
-            next: `Open a shell beside the app instead: photoncloud-ctl debug ${instanceId}`,
+            next: `Open a shell beside the app instead: ${commandFor('debug', { instance: instanceId }).text}`,
           });
         const command = plainText(typed(instanceId, asked)).slice(0, maxLineLength);
         await report({ user, service, instance_id: instanceId, command }).catch((thrown: unknown) => {

@@ -4,6 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
+import { commandLine } from '#model/core/advice.ts';
 import { dockerClient, type EngineSocket } from './client.ts';
 import {
   type DebugSpec,
@@ -122,7 +123,7 @@ export class DebugContainers {
         'unsupported',
         'for an app with run.pid or run.join.pid, cp needs EXEC, and sh and tar in its image',
         {
-          next: `Open a shell beside the app instead: photoncloud-ctl debug ${labels.instance}`,
+          next: `Open a shell beside the app instead: ${commandLine('debug', { instance: labels.instance })}`,
         },
       );
     return this.#startBeside(unit, app, { command: copyCommand(copy, '/proc/1/root') }, signal);

@@ -5,6 +5,7 @@ import type Docker from 'dockerode';
 import { copyCommand, copyProbe } from '#agent/apps/debug/copy-command.ts';
 import type { DebugRun } from '#agent/core/driver.ts';
 import { type CopyRequest, type DebugRequest, outputStreams } from '#api/debug-protocol.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { FrameSplitter } from '#plan/logs/docker-frames.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -57,7 +58,7 @@ export function startExec(target: ExecTarget, request: DebugRequest): Promise<De
       'policy_refused',
       `could not ${doing}: the proxy of the Docker socket on this node denies EXEC`,
       {
-        next: `Open a shell beside the app instead: photoncloud-ctl debug ${target.instance}`,
+        next: `Open a shell beside the app instead: ${commandLine('debug', { instance: target.instance })}`,
         cause: thrown,
       },
     );

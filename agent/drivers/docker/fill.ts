@@ -8,6 +8,7 @@ import { chmod, chown, mkdir, opendir, rename, stat } from 'node:fs/promises';
 import type Docker from 'dockerode';
 import type { Archives } from '#agent/volumes/archives.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -218,8 +219,8 @@ async function removeIfPresent(thing: Docker.Container | Docker.Volume): Promise
 }
 
 function howToSend({ slot, stack } = { slot: 'SERVICE/SLOT', stack: 'STACK' }): string {
-  const release = `to start with the local files, without the data that the app wrote, first run ${releaseVolumeCommand(slot)}`;
-  return `The controller sends them, unless they were too large to keep, or an app has written to them. If this lasts, beside the compose file, run photoncloud-ctl stack deploy ${stack}. If it says that local changes were not sent: ${release}`;
+  const release = `to start with the local files, without the data that the app wrote, first run ${releaseVolumeCommand(slot).text}`;
+  return `The controller sends them, unless they were too large to keep, or an app has written to them. If this lasts, beside the compose file, run ${commandLine('deployFiles', { stack })}. If it says that local changes were not sent: ${release}`;
 }
 
 function exists(thing: { inspect(): Promise<unknown> }): Promise<boolean> {

@@ -4,6 +4,7 @@
 // registry. A login of the cluster is only in memory, until its pull ends.
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import type { AskLogin, Clock, ClusterLogin, ImageStore, MayUseImage, PullProgress } from '#platform/ports.ts';
@@ -109,7 +110,7 @@ export class DockerImages implements ImageStore, PushStore {
     if (image.startsWith('sha256:')) {
       throw new PhotonError('image_missing', `image ${image} is not on this node, and an image id can't be pulled`, {
         facts: { image },
-        next: `If the cluster built it from git, build it again: photoncloud-ctl stack resume STACK. Otherwise send it from a machine whose Docker has it: photoncloud-ctl image push ${image}`,
+        next: `If the cluster built it from git, build it again: ${commandLine('resumeStack', { stack: 'STACK' })}. Otherwise send it from a machine whose Docker has it: ${commandLine('pushLocalImage', { image })}`,
       });
     }
     const registry = registryHostOf(image);
@@ -119,7 +120,7 @@ export class DockerImages implements ImageStore, PushStore {
         `could not pull ${image}: it is not on this node, and ${registry} without a port is no registry`,
         {
           facts: { image },
-          next: `Build or load the image on the node; if a compose file builds it, add --build to stack deploy. Or correct its name, for example to the id that this prints: photoncloud-ctl image push ${image}`,
+          next: `Build or load the image on the node; if a compose file builds it, add --build to stack deploy. Or correct its name, for example to the id that this prints: ${commandLine('pushLocalImage', { image })}`,
         },
       );
     }

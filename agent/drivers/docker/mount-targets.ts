@@ -8,6 +8,7 @@ import { lstat, mkdir, readlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
 import { memoryPrefixes } from '#agent/secrets/memory-directory.ts';
+import { advise, commandName } from '#model/core/advice.ts';
 import { runtimeName } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { networkFiles } from '#model/apps/joins.ts';
@@ -254,13 +255,13 @@ export class MountTargets {
 function unsafe(problem: string, oldRunc: string | undefined, remedy = 'Change the mounts or the image'): PhotonError {
   if (oldRunc === undefined)
     return new PhotonError('process_failed', `could not start the container safely: ${problem}`, {
-      next: 'Correct the image. If the app has changed the file, replace its container with photoncloud-ctl rollout restart',
+      next: `Correct the image. If the app has changed the file, replace its container with ${commandName('restartService').text}`,
     });
   return new PhotonError(
     'process_failed',
     `could not start the container safely with ${runtimeName(oldRunc)}: ${problem}`,
     {
-      next: `${remedy}, or ${adviceOn('runc_old', {}, { version: oldRunc })}`,
+      next: advise`${remedy}, or ${adviceOn('runc_old', {}, { version: oldRunc })}`,
     },
   );
 }

@@ -11,6 +11,7 @@ import { listProcesses, usageOfProcesses } from '#agent/drivers/process/usage.ts
 import { defaultPath } from '#agent/processes/launch.ts';
 import { LogFiles } from '#agent/processes/log-file.ts';
 import { LocalStarter } from '#agent/processes/supervisor.ts';
+import { commandName } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';
 import type { Engine, ProcessStarter, UnitSpec } from '#platform/ports.ts';
@@ -76,7 +77,7 @@ function checkedInodeOf({ readOnly, source }: UnitSpec['volumes'][number], ceili
 
 /** Refuses a shell: it would run programs of the machine, on a node that may allow only modules. */
 function refuseShell(): Promise<never> {
-  const next = 'Read its output with photoncloud-ctl logs';
+  const next = `Read its output with ${commandName('readLogs').text}`;
   return Promise.reject(
     new PhotonError('invalid_argument', 'the instance is a WebAssembly module, which has no shell', { next }),
   );

@@ -2,6 +2,7 @@
 // Guarantees: one handler runs for an order at a time, and orders with a common volume run in the order of their
 // creation. A step that is reported as done or failed never runs again. While the store is not trusted, running
 // handlers continue, and no other begins.
+import { commandLine } from '#model/core/advice.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
@@ -265,8 +266,7 @@ export class Orders implements Part {
   }
 }
 
-const ifMissing =
-  'Mount its disk, or run photoncloud-ctl backup restore SERVICE. If no service needs it: photoncloud-ctl volume delete NAME';
+const ifMissing = `Mount its disk, or run ${commandLine('restoreBackup', { slots: 'SERVICE' })}. If no service needs it: ${commandLine('deleteVolume', { name: 'NAME' })}`;
 
 /** Returns the copies that the step reads. A backup or a move of another copy would take the place of the data. */
 function copiesReadBy({ step, volumes }: VolumeOrder): CopyIds {

@@ -3,6 +3,7 @@
 import { STATUS_CODES } from 'node:http';
 import type { FastifyRequest } from 'fastify';
 import type { ApiError } from '#api/user-protocol.ts';
+import { adviceFields } from '#model/core/advice.ts';
 import { asPhotonError, type ErrorClass, type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import type { Log } from '#platform/ports.ts';
@@ -32,7 +33,7 @@ const statusByCode: Partial<Record<ErrorCode, number>> = {
 /** Logs an unexpected exception. */
 export function apiErrorOf(thrown: unknown, { id }: Pick<FastifyRequest, 'id'>, log: Log): ApiError {
   const error = asPhotonError(fromFastify(thrown));
-  const { code, expected, next, where } = error;
+  const { advice, code, expected, where } = error;
   const status = error instanceof HttpError ? error.status : (statusByCode[code] ?? statusByClass[error.class]);
   const fields = {
     type: `urn:photoncloud:error:${code}`,
@@ -50,7 +51,7 @@ export function apiErrorOf(thrown: unknown, { id }: Pick<FastifyRequest, 'id'>, 
     detail: error.message,
     ...(where !== undefined && { path: where }),
     ...(expected !== undefined && { expected }),
-    ...(next !== undefined && { advice: next }),
+    ...adviceFields(advice),
     ...(error instanceof GrantNeeded && { grant_needed: { requests: [...error.requests], may_grant: error.mayGrant } }),
   };
 }

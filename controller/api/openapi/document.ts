@@ -1,6 +1,7 @@
 // The OpenAPI document of the API for users, from schemas/.
 // Guarantees: it refers to no other file, and holds nothing of the cluster.
 import { mediaTypes, nextCursorHeader, operationPath, sessionKeyHeader } from '#api/user-protocol.ts';
+import { commandName } from '#model/core/advice.ts';
 import { kinds } from '#model/core/kinds.ts';
 import { operationSchemas } from '#model/validation/operation-schemas.ts';
 import { openSchemas } from '#model/validation/schema.ts';
@@ -120,7 +121,7 @@ export function openApi() {
     token: {
       type: 'http',
       scheme: 'bearer',
-      description: 'An API token of `photoncloud-ctl token create`, or a session.',
+      description: `An API token of \`${commandName('createApiToken').text}\`, or a session.`,
     },
     session: {
       type: 'apiKey',

@@ -1,6 +1,7 @@
 // Renders the OpenAPI document as one page.
 // Guarantees: the page has no script, and loads nothing.
 import { createHash } from 'node:crypto';
+import { commandLine } from '#model/core/advice.ts';
 import type { OpenApi } from './document.ts';
 import type { ApiSchema, Route } from './routes.ts';
 
@@ -18,7 +19,7 @@ export const pagePolicy = [
   `style-src 'sha256-${createHash('sha256').update(style).digest('base64')}'`,
 ].join('; ');
 
-const example = `photoncloud-ctl cert root > ca.pem
+const example = `${commandLine('printRoot')} > ca.pem
 curl --cacert ca.pem https://CONTROLLER:PORT/v1/operations/list-records \\
   --header "Authorization: Bearer $TOKEN" --json '{"kind": "service"}'`;
 

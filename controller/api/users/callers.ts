@@ -5,6 +5,7 @@
 import type { TLSSocket } from 'node:tls';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type ClientsOptions, ListedClients } from '#api/clients/listed.ts';
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { senderOf } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -128,7 +129,13 @@ export class Callers {
   }
 
   /** Audits a failed login, and returns its error. `reason`: a code. */
-  refusal(request: FastifyRequest, reason: string, message: string, next: string, actor = 'anonymous'): HttpError {
+  refusal(
+    request: FastifyRequest,
+    reason: string,
+    message: string,
+    next: string | Advice,
+    actor = 'anonymous',
+  ): HttpError {
     const remote = addressOf(request);
     const refused = { actor: actor.slice(0, 256), action: 'login_refused', subject: remote, reason };
     // Only the names of users are limited in number: a stranger can choose any other.
@@ -184,8 +191,7 @@ export class Callers {
   }
 
   #unknown(request: FastifyRequest, credential: Credential | undefined): HttpError {
-    const next =
-      'Log in: photoncloud-ctl login URL. For a pipeline, check PHOTONCLOUD_TOKEN, or ask an operator for a new token';
+    const next = advise`Log in: ${commandFor('login', { url: 'URL' })}. For a pipeline, check PHOTONCLOUD_TOKEN, or ask an operator for a new token`;
     const what = credential?.type === 'certificate' ? 'certificate' : 'token or session';
     const error =
       credential && this.refusal(request, credential.type, `your ${what} is unknown, expired or revoked`, next);

@@ -1,6 +1,7 @@
 // Runs a request with an `Idempotency-Key` only once, whichever controllers get it.
 // Guarantees: the store keeps neither the key nor a secret result, and only a bounded number of requests of each
 // user.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
@@ -105,6 +106,6 @@ function earlierResult(clusterId: string, kv: KeyValue | undefined, asked: ApiRe
       : 'still runs, or its controller has stopped';
   throw new PhotonError('conflict', `the earlier request with this key ${state}`, {
     where,
-    next: 'See: photoncloud-ctl audit list',
+    next: advise`See: ${commandFor('listAudit')}`,
   });
 }

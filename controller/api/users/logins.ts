@@ -3,6 +3,7 @@
 import { isIP } from 'node:net';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { type BrowserSession, type LoginMethods, loginPaths } from '#api/user-protocol.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject } from '#model/core/json.ts';
 import { credentialRules, type Holder, holderOfCredential } from '#plan/access/credentials.ts';
@@ -38,7 +39,7 @@ export function addLoginRoutes(app: FastifyInstance, options: LoginOptions): voi
         request,
         'link',
         'this link was used already, or has expired',
-        'Print a new one: photoncloud-ctl dashboard',
+        advise`Print a new one: ${commandFor('createLoginLink')}`,
       );
     await reply.send(
       await startSession(options, reply, { ...holderOfCredential(link.record), name: 'link' }, deletionOf(link)),

@@ -11,6 +11,7 @@ import {
   loginPaths,
   type OidcLogin,
 } from '#api/user-protocol.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { oidcSecret } from '#model/secrets/secrets.ts';
 import type { Holder, StoredProvider } from '#plan/access/credentials.ts';
@@ -174,7 +175,7 @@ class OidcLogins {
         request,
         'oidc',
         message,
-        'Log in again, or ask an operator to check: photoncloud-ctl get oidc',
+        advise`Log in again, or ask an operator to check: ${commandFor('getRecords', { kind: 'oidc' })}`,
       );
     }
   }
@@ -227,7 +228,7 @@ async function fetchBounded(address: string, { body, headers, method }: Library.
 
 function unreachable(thrown: unknown): PhotonError {
   return new PhotonError('api_unreachable', `could not reach the OIDC provider: ${reasonOf(thrown)}`, {
-    next: 'Try again, or ask an operator to check its issuer: photoncloud-ctl get oidc',
+    next: advise`Try again, or ask an operator to check its issuer: ${commandFor('getRecords', { kind: 'oidc' })}`,
   });
 }
 

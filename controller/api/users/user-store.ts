@@ -4,6 +4,7 @@
 // transaction, and no guard can test it. A write is decided on the very revision that it replaces. Each act has the
 // user as its actor. A write that needs a role for a stack stays within that stack's share of the store.
 import { keepReserve } from '#controller/store/reserve.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseKey } from '#model/core/keys.ts';
 import type { OpContext, StackView } from '#ops/core/context.ts';
@@ -53,7 +54,7 @@ export function limitOfActs(clock: Clock): FailureLimit {
 const bytesPerAct = 4096;
 const checksAtOnce = 50;
 
-export const seeRoles = 'To see your roles: photoncloud-ctl auth whoami';
+export const seeRoles = advise`To see your roles: ${commandFor('whoAmI')}`;
 
 type Current = TransactionResult['current'];
 

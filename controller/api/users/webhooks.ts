@@ -4,6 +4,7 @@
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyPluginAsync } from 'fastify';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { webhookPath } from '#model/stacks/git.ts';
 import { HttpError } from '#controller/api/http/errors.ts';
 import { senderOf } from '#model/core/address.ts';
@@ -72,7 +73,7 @@ export function webhookRoute(options: ClusterPorts & { vault: Vault }): FastifyP
       // The sender may close its connection at any time.
       if (!(await isSigned(request.headers, request.raw, await secretOf(stack), maxBytes).catch(() => false)))
         throw new HttpError(401, 'api_denied', 'the signature is wrong, or the stack has no webhook', {
-          next: 'Compare the URL and the secret with: photoncloud-ctl stack webhook STACK',
+          next: advise`Compare the URL and the secret with: ${commandFor('stackWebhook', { stack: 'STACK' })}`,
         });
       if (stacks.fail(stack) !== 'limited')
         await changeStackStatus(options, stack, (status) => ({ ...status, webhook_at: timestamp(clock.now()) }));

@@ -8,6 +8,7 @@ import { Agent } from 'node:https';
 import { urlToHttpOptions } from 'node:url';
 import { isUntrusted, unreachable } from '#api/client.ts';
 import { type ApiError, mediaTypes } from '#api/user-protocol.ts';
+import { adviceFields, adviceIn, commandFor, replaceAction } from '#model/core/advice.ts';
 import { errorCodes, PhotonError } from '#model/core/errors.ts';
 import { installPorts } from '#model/install/installation.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
@@ -185,8 +186,9 @@ export class Connection {
       throw new NoAnswer(server.url, thrown);
     }
     // A controller does not know by which address the user reaches it.
-    const advice = refusal.advice?.replace('photoncloud-ctl login URL', () => `photoncloud-ctl login ${this.#urls}`);
-    throw fromApiError({ ...refusal, ...(advice && { advice }) });
+    const advice = adviceIn(refusal);
+    const withUrl = advice && replaceAction(advice, 'login', () => commandFor('login', { url: this.#urls }));
+    throw fromApiError({ ...refusal, ...adviceFields(withUrl) });
   }
 }
 
@@ -199,19 +201,13 @@ export function readText(file: string): string {
 }
 
 /** Rebuilds the error that the operation has thrown. An internal one of the controller is none of this program. */
-export function fromApiError({
-  advice: next,
-  code,
-  detail,
-  expected,
-  grant_needed: grant,
-  path: where,
-}: ApiError): PhotonError {
+export function fromApiError(error: ApiError): PhotonError {
+  const { code, detail, expected, grant_needed: grant, path: where } = error;
   if (grant)
     return Object.assign(new GrantNeeded(grant.requests as AccessRequest[], grant.may_grant), {
       message: detail,
-      next,
+      next: error.advice,
     });
   const known = errorCodes.find((candidate) => candidate === code && candidate !== 'internal');
-  return new PhotonError(known ?? 'process_failed', detail, { where, expected, next });
+  return new PhotonError(known ?? 'process_failed', detail, { where, expected, next: adviceIn(error) });
 }

@@ -175,7 +175,8 @@ async function status(context: Context, service: string, waitMs?: number): Promi
       terminal.out(
         renderTable(['SERVICE', 'ROLLOUT', 'REVISION', 'READY', 'UPDATED', 'SINCE', 'MESSAGE'], [row], terminal.colour),
       );
-      const next = rollout.canary?.ready_at === undefined ? [] : [`next: ${adviceOn('canary_waiting', { service })}`];
+      const next =
+        rollout.canary?.ready_at === undefined ? [] : [`next: ${adviceOn('canary_waiting', { service }).text}`];
       terminal.out([...lines, ...next].map((line) => `${visible(line)}\n`).join(''));
     },
   );

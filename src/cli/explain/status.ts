@@ -70,8 +70,8 @@ function printStatus({ clusterId, terminal }: Context, status: ClusterStatus, ta
   const { meta, environment, leader, revision, counts, findings } = status;
   const { colour, out } = terminal;
   const troubles = {
-    invalid: ` has an invalid meta record: ${adviceOn('invalid_meta')}`,
-    missing: ` has no meta record: ${adviceOn('no_meta')}`,
+    invalid: ` has an invalid meta record: ${adviceOn('invalid_meta').text}`,
+    missing: ` has no meta record: ${adviceOn('no_meta').text}`,
     unsupported: ' has an unsupported format: this overview may be wrong',
   };
   out(`cluster    ${clusterId}${meta === 'valid' ? ` (${environment})` : paint(troubles[meta], 'bad', colour)}\n`);

@@ -1,6 +1,7 @@
 // photoncloud-ctl policy, and what apply says about access policies.
 import assert from 'node:assert/strict';
 import { beforeEach, describe, it } from 'node:test';
+import { textOf } from '#model/core/advice.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { parseManifests } from '#ops/write/manifest.ts';
@@ -56,7 +57,7 @@ async function placed(service: string, node_id: string): Promise<void> {
 async function notesOn(...documents: object[]): Promise<string[]> {
   const text = documents.map((document) => JSON.stringify(document)).join('\n---\n');
   return (await planChanges(context, parseManifests([{ file: 'f', text }], { clusterId: 'demo' }))).flatMap(
-    ({ notes }) => notes,
+    ({ notes }) => notes.map(textOf),
   );
 }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { textOf } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Condition, Node, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -202,7 +203,7 @@ test('a cancelled drain or a deleted node ends the wait with 1', async () => {
 async function notesOn(context: TestContext, ...documents: object[]): Promise<string[]> {
   const text = documents.map((document) => JSON.stringify(document)).join('\n---\n');
   return (await planChanges(context, parseManifests([{ file: 'f', text }], { clusterId: 'demo' }))).flatMap(
-    ({ notes }) => notes,
+    ({ notes }) => notes.map(textOf),
   );
 }
 

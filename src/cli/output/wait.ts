@@ -1,4 +1,5 @@
 // Shows the progress of a wait: in place on a terminal, else one line for each change.
+import { textOf } from '#model/core/advice.ts';
 import type { Clock } from '#platform/ports.ts';
 import { age } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
@@ -55,7 +56,7 @@ export async function followWait<R extends WaitResult>(
   if (outcome === 'interrupted') terminal.err('interrupted; the change was written and the cluster continues\n');
   if (outcome === 'timed_out')
     terminal.err(`timed out after ${age(timeoutMs)}; the change was written and the cluster continues\n`);
-  if (cause === 'no_leader') terminal.err(`no controller leads this cluster: ${adviceOn('no_leader')}\n`);
+  if (cause === 'no_leader') terminal.err(`no controller leads this cluster: ${adviceOn('no_leader').text}\n`);
   if (cause === 'store_unreachable')
     terminal.err(`the store did not respond${endpoints.length > 0 ? `: ${endpoints.join(', ')}` : ''}\n`);
   else if (outcome === 'timed_out' || outcome === 'failed') {

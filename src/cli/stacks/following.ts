@@ -144,7 +144,7 @@ export async function showCommit(
   if (attempt?.notes_version !== undefined) await printCommitNotes(context, stack);
   if (outcome === 'failed' && (attempt?.state === 'failed' || attempt?.state === 'needs_grant')) {
     const reason = attempt.state === 'failed' ? 'commit_failed' : 'commit_needs_grant';
-    terminal.err(`to fix it: ${adviceOn(reason, {}, { stack, commit: attempt.commit })}\n`);
+    terminal.err(`to fix it: ${adviceOn(reason, {}, { stack, commit: attempt.commit }).text}\n`);
   }
   if (outcome !== 'done') return code;
   const states = await follow(ops.stackStatus({ stack }), () => undefined);

@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import tar from 'tar-stream';
+import { textOf } from '#model/core/advice.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import { confirmRestore } from '#ops/install/restore.ts';
 import { stackUrls } from '#ops/stacks/urls.ts';
@@ -660,10 +661,10 @@ test("a deployer's variable reaches no granted service by an operator's pipeline
     );
   assert.equal(refusal('shop', own), undefined);
   assert.match(
-    refusal('shop', { ...own, variables: { ...own.variables, version: forged.variables?.version } }) ?? '',
+    textOf(refusal('shop', { ...own, variables: { ...own.variables, version: forged.variables?.version } }) ?? ''),
     /only an operator/,
   );
-  assert.match(refusal('blog', { stack: 'blog' }) ?? '', /outside the stacks/);
+  assert.match(textOf(refusal('blog', { stack: 'blog' }) ?? ''), /outside the stacks/);
 });
 
 test('a granted service moves to another node only after a question, if kept files place it', async (t) => {

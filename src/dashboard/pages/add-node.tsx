@@ -74,6 +74,7 @@ export function AddNode() {
 }
 
 function JoinSteps({
+  advice_actions: actions,
   command,
   isIngress,
   token_id: id,
@@ -83,7 +84,7 @@ function JoinSteps({
   return (
     <>
       {warnings.map((text) => (
-        <Notice key={text} tone="warn" title={<Sentence text={text} isAdvice />} />
+        <Notice key={text} tone="warn" title={<Sentence text={text} actions={actions} />} />
       ))}
       <p>
         On the new machine, install the package of PhotonCloud {version}. Then run this there in a shell of root, as

@@ -1,11 +1,11 @@
-// Does what the command in a piece of advice does, if no other page offers that.
+// Carries out an action of advice, if no other page offers it.
 import { useState } from 'react';
-import { Link, Redirect, useSearchParams } from 'wouter';
+import { Link, Redirect, useLocation, useSearchParams } from 'wouter';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { findAdvice, type Found, isPlaceholder, type Lookup, type Remedy } from '#dashboard/ui/advice.ts';
+import { addressOf, type Lookup, type Offer, offerFor, type Remedy } from '#dashboard/ui/advice.ts';
 import type { Difference } from '#dashboard/ui/changes.tsx';
 import { SecretField, TextArea, TextField } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded, Notice, Page } from '#dashboard/ui/layout.tsx';
@@ -13,20 +13,22 @@ import { Table } from '#dashboard/ui/table.tsx';
 import { count, Output, Paragraph, printable, wordsOf } from '#dashboard/ui/text.tsx';
 
 export function Advice() {
-  const [search, setSearch] = useSearchParams();
-  const found = findAdvice(search.get('command') ?? '');
-  if (found && !found.href.startsWith('/advice')) return <Redirect replace href={found.href} />;
-  const missing = found?.names.find(isPlaceholder);
+  const [search] = useSearchParams();
+  const [, navigate] = useLocation();
+  const { document: input } = parse(search.get('input') ?? '{}');
+  const offer = offerFor({ name: search.get('action') ?? '', input: { ...(input as object) } });
+  if (offer?.type === 'page') return <Redirect replace href={offer.href} />;
+
+  const missing = offer?.placeholders[0];
   const fillIn = (form: FormData): void => {
-    const words = found?.command.split(' ').map((word) => (word === missing ? (form.get('value') as string) : word));
-    setSearch({ command: words?.join(' ') ?? '' });
+    if (offer && missing) navigate(addressOf(withValue(offer.action, missing, form.get('value') as string)));
   };
   return (
     <Page
-      title={found?.label.replace(/^./, (first) => first.toUpperCase()) ?? 'Advice'}
+      title={printable(offer?.label.replace(/^./, (first) => first.toUpperCase()) ?? 'Advice')}
       parents={[{ label: 'Overview', href: '/' }]}
     >
-      {!found && <Empty title="The dashboard has no action for this address" />}
+      {!offer && <Empty title="The dashboard has no action for this address" />}
       {missing && (
         <form key={missing} className="card padded column" action={fillIn}>
           <TextField label={wordsOf(missing.toLowerCase())} name="value" required pattern="[\w\/][\w.\/\-]*" />
@@ -35,15 +37,25 @@ export function Advice() {
           </div>
         </form>
       )}
-      {found && !missing && <Content key={found.command} {...found} />}
+      {offer && !missing && <Content key={offer.action.command} offer={offer} />}
     </Page>
   );
 }
 
-function Content(found: Found) {
-  const { command, remedy } = found;
-  if (remedy) return 'note' in remedy ? <Run {...found} remedy={remedy} /> : <Show {...remedy} />;
-  return command.endsWith(' cluster unseal') ? <Unseal command={command} /> : <Edit {...found} />;
+/** Returns the action with the user's value in the place of a placeholder. */
+function withValue(action: Offer['action'], placeholder: string, value: string): Offer['action'] {
+  const fill = (field: unknown): unknown => {
+    if (Array.isArray(field)) return field.map(fill);
+    return typeof field === 'string' ? field.replace(placeholder, () => value) : field;
+  };
+  const fields = Object.entries(action.input).map(([name, field]) => [name, fill(field)]);
+  return { ...action, input: Object.fromEntries(fields) };
+}
+
+function Content({ offer }: { offer: Offer }) {
+  if (offer.type === 'run') return <Run {...offer} />;
+  if (offer.type === 'show') return <Show {...offer} />;
+  return offer.type === 'unseal' ? <Unseal command={offer.action.command} /> : <Edit {...offer} />;
 }
 
 function Show({ columns, input, operation }: Lookup) {
@@ -107,20 +119,16 @@ function Unseal({ command }: { command: string }) {
   );
 }
 
-function Run({
-  command,
-  label,
-  names,
-  remedy: { input, note, operation },
-}: Omit<Found, 'remedy'> & { remedy: Remedy }) {
+function Run({ action, input, label, note, operation }: Offer & Remedy) {
+  const { command } = action;
+  const [subject = 'cluster'] = Object.values(action.input).filter((value) => typeof value !== 'boolean');
   const [done, setDone] = useState<{ note: string | undefined }>();
   const { stack } = input as { stack?: string };
   const { data: allowed } = useOperation('canI', { operation, stack }, { watch: [] });
   // Any web page or e-mail can have a link to this address.
   const problems = useOperation('listProblems', {});
   const cause = problems.data?.find(
-    ({ advice, is_reported: isReported }) =>
-      !isReported && `${advice} `.replaceAll(/[.,;] /g, ' ').includes(`${command} `),
+    ({ advice_actions: actions = [] }) => actions.some((advised) => advised.command === command),
   );
   if (done) return <Done {...done} />;
   return (
@@ -145,7 +153,7 @@ function Run({
           stack={stack}
           changes={[
             {
-              subject: names[0] ?? 'cluster',
+              subject: String(subject),
               action: operation.startsWith('delete') ? 'delete' : 'update',
               notes: [note],
             },
@@ -178,8 +186,9 @@ function Done({ note }: { note?: string | undefined }) {
   );
 }
 
-function Edit({ command, names: [kind = '', id] }: Found) {
-  const target = { kind, id, force: command.endsWith(' --force') };
+function Edit({ action: { command, input } }: Offer) {
+  const { force = false, id, kind } = input as { kind: string; id?: string; force?: boolean };
+  const target = { kind, id, force };
   const record = useOperation('readForEdit', target, { watch: [] });
   return (
     <Loaded query={record}>

@@ -62,10 +62,10 @@ export default function Checks() {
               { title: 'Check', kind: 'detail', cell: ({ check }) => wordsOf(check) },
               {
                 title: 'Finding',
-                cell: ({ advice, message }) => (
+                cell: ({ advice, advice_actions: actions, message }) => (
                   <>
                     <Message text={message} />
-                    {advice && <Paragraph className="muted" text={advice} isAdvice />}
+                    {advice && <Paragraph className="muted" text={advice} actions={actions} />}
                   </>
                 ),
               },

@@ -1,6 +1,7 @@
 // The nodes and devices of the WireGuard mesh. A cluster without one shows nothing.
 import { useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
@@ -28,7 +29,7 @@ export function Peers() {
           { title: 'Actions', cell: (peer) => peer.type === 'device' && <DeleteDevice peer={peer} /> },
         ]}
       />
-      <Paragraph className="muted" text="To add a device, run this on it: photoncloud-ctl peer add NAME" isAdvice />
+      <Paragraph className="muted" {...advise`To add a device, run this on it: ${commandFor('addDevice', { name: 'NAME' })}`} />
     </Section>
   );
 }

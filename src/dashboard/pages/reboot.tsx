@@ -63,7 +63,7 @@ function RebootProgress({ node }: { node: string }) {
   return (
     <p role="status">
       <Sentence text={outcome === undefined ? message : ended} />
-      <Sentence text={outcome === undefined ? '' : advice} isAdvice />
+      <Sentence text={outcome === undefined ? '' : advice} />
     </p>
   );
 }

@@ -175,13 +175,13 @@ export function Problems({ problems, first = 5 }: { problems: ResultOf<'listProb
   const [limit, setLimit] = useState(first);
   return (
     <ul className="card list">
-      {problems.slice(0, limit).map(({ subject, severity, since, message, advice, is_reported: isReported }) => (
+      {problems.slice(0, limit).map(({ subject, severity, since, message, advice, advice_actions: actions }) => (
         <li key={`${subject} ${message}`} className="problem">
           <Status tone={severities[severity]}>{wordsOf(severity)}</Status>
           <div>
             <Subject subject={subject} />
             <Paragraph text={message} />
-            <Paragraph className="muted" text={advice} isAdvice actsOn={isReported ? undefined : 'any'} />
+            <Paragraph className="muted" text={advice} actions={actions} />
           </div>
           <small className="muted">{since && <Time at={since} />}</small>
         </li>

@@ -7,7 +7,6 @@ import { call, RequestError } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from '#dashboard/api/types.ts';
-import { scopeOfError } from './advice.ts';
 import { type AccessRequest, type Change, Changes, HostAccess, Planned } from './changes.tsx';
 import { Failure } from './layout.tsx';
 import { Outcome, useDryRun } from './review.tsx';
@@ -82,7 +81,7 @@ function checkWritten(result: unknown): void {
     throw new RequestError({
       status: 409,
       detail: failures.map(({ message }) => message).join('\n'),
-      ...(advice && { advice }),
+      ...(advice && { advice, advice_actions: failures[0]?.advice_actions ?? [] }),
     });
 }
 
@@ -187,7 +186,6 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
   const { label, title, changes, command, look, isIncomplete, children, showError, showResult, onDone, onClose } =
     props;
   const { dryRun, change, requests, values, isAsked, isExplained } = useConfirmation(props);
-  const scope = scopeOfError(props.operation, props.input);
   const [agreed, setAgreed] = useState('');
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
@@ -221,7 +219,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
             {children}
             {changes && <Changes changes={changes} />}
             {dryRun && (
-              <Outcome dryRun={dryRun} scope={scope} isBrief>
+              <Outcome dryRun={dryRun} isBrief>
                 {(preview) => <Planned preview={preview} />}
               </Outcome>
             )}
@@ -243,7 +241,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
             {change.error &&
               !isExplained &&
               ((change.error instanceof RequestError && showError?.(change.error)) || (
-                <Failure error={change.error} scope={scope} />
+                <Failure error={change.error} />
               ))}
           </div>
         )}

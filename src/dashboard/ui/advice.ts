@@ -1,10 +1,18 @@
-// Maps the commands in advice and errors to the dashboard: to a page, or to an action that pages/advice.tsx offers.
-// Guarantees: a text only chooses a row and plain names. No link leaves the dashboard, and none changes anything by
-// itself. A text leads to an action only if its caller allows that: notes and errors quote commits, files and nodes.
+// What the dashboard offers for an action of advice: a page, or an operation that pages/advice.tsx runs.
+// Guarantees: no link leaves the dashboard, and none changes anything by itself.
 import type { InputOf, OperationName } from '#dashboard/api/types.ts';
+import { actionOf, type AdviceAction } from '#model/core/advice.ts';
+import {
+  type CommandInput,
+  type CommandName,
+  commandTable,
+  type Field,
+  type Spelling,
+} from '#model/core/command-table.ts';
 
-/** An operation that does what a command does. `note`: its effect, for the confirmation. */
+/** An operation that changes the cluster. `note`: its effect, for the confirmation. */
 export interface Remedy {
+  type: 'run';
   operation: OperationName;
   input: object;
   note: string;
@@ -12,221 +20,362 @@ export interface Remedy {
 
 /** An operation that only reads. `columns`: the fields of a table, if its result is a list. */
 export interface Lookup {
+  type: 'show';
   operation: OperationName;
   input: object;
   columns: readonly string[];
 }
 
-/**
- * The words of a command, where `*` is an argument; the text of its link; and the address or action. `$1` is the first
- * argument.
- */
-type Row = readonly [words: string, label: string, target: string | ((...names: string[]) => Remedy | Lookup)];
+/** `label`: the text of the link. */
+type Target = { label: string } & (Remedy | Lookup | { type: 'page'; href: string } | { type: 'edit' | 'unseal' });
 
-function run<N extends OperationName>(operation: N, input: InputOf<N>, note: string): Remedy {
-  return { operation, input, note };
+function page(label: string, href: string): Target {
+  return { type: 'page', label, href };
 }
 
-function show<N extends OperationName>(operation: N, input: InputOf<N>, ...columns: string[]): Lookup {
-  return { operation, input, columns };
+function run<N extends OperationName>(label: string, operation: N, input: InputOf<N>, note: string): Target {
+  return { type: 'run', label, operation, input, note };
 }
 
-function updateMembers(image: string, name: string, replicas: string, stack?: string): Remedy {
-  const input = { image, name, stack, resources: {}, replicas: Number(replicas) };
-  return run('createDatabaseServer', input, 'its members restart one at a time, with the current scripts');
+function show<N extends OperationName>(label: string, operation: N, input: InputOf<N>, ...columns: string[]): Target {
+  return { type: 'show', label, operation, input, columns };
 }
 
-/** The address of the page that runs the command itself. */
-const here = '/advice';
+const overview = () => page('open the overview', '/');
+const nodes = () => page('open the nodes', '/nodes');
+const volumes = () => page('open the volumes', '/volumes');
+const secrets = () => page('open the secrets', '/secrets');
+const users = () => page('open the users', '/users');
+const catalogs = () => page('open the catalogs', '/deploy?from=catalog');
+const backupTargets = () => page('open the backup targets', '/settings/backups');
+const registries = () => page('open the registry logins', '/settings/registries');
+const alerts = () => page('open the alert channels', '/settings/alerts');
+const logForwarding = () => page('open the forwarding of logs', '/settings/logs');
+const databases = () => page('open the databases', '/databases');
+const nodePage = ({ node }: { node: string }) => page(`open the node ${node}`, `/nodes/${node}`);
+const servicePage = ({ service }: { service: string }) => page(`open ${service}`, `/services/${service}`);
+const revisions = ({ service }: { service: string }) =>
+  page(`open the revisions of ${service}`, `/services/${service}/revisions`);
+const terminal = (service: string) => page(`open a terminal of ${service}`, `/services/${service}/terminal`);
+const runPage = ({ run: id }: { run: string }) => page('open the run', `/jobs/${id}`);
+const stackPage = ({ stack }: { stack: string }) => page(`open the stack ${stack}`, `/stacks/${stack}`);
+const deployments = ({ stack }: { stack: string }) =>
+  page(`open the deployments of ${stack}`, `/stacks/${stack}/deployments`);
+const variables = ({ stack }: { stack: string }) =>
+  page(`open the variables of ${stack}`, `/stacks/${stack}/variables`);
+const serverPage = ({ server }: { server: string }) =>
+  isPlaceholder(server) ? databases() : page(`open the database server ${server}`, `/databases/${server}`);
 
-const pullNote = 'a rollout brings the images that the tags name now, also to databases';
 const offNote = 'Make sure first that the lost machine is off: otherwise two copies are written';
 
-/** The first row that matches the start of a command decides. */
-// biome-ignore format: a table
-const rows: readonly Row[] = [
-  ['why node/*', 'check the node $1', '/nodes/$1'],
-  ['why (?:service/)?(?![\\w-]+/)*', 'check $1', '/services/$1'],
-  ['logs (?:instance/)?(?![\\w-]+/)*-(\\d+-[0-9a-f]{6})', 'open the logs', '/services/$1/logs?instance=$1-$2'],
-  ['logs (?:service/)?(?![\\w-]+/)* --previous', 'open the logs', '/services/$1/logs?previous=1'],
-  ['logs (?:service/)?(?![\\w-]+/)*', 'open the logs', '/services/$1/logs'],
-  ['logs node/*', 'open the logs of the node $1', '/nodes/$1/logs'],
-  ['(?:status|problems|stack list)', 'open the overview', '/'],
-  ['doctor (cert|store|availability|network|os)(?: os)?$', 'check the cluster', '/checks/$1'],
-  ['doctor$', 'check the cluster', '/checks'],
-  ['events', 'open the events', '/events'],
-  ['rollout (?:undo|history) *', 'open the revisions of $1', '/services/$1/revisions'],
-  ['delete service * --force', 'delete the service $1', (id) => run('deleteRecords', { kind: 'service', ids: [id], force: true }, 'it stops, even if others need it')],
-  ['(?:rollout \\w+ |domain \\w+ |delete service[ /]|db detach |scale )*(?:=\\w+)?', 'open $1', '/services/$1'],
-  ['debug *-\\d+-[0-9a-f]{6}', 'open a terminal of $1', '/services/$1/terminal'],
-  ['(?:debug|db shell) *', 'open a terminal of $1', '/services/$1/terminal'],
-  ['env \\w+ *', 'open the settings of $1', '/services/$1/settings'],
-  ['job (?:logs|stop) *', 'open the run', '/jobs/$1'],
-  ['job run *', 'open the job $1', '/jobs/$1'],
-  ['stack logs * --build', 'open the build log of $1', '/stacks/$1'],
-  ['stack logs * --previous', 'open the logs of $1', '/stacks/$1/logs?previous=1'],
-  ['stack (?:history|diff|rollback) *', 'open the deployments of $1', '/stacks/$1/deployments'],
-  ['stack (?:set-env|unset-env|env) *', 'open the variables of $1', '/stacks/$1/variables'],
-  ['stack edit *', 'edit the files of $1', '/stacks/$1/edit'],
-  ['stack export *', 'export the files of $1', '/stacks/$1/edit'],
-  ['stack deploy * --from', 'connect the repository', '/deploy?from=repository&stack=$1'],
-  ['stack deploy *', 'deploy the stack', '/deploy?stack=$1'],
-  ['stack deploy', 'deploy a stack', '/deploy'],
-  ['(?:stack (?:status|resume|approve|webhook|delete)|app update) *(?!.*--purge)', 'open the stack $1', '/stacks/$1'],
-  ['apply', 'apply a file', '/deploy?from=file'],
-  ['(?:catalog|app search)', 'open the catalogs', '/deploy?from=catalog'],
-  ['db (?:restore|rotate|upgrade|cancel|allow|disallow|attach) *', 'open the database server $1', '/databases/$1'],
-  ['db create ([\\w./-]+:[\\w./:@-]+) * --replicas (\\d) --stack * --wait', 'update the members of $2', updateMembers],
-  ['db create ([\\w./-]+:[\\w./:@-]+) * --replicas (\\d) --wait', 'update the members of $2', updateMembers],
-  ['db create \\S+ \\S+ --replicas', 'open a database server, and select Add replicas', '/databases'],
-  ['db (?:list|create|upgrade)', 'open the databases', '/databases'],
-  ['backup target', 'open the backup targets', '/settings/backups'],
-  ['registry', 'open the registry logins', '/settings/registries'],
-  ['alert', 'open the alert channels', '/settings/alerts'],
-  ['log-forwarding', 'open the forwarding of logs', '/settings/logs'],
-  ['secret (?:set|create|list|delete)', 'open the secrets', '/secrets'],
-  ['node (?:uncordon|drain|reboot) *', 'open the node $1', '/nodes/$1'],
-  ['(?:node (?:list|add|approve|reject|token|leave$|(?:reboot|update-os)(?! --cancel))|get nodes|peer (?:list|delete)|rebalance(?! --cancel))', 'open the nodes', '/nodes'],
-  ['audit', 'open the audit log', '/audit'],
-  ['(?:user|token|session|passkey)', 'open the users', '/users'],
-  ['auth whoami', 'open your account', '/account'],
-  ['edit (cluster)', 'edit the record of the cluster', here],
-  ['edit * *(?: --force)?', 'edit the $1 $2', here],
-  ['edit *(?: --force)?$', 'edit the record $1', here],
-  ['cluster unseal', 'unseal the cluster', here],
-  ['get *$', 'see the records of $1', (kind) => show('getRecords', { kind })],
-  ['cert list', 'see the certificates', () => show('listCertificates', {}, 'holder', 'node_id', 'state', 'expires_at')],
-  ['tls list', 'see the certificates of host names', () => show('listHostCertificates', {}, 'host', 'node_id', 'state', 'expires_at')],
-  ['cert rotate-ca --status', 'see the state of the rotation', () => show('caRotationStatus', {})],
-  ['policy explain * *', 'see whether $1 may call $2', (source, target) => show('explainPolicy', { source, target })],
-  ['policy suggest', 'see the missing policies', () => show('suggestMissingPolicies', {})],
-  ['stack pull * *', 'update the image of $2', (stack, service) => run('pullStack', { stack, services: [service] }, pullNote)],
-  ['stack pull *', 'update the images of $1', (stack) => run('pullStack', { stack }, pullNote)],
-  ['stack start *', 'start the stack $1', (stack) => run('startStack', { stack }, 'its stopped services start')],
-  ['stack delete *(?: --yes)? --purge', 'purge the stack $1', (stack) => run('deleteStack', { stack, confirm: true, purge: true }, 'its services, history, variables and secrets are deleted permanently')],
-  ['grant revoke *', 'revoke the host access of $1', (service) => run('revokeGrant', { service }, 'the instances that use it stop')],
-  ['cluster confirm-restore', 'confirm the restore', () => run('confirmRestore', {}, 'the cluster continues, and stops the instances that its backup does not know')],
-  ['network enable', 'turn the network on', () => run('enableNetwork', {}, 'the nodes connect their containers by WireGuard')],
-  ['secret rotate-key --key-is-lost', 'replace the lost master key', () => run('rotateKey', { is_lost: true }, 'the secrets of the lost key stay unreadable, and must be set again')],
-  ['secret rotate-key', 'rotate the master key', () => run('rotateKey', {}, 'all secrets are encrypted with a new key')],
-  ['cert revoke --fingerprint *', 'revoke the certificate', (fingerprint) => run('revokeCertificates', { fingerprint, reason: 'not on record', reissue: true }, 'no peer accepts it any more')],
-  ['volume move * --to * --machine-is-off', 'continue $1 on $2', (name, to) => run('moveVolume', { name, to, machineIsOff: true }, `the app continues with the older copy there. ${offNote}`)],
-  ['backup restore * --machine-is-off', 'restore $1 on another node', (slots) => run('restoreBackup', { slots, isMachineOff: true, confirm: true }, `the app continues with its last backup. ${offNote}`)],
-  ['backup restore * --at ([\\w:.+-]+) --to-revision *', 'restore $1 as before the update', (slots, at, toRevision) => run('restoreRevision', { slots, at, toRevision, confirm: true }, 'it gets the data and the revision of that time; its present data is kept as another volume')],
-  ['node leave *', 'remove the node $1', (node) => run('leaveNode', { node, timeoutMs: 3_600_000 }, 'it is drained, and then deleted. Keep this page open until then')],
-  ['grant add *', 'review the host access of $1', (service) => run('addGrant', { services: [service] }, 'the next step shows the access that it asks for')],
-  ['grant add$', 'open the overview', '/'],
-  ['backup delete * --damaged', 'delete the damaged backups of $1', (slots) => run('deleteBackups', { slots, which: 'damaged', confirm: true }, 'their undamaged files are lost too')],
-  ['backup include *', 'include $1 in backups', (name) => run('includeInBackups', { name, isIncluded: true }, 'backups include it from now on')],
-  ['backup exclude *', 'exclude $1 from backups', (name) => run('includeInBackups', { name, isIncluded: false }, 'it gets no more backups')],
-  ['volume move * --cancel', 'cancel the move of $1', (name) => run('cancelMove', { name }, 'the data stays where it was')],
-  ['volume release *', 'start $1 without its data', (slot) => run('releaseVolumes', { slots: [slot] }, 'its next instance may start on any node, with empty volumes')],
-  ['volume start-empty *', 'start $1 empty', (slots) => run('startEmpty', { slots }, 'the app starts without its missing data')],
-  ['volume start-unchecked *', 'start $1 without a check', (slots) => run('startUnchecked', { slots }, 'a new database may get calls before the node stops it')],
-  ['volume bind * * --machine-is-off', 'bind $1 to $2', (slot, node) => run('bindVolume', { slot, node, machineIsOff: true }, `it starts only on this node, with the data there. ${offNote}`)],
-  ['volume bind * *', 'bind $1 to $2', (slot, node) => run('bindVolume', { slot, node }, 'it starts only on this node, with the data there')],
-  ['volume choose * --node *', 'continue with the copy on $2', (name, node) => run('chooseVolume', { name, node, confirm: true }, 'the app loses what it has written to the current copy since')],
-  ['volume copy * * --node *', 'copy $1 to $2', (name, as, node) => run('copyVolume', { name, as, node }, 'a new volume gets the files of this copy')],
-  ['(?:backup (?:list|run|verify|restore)|volume (?:list|show|moves?|delete))(?!.*(?:--machine-is-off|--to-revision))', 'open the volumes', '/volumes'],
-  ['node delete * --force', 'delete the node $1', (node) => run('deleteNode', { node, force: true }, 'it leaves the cluster, even with instances or data')],
-  ['node delete *', 'delete the node $1', (node) => run('deleteNode', { node }, 'it leaves the cluster')],
-  ['node resume *', 'resume the node $1', (node) => run('resumeNode', { node }, 'it may write to the store again')],
-  ['node reboot --cancel', 'cancel the reboot', () => run('cancelReboot', {}, 'no further node reboots')],
-  ['node update-os --cancel', 'cancel the update', () => run('cancelReboot', {}, 'no further node is updated')],
-  ['rebalance --cancel', 'cancel the rebalance', () => run('cancelRebalance', {}, 'instances that have moved stay on their new nodes')],
-  ['cert renew *', 'renew the certificates of $1', (holder) => run('renewCertificates', { holder }, 'it gets new certificates')],
-  ['stack hand-back *', 'hand $1 back to Docker Compose', (stack) => run('handBackStack', { stack }, 'the stack is deleted, and its old containers start')],
-  ['delete instance *', 'delete the instance $1', (id) => run('deleteRecords', { kind: 'instance', ids: [id] }, 'its record is deleted')],
-  ['delete takeover * --force', 'acknowledge the takeover of $1', (id) => run('deleteRecords', { kind: 'takeover', ids: [id], force: true }, 'its record is deleted')],
-];
-
-const patterns = rows.map((row) => ({
-  row,
-  pattern: new RegExp(`^photoncloud-ctl ${row[0].replaceAll(/(?<!\.)\*/g, '([\\w/][\\w./-]*)')}(?= |$)`),
-}));
-
-/** Checks whether an argument is a placeholder for the user's own value, such as `NODE` or `SERVICE/SLOT`. */
-export function isPlaceholder(argument: string): boolean {
-  return /^[A-Z][A-Z_/]*$/.test(argument);
+/** Splits a subject such as `node/n1`. Without a kind, it is a service or an instance. */
+function splitSubject(subject: string): [kind: string | undefined, name: string] {
+  const slash = subject.indexOf('/');
+  return slash < 0 ? [undefined, subject] : [subject.slice(0, slash), subject.slice(slash + 1)];
 }
 
-/** What the dashboard has for a command. `command`: the part of it that counts. */
-export interface Found {
-  command: string;
-  names: string[];
-  label: string;
-  href: string;
-  remedy?: Remedy | Lookup;
+/** Returns the service of an instance's id; undefined for any other name. */
+function serviceOfInstance(name: string): string | undefined {
+  return /^(.+)-\d+-[0-9a-f]{6}$/.exec(name)?.[1];
 }
 
-/** Returns what the dashboard has for a command; undefined if it needs a terminal. */
-export function findAdvice(text: string): Found | undefined {
-  for (const { pattern, row } of patterns) {
-    const [command, ...names] = pattern.exec(text) ?? [];
-    if (command === undefined || names.some((name) => name.includes('..'))) continue;
-    const [, label, target] = row;
-    const fill = (template: string): string =>
-      template.replaceAll(/\$(\d)/g, (_, at: string) => names[Number(at) - 1] ?? '');
-    const found = {
-      command,
-      names,
-      label: fill(label).replace(/\b[A-Z]{4,}\b/g, (word) => (names.includes(word) ? `a ${word.toLowerCase()}` : word)),
-      href: `${here}?${new URLSearchParams({ command })}`,
-    };
-    if (typeof target !== 'string') return { ...found, remedy: target(...names) };
-    if (target === here) return found;
-    // The overview lists the services and stacks.
-    return {
-      ...found,
-      href: names.some(isPlaceholder) ? (/^\/(nodes|jobs|databases|deploy)/.exec(target)?.[0] ?? '/') : fill(target),
-    };
-  }
-  return undefined;
+function explanation({ subject }: CommandInput<'explainSubject'>): Target | undefined {
+  const [kind = 'service', name] = splitSubject(subject);
+  if (kind === 'node') return page(`check the node ${name}`, `/nodes/${name}`);
+  return kind === 'service' ? page(`check ${name}`, `/services/${name}`) : undefined;
 }
 
-/** What the actions in a text may change: anything, or only these names and what the user fills in. */
-export type ActionScope = 'any' | readonly string[];
+function logs({ previous, subjects: [subject = ''] }: CommandInput<'readLogs'>): Target | undefined {
+  const [kind, name] = splitSubject(subject);
+  if (kind === 'node') return page(`open the logs of the node ${name}`, `/nodes/${name}/logs`);
+  if (kind !== undefined && kind !== 'service' && kind !== 'instance') return undefined;
 
-/** The advice in their errors may quote the compose files of a commit, a template or another user. */
-const convertingFiles = new Set<OperationName>([
-  'approveCommit',
-  'changeService',
-  'connectStack',
-  'deployApp',
-  'deployStack',
-  'editStack',
-  'rollbackStack',
-  'setStackVariables',
-]);
-
-/** Returns what the advice in an operation's error may change: what the user has named, unless it may quote files. */
-export function scopeOfError(operation: OperationName, input: object): ActionScope | undefined {
-  if (convertingFiles.has(operation)) return undefined;
-  return Object.values(input)
-    .flat()
-    .filter((value) => typeof value === 'string');
+  const service = kind === 'service' ? undefined : serviceOfInstance(name);
+  if (service !== undefined) return page('open the logs', `/services/${service}/logs?instance=${name}`);
+  return page('open the logs', `/services/${name}/logs${previous ? '?previous=1' : ''}`);
 }
 
-/** Returns the link for each part of `splitCode` that has one. Without `scope`, links lead only to pages. */
-export function linksOf(parts: readonly string[], scope?: ActionScope): (Found | undefined)[] {
-  return parts.map((part, at) => {
-    const isForMachine = /^ on the nodes?\b/.test(parts[at + 1] ?? '');
-    const found = at % 2 === 1 && !isForMachine ? findAdvice(part) : undefined;
-    return found && isAllowed(found, scope) ? found : undefined;
-  });
+function checks({ topics: [topic] = [] }: CommandInput<'diagnoseCluster'>): Target | undefined {
+  if (topic === undefined) return page('check the cluster', '/checks');
+  const hasPage = ['cert', 'store', 'availability', 'network', 'os'].includes(topic);
+  return hasPage ? page('check the cluster', `/checks/${topic}`) : undefined;
 }
 
-function isAllowed({ names: [subject], remedy }: Found, scope: ActionScope | undefined): boolean {
-  const isAction = remedy !== undefined && 'note' in remedy;
-  if (!isAction || scope === 'any') return true;
-  if (scope === undefined || subject === undefined) return false;
-  return scope.includes(subject) || isPlaceholder(subject);
+function deletion({ force, ids = [], kind }: CommandInput<'deleteRecords'>): Target | undefined {
+  const remove = (label: string, note: string) =>
+    run(`${label} ${ids.join(', ')}`, 'deleteRecords', { kind, ids, force }, note);
+  const [first] = ids;
+  if (first === undefined) return undefined;
+  if (kind === 'instance') return remove('delete the instance', 'its record is deleted');
+  if (kind === 'takeover' && force) return remove('acknowledge the takeover of', 'its record is deleted');
+  if (kind !== 'service') return undefined;
+  return force ? remove('delete the service', 'it stops, even if others need it') : servicePage({ service: first });
 }
 
-/** Splits a message into prose and code, alternately. Code is a command, or words in backticks. */
-export function splitCode(text: string): string[] {
-  const parts = text.split(
-    /`([^`]+)`|(photoncloud-ctl [^;,`\n]{0,2000}?)(?=[;,\n]|\.? {0,9}$|\. | (?:or|and|if|shows|lists|says|names|again|for|on|as)(?![\w/-]))/,
+function databaseCreation({ image, name, replicas, stack, wait }: CommandInput<'createDatabaseServer'>): Target {
+  if (replicas === undefined) return databases();
+  if (!wait) return page('open a database server, and select Add replicas', '/databases');
+  const note = 'its members restart one at a time, with the current scripts';
+  return run(
+    `update the members of ${name}`,
+    'createDatabaseServer',
+    { image, name, stack, replicas, resources: {} },
+    note,
   );
-  return parts.filter((part: string | undefined) => part !== undefined);
+}
+
+function editLabel({ id, kind }: CommandInput<'readForEdit'>): string {
+  if (id !== undefined) return `edit the ${kind} ${id}`;
+  return kind === 'cluster' ? 'edit the record of the cluster' : `edit the record ${kind}`;
+}
+
+/** A command without a row needs a terminal, and so does one for which its row returns nothing. */
+// biome-ignore format: a table
+const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undefined } = {
+  // Stacks
+  addCatalog: catalogs,
+  apply: () => page('apply a file', '/deploy?from=file'),
+  approveCommit: stackPage,
+  buildLog: ({ stack }) => page(`open the build log of ${stack}`, `/stacks/${stack}`),
+  compareDeployments: deployments,
+  connectStack: ({ stack }) => page('connect the repository', `/deploy?from=repository&stack=${stack}`),
+  deleteStack: ({ purge, stack }) => purge ? run(`purge the stack ${stack}`, 'deleteStack', { stack, purge, confirm: true }, 'its services, history, variables and secrets are deleted permanently') : stackPage({ stack }),
+  deployApp: stackPage,
+  deployFiles: ({ stack }) => page('deploy the stack', `/deploy?stack=${stack}`),
+  editStackFile: ({ stack }) => page(`edit the files of ${stack}`, `/stacks/${stack}/edit`),
+  exportStack: ({ stack }) => page(`export the files of ${stack}`, `/stacks/${stack}/edit`),
+  handBackStack: (input) => run(`hand ${input.stack} back to Docker Compose`, 'handBackStack', input, 'the stack is deleted, and its old containers start'),
+  listStacks: overview,
+  pullStack: (input) => run(input.services ? `update the image of ${input.services.join(', ')}` : `update the images of ${input.stack}`, 'pullStack', input, 'a rollout brings the images that the tags name now, also to databases'),
+  resumeStack: stackPage,
+  rollbackStack: deployments,
+  rollbackWithHostAccess: deployments,
+  searchApps: catalogs,
+  setStackVariable: variables,
+  stackHistory: deployments,
+  stackLogs: ({ previous, stack }) => page(`open the logs of ${stack}`, `/stacks/${stack}/logs${previous ? '?previous=1' : ''}`),
+  stackStatus: stackPage,
+  stackVariables: variables,
+  stackWebhook: stackPage,
+  startStack: (input) => run(`start the stack ${input.stack}`, 'startStack', input, 'its stopped services start'),
+  unsetStackVariables: variables,
+  updateCatalog: catalogs,
+
+  // Services, jobs and records
+  debug: ({ instance }) => terminal(serviceOfInstance(instance) ?? instance),
+  deleteRecords: deletion,
+  getRecords: (input) => show(`see the records of ${input.kind}`, 'getRecords', input),
+  promoteRollout: servicePage,
+  readForEdit: (input) => ({ type: 'edit', label: editLabel(input) }),
+  readJobOutput: runPage,
+  removeDomain: servicePage,
+  restartService: servicePage,
+  resumeRollout: servicePage,
+  rolloutHistory: revisions,
+  rolloutStatus: servicePage,
+  runJob: ({ job }) => page(`open the job ${job}`, `/jobs/${job}`),
+  scaleServices: ({ replicas }) => servicePage({ service: Object.keys(replicas)[0] ?? 'SERVICE' }),
+  setServiceVariable: ({ service }) => page(`open the settings of ${service}`, `/services/${service}/settings`),
+  stopRun: runPage,
+  undoRollout: revisions,
+
+  // Secrets, grants and registries
+  addGrant: (input) => run(`review the host access of ${input.services.join(', ')}`, 'addGrant', input, 'the next step shows the access that it asks for'),
+  createSecret: secrets,
+  deleteSecret: secrets,
+  listLogins: registries,
+  listSecrets: secrets,
+  loginRegistry: registries,
+  logoutRegistry: registries,
+  revokeGrant: (input) => run(`revoke the host access of ${input.service}`, 'revokeGrant', input, 'the instances that use it stop'),
+  rotateKey: (input) => input.is_lost ? run('replace the lost master key', 'rotateKey', input, 'the secrets of the lost key stay unreadable, and must be set again') : run('rotate the master key', 'rotateKey', input, 'all secrets are encrypted with a new key'),
+  setRoutePassword: secrets,
+  setSecret: secrets,
+  unsealKey: () => ({ type: 'unseal', label: 'unseal the cluster' }),
+
+  // Volumes
+  bindVolume: (input) => run(`bind ${input.slot} to ${input.node}`, 'bindVolume', input, `it starts only on this node, with the data there${input.machineIsOff ? `. ${offNote}` : ''}`),
+  cancelMove: (input) => run(`cancel the move of ${input.name}`, 'cancelMove', input, 'the data stays where it was'),
+  chooseVolume: (input) => run(`continue with the copy on ${input.node}`, 'chooseVolume', { ...input, confirm: true }, 'the app loses what it has written to the current copy since'),
+  copyVolume: (input) => run(`copy ${input.name} to ${input.as}`, 'copyVolume', input, 'a new volume gets the files of this copy'),
+  deleteVolume: volumes,
+  listMoves: volumes,
+  listVolumes: volumes,
+  moveVolume: (input) => input.machineIsOff ? run(`continue ${input.name} on ${input.to}`, 'moveVolume', input, `the app continues with the older copy there. ${offNote}`) : volumes(),
+  releaseVolumes: (input) => input.slots.length === 1 ? run(`start ${input.slots.join()} without its data`, 'releaseVolumes', input, 'its next instance may start on any node, with empty volumes') : run(`start ${input.slots.join(', ')} without their data`, 'releaseVolumes', input, 'their next instances may start on any node, with empty volumes'),
+  showVolume: volumes,
+  startEmpty: (input) => run(`start ${input.slots} empty`, 'startEmpty', input, 'the app starts without its missing data'),
+  startUnchecked: (input) => run(`start ${input.slots} without a check`, 'startUnchecked', input, 'a new database may get calls before the node stops it'),
+
+  // Backups
+  addBackupTarget: backupTargets,
+  confirmRestore: () => run('confirm the restore', 'confirmRestore', {}, 'the cluster continues, and stops the instances that its backup does not know'),
+  deleteDamagedBackups: ({ slots }) => run(`delete the damaged backups of ${slots}`, 'deleteBackups', { slots, which: 'damaged', confirm: true }, 'their undamaged files are lost too'),
+  excludeFromBackups: ({ name }) => run(`exclude ${name} from backups`, 'includeInBackups', { name, isIncluded: false }, 'it gets no more backups'),
+  includeInBackups: ({ name }) => run(`include ${name} in backups`, 'includeInBackups', { name, isIncluded: true }, 'backups include it from now on'),
+  listBackups: volumes,
+  listBackupTargets: backupTargets,
+  restoreBackup: (input) => input.isMachineOff ? run(`restore ${input.slots} on another node`, 'restoreBackup', { ...input, confirm: true }, `the app continues with its last backup. ${offNote}`) : volumes(),
+  restoreRevision: (input) => run(`restore ${input.slots} as before the update`, 'restoreRevision', { ...input, confirm: true }, 'it gets the data and the revision of that time; its present data is kept as another volume'),
+  runBackup: volumes,
+  testBackupTarget: backupTargets,
+  verifyBackup: volumes,
+
+  // Databases
+  allowDatabases: serverPage,
+  cancelDatabaseChange: serverPage,
+  createDatabaseServer: databaseCreation,
+  databaseShell: ({ server }) => terminal(server),
+  detachDatabase: servicePage,
+  listDatabases: databases,
+  startDatabaseRestore: serverPage,
+  startDatabaseRotation: serverPage,
+  startDatabaseUpgrade: serverPage,
+
+  // Nodes and networks
+  addNodes: nodes,
+  approveMachine: nodes,
+  cancelOsUpdate: () => run('cancel the update', 'cancelReboot', {}, 'no further node is updated'),
+  cancelRebalance: () => run('cancel the rebalance', 'cancelRebalance', {}, 'instances that have moved stay on their new nodes'),
+  cancelReboot: () => run('cancel the reboot', 'cancelReboot', {}, 'no further node reboots'),
+  createToken: nodes,
+  deleteDevice: nodes,
+  deleteNode: (input) => run(`delete the node ${input.node}`, 'deleteNode', input, input.force ? 'it leaves the cluster, even with instances or data' : 'it leaves the cluster'),
+  drainNode: nodePage,
+  enableNetwork: () => run('turn the network on', 'enableNetwork', {}, 'the nodes connect their containers by WireGuard'),
+  explainPolicy: (input) => show(`see whether ${input.source} may call ${input.target}`, 'explainPolicy', input),
+  followOsUpdate: nodes,
+  followReboot: nodes,
+  leaveNode: ({ node }) => run(`remove the node ${node}`, 'leaveNode', { node, timeoutMs: 3_600_000 }, 'it is drained, and then deleted. Keep this page open until then'),
+  listNodes: nodes,
+  listPeers: nodes,
+  listPendingMachines: nodes,
+  reboot: nodes,
+  rejectMachine: nodes,
+  resumeNode: (input) => run(`resume the node ${input.node}`, 'resumeNode', input, 'it may write to the store again'),
+  startRebalance: nodes,
+  suggestMissingPolicies: () => show('see the missing policies', 'suggestMissingPolicies', {}),
+  uncordonNode: nodePage,
+  updateOs: nodes,
+
+  // Certificates
+  caRotationStatus: () => show('see the state of the rotation', 'caRotationStatus', {}),
+  listCertificates: () => show('see the certificates', 'listCertificates', {}, 'holder', 'node_id', 'state', 'expires_at'),
+  listHostCertificates: () => show('see the certificates of host names', 'listHostCertificates', {}, 'host', 'node_id', 'state', 'expires_at'),
+  renewCertificates: (input) => run(`renew the certificates of ${input.holder}`, 'renewCertificates', input, 'it gets new certificates'),
+  revokeCertificates: (input) => run('revoke the certificate', 'revokeCertificates', { ...input, reissue: true }, 'no peer accepts it any more'),
+
+  // Users
+  createApiToken: users,
+  createPersonalToken: users,
+  disableUser: users,
+  inviteUser: users,
+  listApiTokens: users,
+  listAudit: () => page('open the audit log', '/audit'),
+  listPasskeys: users,
+  listSessions: users,
+  listUsers: users,
+  revokeApiToken: users,
+  whoAmI: () => page('open your account', '/account'),
+
+  // Status, logs and alerts
+  addAlertChannel: alerts,
+  clusterStatus: overview,
+  diagnoseCluster: checks,
+  enableLogForwarding: logForwarding,
+  explainSubject: explanation,
+  listEvents: () => page('open the events', '/events'),
+  listProblems: overview,
+  logForwardingStatus: logForwarding,
+  readLogs: logs,
+  testAlertChannel: alerts,
+};
+
+/** Checks whether a value is a placeholder for the user's own, such as `NODE` or `SERVICE/SLOT`. */
+function isPlaceholder(value: string): boolean {
+  return /^[A-Z][A-Z_/]*$/.test(value);
+}
+
+/** What the dashboard has for an action. `href`: its page, or else the address of pages/advice.tsx for it. */
+export type Offer = Target & {
+  action: AdviceAction;
+  href: string;
+  /** The values that the user must fill in. */
+  placeholders: string[];
+};
+
+/**
+ * Returns what the dashboard has for an action; undefined if it needs a terminal. The action may come from an address,
+ * so its name and its input are checked, and its command is rendered again.
+ */
+export function offerFor({ input, name }: Pick<AdviceAction, 'name' | 'input'>): Offer | undefined {
+  const action = checkedAction(name, input);
+  const target = action && targets[name as CommandName]?.(action.input as never);
+  if (!action || !target) return undefined;
+
+  const values = Object.values(action.input).flat();
+  const names = values.filter((value) => typeof value === 'string');
+  const placeholders = names.flatMap((value) =>
+    isPlaceholder(value) ? [value] : value.split('/').filter(isPlaceholder),
+  );
+  const label = target.label.replaceAll(/\b[A-Z]{4,}\b/g, (word) =>
+    placeholders.includes(word) ? `a ${word.toLowerCase()}` : word,
+  );
+  if (target.type !== 'page') return { ...target, label, action, placeholders, href: addressOf(action) };
+
+  const inAddress = names.filter((value) => target.href.includes(value.replace(/^(service|node|instance)\//, '')));
+  if (!inAddress.every(isPlainName)) return undefined;
+  // Without a name, the link leads to the list. The overview lists the services and stacks.
+  const lacksName = placeholders.some((placeholder) => target.href.includes(placeholder));
+  const list = /^\/(nodes|jobs|databases|deploy)/.exec(target.href)?.[0] ?? '/';
+  return { ...target, label, action, placeholders, href: lacksName ? list : target.href };
+}
+
+/** Returns the address of pages/advice.tsx for an action. */
+export function addressOf({ input, name }: Pick<AdviceAction, 'name' | 'input'>): string {
+  return `/advice?${new URLSearchParams({ action: name, input: JSON.stringify(input) })}`;
+}
+
+function isPlainName(name: string): boolean {
+  return /^[\w/][\w./-]*$/.test(name) && !name.includes('..');
+}
+
+/** Returns the action with a placeholder for each required field that it lacks; undefined if a field has a wrong type. */
+function checkedAction(name: string, given: Readonly<Record<string, unknown>>): AdviceAction | undefined {
+  if (!Object.hasOwn(commandTable, name)) return undefined;
+  const [, fields = {}]: Spelling = commandTable[name as CommandName];
+
+  const input: Record<string, unknown> = {};
+  for (const [key, field] of Object.entries(fields)) {
+    const value = given[key] ?? (field.isRequired && placeholderFor(key, field));
+    if (value !== undefined && !hasType(value, field)) return undefined;
+    input[key] = value;
+  }
+  return actionOf(name as CommandName, input);
+}
+
+function placeholderFor(key: string, { type }: Field): string | string[] {
+  return type === 'texts' ? [key.toUpperCase()] : key.toUpperCase();
+}
+
+function hasType(value: unknown, { type }: Field): boolean {
+  if (type === 'texts') return Array.isArray(value) && value.every((item) => typeof item === 'string');
+  return typeof value === { text: 'string', number: 'number', switch: 'boolean', pairs: 'object' }[type];
+}
+
+/** A part of a text: prose, words in backticks, or the command of one of its actions. */
+export type Part = { text: string; isCode?: true; action?: AdviceAction };
+
+/** Splits a text at the commands of these actions, and at backticks. No other part of the text becomes an action. */
+export function splitText(text: string, actions: readonly AdviceAction[] = []): Part[] {
+  // One command may begin with another.
+  const [longest, ...others] = actions.toSorted((a, b) => b.command.length - a.command.length);
+  if (!longest)
+    return text
+      .split(/`([^`]+)`/)
+      .map((part, index) => (index % 2 === 1 ? { text: part, isCode: true } : { text: part }));
+
+  const command: Part = { text: longest.command, isCode: true, action: longest };
+  const between = text.replaceAll(`\`${longest.command}\``, () => longest.command).split(longest.command);
+  return between.flatMap((part, index) => [...(index > 0 ? [command] : []), ...splitText(part, others)]);
 }

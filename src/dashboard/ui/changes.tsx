@@ -1,10 +1,11 @@
 // Shows what an action would change, and the host access that it asks for.
 import type { ResultOf } from '#dashboard/api/types.ts';
+import type { WithActions } from '#model/core/advice.ts';
 import { type Row, rowsOf } from './differences.ts';
 import { Notice } from './layout.tsx';
 import { count, Output, Paragraph, printable, Sentence, Status, type Tone } from './text.tsx';
 
-export type Preview = ResultOf<'diffDocuments'> & { warnings?: string[] };
+export type Preview = ResultOf<'diffDocuments'> & { warnings?: string[] } & WithActions;
 export type AccessRequest = Preview['host_access'][number];
 export type Difference = Preview['changes'][number]['differences'][number];
 
@@ -18,6 +19,8 @@ export interface Change {
   /** Differences that are worded already. */
   rows?: readonly Row[];
   notes?: readonly string[] | undefined;
+  /** Those that the notes name. */
+  actions?: WithActions['advice_actions'];
 }
 
 /** Returns the change that gives a subject the fields of `after`. Without `before`, it is new. */
@@ -60,7 +63,7 @@ export function Changes({ changes }: { changes: readonly Change[] }) {
   if (shown.length === 0) return <p className="card padded muted">Nothing changes.</p>;
   return (
     <ul className="card list">
-      {shown.map(({ subject, action, summary = [], differences = [], rows = rowsOf(differences), notes = [] }) => (
+      {shown.map(({ subject, action, summary = [], differences = [], rows = rowsOf(differences), notes = [], actions }) => (
         <li key={subject}>
           <div className="row">
             <strong className="grow">{subject}</strong>
@@ -72,7 +75,7 @@ export function Changes({ changes }: { changes: readonly Change[] }) {
           {rows.length > 0 && <Rows rows={rows} />}
           {notes.map((note) => (
             <p key={note} className="muted">
-              <Sentence text={note} isAdvice />
+              <Sentence text={note} actions={actions} />
             </p>
           ))}
         </li>
@@ -86,7 +89,7 @@ export function splitChanges(changes: Preview['changes']): { own: Change[]; inte
   const own: Change[] = [];
   const internal: Change[] = [];
   for (const change of changes) {
-    const { action, differences, id, internal_paths: paths = [], kind, notes = [], summary = [], title } = change;
+    const { action, advice_actions: actions, differences, id, internal_paths: paths = [], kind, notes = [], summary = [], title } = change;
     const subject = `${kind}/${id}`;
     if (title !== undefined && action === 'create') own.unshift({ subject: title, action });
     // A grant is shown as its request for host access.
@@ -96,10 +99,10 @@ export function splitChanges(changes: Preview['changes']): { own: Change[]; inte
     }
     if (change.compose) {
       const rows = change.compose.differences.map(({ key, ...values }) => ({ label: key, ...values }));
-      own.push({ subject: change.compose.service, action, summary, notes, rows });
+      own.push({ subject: change.compose.service, action, summary, notes, actions, rows });
       continue;
     }
-    own.push({ subject, action, summary, notes, differences: differences.filter(({ path }) => !paths.includes(path)) });
+    own.push({ subject, action, summary, notes, actions, differences: differences.filter(({ path }) => !paths.includes(path)) });
     if (paths.length > 0)
       internal.push({ subject, action, differences: differences.filter(({ path }) => paths.includes(path)) });
   }
@@ -107,14 +110,15 @@ export function splitChanges(changes: Preview['changes']): { own: Change[]; inte
 }
 
 /** The result of a dry run, without its host access. */
-export function Planned({ preview: { changes, actions, blocked, warnings = [] } }: { preview: Preview }) {
+export function Planned({ preview }: { preview: Preview }) {
+  const { changes, actions, blocked, warnings = [] } = preview;
   const { own, internal } = splitChanges(changes);
   const isOnlyInternal = internal.length > 0 && own.every(({ action }) => action === 'unchanged');
   return (
     <>
       <Changes changes={isOnlyInternal ? [...own, ...internal] : own} />
       {[...warnings, ...new Set(blocked.map(({ message }) => message))].map((text) => (
-        <Notice key={text} tone="warn" title={<Sentence text={text} isAdvice={warnings.includes(text)} />} />
+        <Notice key={text} tone="warn" title={<Sentence text={text} actions={preview.advice_actions} />} />
       ))}
       {internal.length > 0 && !isOnlyInternal && (
         <details>

@@ -3,7 +3,6 @@ import type { UseQueryResult } from '@tanstack/react-query';
 import { type ReactNode, useId } from 'react';
 import { Link, useLocation } from 'wouter';
 import { RequestError, statusOf } from '#dashboard/api/client.ts';
-import type { ActionScope } from './advice.ts';
 import { Paragraph, Sentence, type Tone } from './text.tsx';
 
 interface PageProps {
@@ -128,9 +127,9 @@ export function Loading() {
   );
 }
 
-/** What failed, why, and what to do. `scope`: what the advice may act on; see `scopeOfError`. */
-export function Failure({ error, scope }: { error: Error; scope?: ActionScope | undefined }) {
-  const { advice, expected, path } = error instanceof RequestError ? error.problem : {};
+/** What failed, why, and what to do. */
+export function Failure({ error }: { error: Error }) {
+  const { advice, advice_actions: actions, expected, path } = error instanceof RequestError ? error.problem : {};
   return (
     <Notice tone={statusOf(error) === 403 ? 'idle' : 'bad'} title={<Sentence text={error.message} />}>
       {path && !error.message.includes(path) && (
@@ -139,7 +138,7 @@ export function Failure({ error, scope }: { error: Error; scope?: ActionScope | 
         </p>
       )}
       {expected && <p>Expected: {expected}</p>}
-      {advice && <Paragraph text={advice} isAdvice actsOn={scope} />}
+      {advice && <Paragraph text={advice} actions={actions} />}
     </Notice>
   );
 }

@@ -3,7 +3,7 @@ import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { type ReactNode, useEffect, useState } from 'react';
 import { call, RequestError } from '#dashboard/api/client.ts';
 import type { InputOf, OperationName, ProgressOf } from '#dashboard/api/types.ts';
-import type { ActionScope } from './advice.ts';
+import type { WithActions } from '#model/core/advice.ts';
 import { Changes, type Preview, splitChanges } from './changes.tsx';
 import { Empty, Failure, Loaded, Notice, Section } from './layout.tsx';
 import { Paragraph, printable, Status, wordsOf } from './text.tsx';
@@ -109,14 +109,14 @@ interface FindingRow {
   text: string;
   key?: string;
   place?: string;
-  isQuote?: boolean;
+  actions?: WithActions['advice_actions'];
 }
 
 /** The findings, warnings and notes among the events; refusals first. */
 export function Findings({ events }: { events: readonly StackEvent[] }) {
   const rows = events.flatMap((event): FindingRow[] => {
     if (event.type === 'warning' || event.type === 'note')
-      return [{ kind: event.type, text: event.message, isQuote: event.is_quote === true }];
+      return [{ kind: event.type, text: event.message, actions: event.advice_actions }];
     if (event.type !== 'finding') return [];
     return [{ kind: event.effect, text: event.why, key: event.what, place: `${fileNameOf(event.file)}:${event.line}` }];
   });
@@ -126,18 +126,14 @@ export function Findings({ events }: { events: readonly StackEvent[] }) {
     <ul className="card list" aria-label="Findings">
       {rows
         .sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind))
-        .map(({ kind, text, key = '', place, isQuote }, at) => (
+        .map(({ kind, text, key = '', place, actions }, at) => (
           <li key={at}>
             <div className="row">
               <Status tone={tones[kind]}>{wordsOf(kind)}</Status>
               {key !== '' && <code className="grow">{printable(key)}</code>}
               {place && <small className="muted">{place}</small>}
             </div>
-            {isQuote ? (
-              <p className="muted">{printable(text)}</p>
-            ) : (
-              <Paragraph className="muted" text={text} isAdvice={place === undefined} />
-            )}
+            <Paragraph className="muted" text={text} actions={actions} />
           </li>
         ))}
     </ul>
@@ -150,13 +146,11 @@ export function Findings({ events }: { events: readonly StackEvent[] }) {
  */
 export function Outcome({
   dryRun: { query, isCurrent },
-  scope,
   isBrief,
   children,
 }: {
   dryRun: DryRun;
   /** As for `Failure`. */
-  scope?: ActionScope | undefined;
   isBrief?: boolean;
   children: (preview: Preview) => ReactNode;
 }) {
@@ -164,7 +158,7 @@ export function Outcome({
     <Loaded query={query}>
       {({ events, outcome }) => (
         <div className="column" aria-busy={!isCurrent}>
-          {outcome instanceof Error ? <Failure error={outcome} scope={scope} /> : outcome && children(outcome)}
+          {outcome instanceof Error ? <Failure error={outcome} /> : outcome && children(outcome)}
           <Findings
             events={events.filter((event) => !isBrief || event.type !== 'finding' || event.effect === 'refused')}
           />

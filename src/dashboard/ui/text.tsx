@@ -1,7 +1,8 @@
 // Small pieces of text: states, times, commands and output. All of them show their content as text, never as markup.
 import { type MouseEvent, type ReactNode, useState, useSyncExternalStore } from 'react';
 import { Link } from 'wouter';
-import { type ActionScope, linksOf, splitCode } from './advice.ts';
+import type { AdviceAction } from '#model/core/advice.ts';
+import { offerFor, splitText } from './advice.ts';
 
 /** The only use of colour. */
 export type Tone = 'good' | 'busy' | 'warn' | 'bad' | 'idle';
@@ -84,35 +85,33 @@ export function Command({ text }: { text: string }) {
 
 interface SentenceProps {
   text: string;
-  /**
-   * The controller has written it, so its commands become links to pages. A message can have the words of an app or a node, and
-   * gets none.
-   */
-  isAdvice?: boolean;
-  /** What its links may also change. `any` is only for a text that quotes no commit, file, app or node. */
-  actsOn?: ActionScope | undefined;
+  /** The actions that came with the text. Each becomes a link, in the place of its command. */
+  actions?: readonly AdviceAction[] | undefined;
 }
 
-/** A text of the API as a sentence. Commands and the words in backticks are code. */
-export function Sentence({ text, isAdvice, actsOn }: SentenceProps) {
-  // Split first: without its escape sequences, a text could have a command that the controller has not seen in it.
-  const parts = splitCode(text);
-  const links = isAdvice ? linksOf(parts, actsOn) : [];
-  const shown = parts.map((part, at) => printable(links[at + 1] ? part.replace(/\b[Rr]un:? $/, '') : part));
+/** A text of the API as a sentence. The words in backticks are code. */
+export function Sentence({ text, actions }: SentenceProps) {
+  const parts = splitText(text, actions);
+  const offers = parts.map(({ action }) => action && offerFor(action));
+  const shown = parts.map((part, at) => printable(offers[at + 1] ? part.text.replace(/\b[Rr]un:? $/, '') : part.text));
   const capital = (words: string): string => words.replace(/^[a-z](?=[a-z]*,? )/, (first) => first.toUpperCase());
-  return shown.map((part, at) => {
-    if (at % 2 === 0) return at === 0 ? capital(part) : part;
-    const link = links[at];
-    if (link)
+  return parts.map(({ action, isCode }, at) => {
+    const words = shown[at] ?? '';
+    if (!isCode) return at === 0 ? capital(words) : words;
+
+    const offer = offers[at];
+    if (offer) {
+      const startsSentence = /(^|\. )$/.test(shown[at - 1] ?? '');
       return (
-        <Link key={at} href={link.href} className="advice" onClick={keepDialog}>
-          {/(^|\. )$/.test(shown[at - 1] ?? '') ? capital(link.label) : link.label}
+        <Link key={at} href={offer.href} className="advice" onClick={keepDialog}>
+          {printable(startsSentence ? capital(offer.label) : offer.label)}
         </Link>
       );
+    }
     return (
       <span key={at}>
-        <code>{part}</code>
-        {isAdvice && part.startsWith('photoncloud-ctl ') && ' (in a terminal)'}
+        <code>{words}</code>
+        {action && ' (in a terminal)'}
       </span>
     );
   });

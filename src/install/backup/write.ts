@@ -1,5 +1,6 @@
 // Writes the backup of a cluster on a machine with its CA directory, for `cluster backup` and for the controllers.
 // Guarantees: the file has one revision of the store, and the master keys that decrypt its secrets.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { unitPrograms } from '#model/install/installation.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -34,7 +35,7 @@ type Admin = Pick<InstallContext, 'clock' | 'clusterId' | 'connection' | 'store'
 export const noAccess = (endpoints: readonly string[]): PhotonError =>
   new PhotonError('store_unreachable', 'the store does not respond, or accepts no certificate of this CA', {
     where: endpoints.join(', '),
-    next: 'Run photoncloud-ctl doctor store',
+    next: advise`Run ${commandFor('diagnoseCluster', { topics: ['store'] })}`,
   });
 
 /** Connects to the store with a certificate of the CA, and writes a backup. Throws `store_*`, and as `writeBackup`. */
@@ -66,7 +67,7 @@ export async function writeBackup(admin: Admin, ca: CaSource, file: string): Pro
   const keys = await readBackupKeys(ca.dir);
   if (!keys)
     throw new PhotonError('not_found', 'this cluster has no recovery key', {
-      next: 'Create one: photoncloud-ctl cluster recovery-key',
+      next: advise`Create one: ${commandFor('replaceRecoveryKey')}`,
     });
   // A controller that was installed by hand has its settings elsewhere.
   const settings = await readTable(unitPrograms['photoncloud-controller'].settings).then(
@@ -115,7 +116,7 @@ async function masterKeysAt(admin: Admin, { dir, passphrase }: CaSource, revisio
   if (missing !== undefined)
     throw new PhotonError('not_found', `lacks the master key ${missing}`, {
       where: dir,
-      next: 'See: photoncloud-ctl status',
+      next: advise`See: ${commandFor('clusterStatus')}`,
     });
   const needed = record ? neededKeys(record).filter((id) => ids.includes(id)) : ids;
   return Promise.all(needed.map(async (id) => writeMasterKey(await files.read(id))));

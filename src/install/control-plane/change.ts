@@ -3,6 +3,7 @@
 // members and to machines that the operator names, as input of a step.
 import { createReadStream, existsSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
+import { advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { etcdPaths } from '#model/install/installation.ts';
 import { readSinglePoints } from '#ops/explain/doctor/single-points.ts';
@@ -190,7 +191,7 @@ export async function removeMachine(
     const isMember = addressesOf(members).includes(ip);
     if (!isMember && !(await machines.nodeAt(ip)))
       throw new PhotonError('invalid_argument', `${name} is neither a member nor a node`, {
-        next: 'See photoncloud-ctl control-plane list',
+        next: advise`See ${commandFor('listControlPlane')}`,
       });
     const healthy = addressesOf(staying.filter(isHealthy));
     for (const other of healthy) await machines.shell(other);
@@ -208,7 +209,7 @@ export async function removeMachine(
     } catch (thrown) {
       machines.say(ip, `could not delete the CA's keys: ${asPhotonError(thrown).describe()}`);
       terminal.err(
-        `If the machine returns, run this command again. If others may get its disk, replace the CA (${rotation}), then the master key: photoncloud-ctl secret rotate-key --key-is-stolen\n`,
+        `If the machine returns, run this command again. If others may get its disk, replace the CA (${rotation}), then the master key: ${commandLine('rotateKey', { is_stolen: true })}\n`,
       );
     }
     return await report(context, healthy);

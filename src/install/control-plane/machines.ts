@@ -3,6 +3,7 @@
 // states.
 // Callers must: call `close`.
 import { isIPv4 } from 'node:net';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { installPaths } from '#model/install/installation.ts';
@@ -115,5 +116,5 @@ export class Machines {
 
 export const noNode = (name: string): PhotonError =>
   new PhotonError('invalid_argument', `${name} is not a node of this cluster with an IPv4 address`, {
-    next: `Add it first: photoncloud-ctl node add ${name}`,
+    next: advise`Add it first: ${commandFor('addNodes', { hosts: [name] })}`,
   });

@@ -3,6 +3,7 @@
 import { constants, existsSync } from 'node:fs';
 import { open, readdir, readFile, rename, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import { commandName } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { etcdPaths, installPaths, unitPrograms } from '#model/install/installation.ts';
 import { authorityFiles, loadAuthorities } from '#pki/ca/authority.ts';
@@ -161,7 +162,7 @@ export const settingsOf = (
 ): Record<string, string> => etcdSettings(ip, members, storeUser(clusterId, { kind: 'etcd' }));
 
 export const headOf = (program: string): string =>
-  `# Created by photoncloud-ctl control-plane add. After a change: systemctl restart ${program}\n`;
+  `# Created by ${commandName('addControlPlane').text}. After a change: systemctl restart ${program}\n`;
 
 /** Writes etcd's settings. From then on, this machine starts etcd and not the embedded store. */
 export function writeEtcdSettings(settings: Record<string, string>): Promise<void> {

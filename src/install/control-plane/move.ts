@@ -8,6 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { chown, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { etcdPaths, installPaths, installPorts, unitPrograms } from '#model/install/installation.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
@@ -41,7 +42,7 @@ export function moveStore(context: InstallContext, ip: string): Promise<void> {
   return withStore(context, async ({ access, admin, storeCa }) => {
     if (!(await access.isOn()))
       throw new PhotonError('unsupported', 'the permissions of the store are off', {
-        next: 'Run photoncloud-ctl store secure first',
+        next: advise`Run ${commandFor('secureStore')} first`,
       });
     const settings = settingsOf(context, ip, [ip]);
     await writeCertificates(ip, storeCa);

@@ -1,6 +1,7 @@
 // The two steps of `install` with an external CA: the request, and its answer.
 // Guarantees: a flag that would have no effect is refused. While a request is open, `install` creates no self-signed
 // CA.
+import { commandLine } from '#model/core/advice.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import type { Authorities } from '#pki/ca/authority.ts';
@@ -52,7 +53,7 @@ export async function readExternalCa(
     'invalid_argument',
     `${flag} would have no effect: the cluster ${clusterId} exists, and has a CA`,
     {
-      next: `Omit the flag. To replace the CA: photoncloud-ctl cert rotate-ca ${flag} FILE`,
+      next: `Omit the flag. To replace the CA: ${commandLine('rotateCa')} ${flag} FILE`,
     },
   );
 }

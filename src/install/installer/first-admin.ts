@@ -3,6 +3,7 @@
 // output.
 import type { InstallHost } from '#install/context.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
+import { commandLine } from '#model/core/advice.ts';
 import type { Invitation, UserSummary } from '#ops/access/users.ts';
 
 /**
@@ -12,7 +13,7 @@ export function firstLogin(host: InstallHost, name: string): Promise<string> {
   return insist(host.signal, 'the first admin', async () => {
     const users = await runAsAdmin<UserSummary[]>(host, ['user', 'list']);
     const invite = (who: string): string =>
-      `to get the invitation of the first admin, run sudo photoncloud-ctl user invite ${who} --reset`;
+      `to get the invitation of the first admin, run sudo ${commandLine('inviteUser', { name: who, reset: true })}`;
     if (users.length === 0) {
       const { login_command: login, url } = await runAsAdmin<Invitation>(host, [
         'user',

@@ -7,6 +7,8 @@ import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { stringify } from 'smol-toml';
+import { advise, commandFor, commandLine, commandName } from '#model/core/advice.ts';
+import { programName } from '#model/core/command-table.ts';
 import { addressKindOf } from '#model/core/address.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
@@ -271,7 +273,7 @@ async function keptCluster(
       'invalid_argument',
       `this machine belongs to the cluster ${clusterId} at ${outside}, and install keeps its settings`,
       {
-        next: 'Omit --cluster, --ip and --interface. For a new address of the first machine: photoncloud-ctl cluster reconnect --ip ADDRESS. Of another one: photoncloud-ctl edit node ID',
+        next: advise`Omit --cluster, --ip and --interface. For a new address of the first machine: ${commandFor('reconnect', { ip: 'ADDRESS' })}. Of another one: ${commandFor('readForEdit', { kind: 'node', id: 'ID' })}`,
       },
     );
   const actual = place ? 'wireguard' : 'direct';
@@ -280,7 +282,7 @@ async function keptCluster(
       'invalid_argument',
       `the network of the cluster ${clusterId} is ${actual}, and cannot change`,
       {
-        next: `Omit --network and --wireguard-range, or install a new cluster${place ? '' : '. To connect only the containers by WireGuard: photoncloud-ctl network enable'}`,
+        next: advise`Omit --network and --wireguard-range, or install a new cluster${place ? '' : advise`. To connect only the containers by WireGuard: ${commandFor('enableNetwork')}`}`,
       },
     );
   const mesh = await meshAt(place);
@@ -418,7 +420,7 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
     case 'give_access': {
       const file = run.user && (await giveAccess(run.host, run.user, run));
       if (file?.endsWith('/config.toml') === false)
-        run.host.terminal.out(`config.toml names another cluster. For this one: photoncloud-ctl --config ${file}\n`);
+        run.host.terminal.out(`config.toml names another cluster. For this one: ${programName} --config ${file}\n`);
       return;
     }
     default:
@@ -466,7 +468,7 @@ async function createCluster(
 }
 
 function settingsOf({ backup, clusterId, endpoints, facts, ip, mesh }: Installation, program: UnitProgram): string {
-  const head = '# Created by photoncloud-ctl install. After a change: systemctl restart';
+  const head = `# Created by ${commandLine('install')}. After a change: systemctl restart`;
   if (program === 'photoncloud-chainfire') return `${head} ${program}\nFLAGS=--listen-client-url ${endpoints.join()}\n`;
   const isInUse = facts.listeners.some(({ port }) => port === installPorts.controllerHealth);
   return `${head} ${program}\n${stringify({
@@ -527,7 +529,7 @@ async function finish({ backup, clusterId, host, mesh, user }: Installation): Pr
   if (existsSync(installPaths.config) && (await isFrozen(host))) {
     terminal.out(`
 The cluster ${clusterId} is restored, and frozen: apps on its nodes continue, and nothing is started or stopped. Next:
-  photoncloud-ctl cluster reconnect   point the nodes at this machine over SSH, and compare them with the backup
+  ${commandLine('reconnect')}   point the nodes at this machine over SSH, and compare them with the backup
 No volume is restored. If all previous machines are lost, run install --restore again with --machines-are-off.
 To practise while they run, use --drill instead, and do not reconnect.
 Users must log in again, because a restore ends all sessions.${backup?.target ? '\nThe exit code is 1 only because no volume is restored yet.' : ''}
@@ -564,10 +566,10 @@ Users must log in again, because a restore ends all sessions.${backup?.target ? 
     ? `Dashboard: ${await firstLogin(host, firstAdminName(user?.name))}\n`
     : '';
   const next = ` Next:
-  photoncloud-ctl stack deploy NAME          run the compose file of this directory
-  photoncloud-ctl backup target add --help   add an S3 bucket or SFTP server; backups of your data need one
-  photoncloud-ctl login --help               use the cluster from your laptop
-  photoncloud-ctl node add root@HOST         add a machine${mesh ? '\n  photoncloud-ctl peer add laptop            let your device reach the dashboard and the routes' : ''}`;
+  ${commandLine('deployFiles', { stack: 'NAME' })}          run the compose file of this directory
+  ${commandName('addBackupTarget').text} --help   add an S3 bucket or SFTP server; backups of your data need one
+  ${commandName('login').text} --help               use the cluster from your laptop
+  ${commandLine('addNodes', { hosts: ['root@HOST'] })}         add a machine${mesh ? `\n  ${commandLine('addDevice', { name: 'laptop' })}            let your device reach the dashboard and the routes` : ''}`;
   terminal.out(`\nThe cluster ${clusterId} is ready.${next}\n${login}`);
   return exitCodes.done;
 }

@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import {
   appJournal,
@@ -42,7 +43,7 @@ export async function uninstall(
   const { data_dir: dataDir, docker = {} } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
   if (existsSync(unitPrograms['photoncloud-etcd'].settings))
     terminal.err(
-      'This machine is a member of etcd. If its cluster continues, that needs: photoncloud-ctl control-plane remove ADDRESS\n',
+      `This machine is a member of etcd. If its cluster continues, that needs: ${commandLine('removeControlPlane', { machine: 'ADDRESS' })}\n`,
     );
   await warnOfOldContainers(terminal, docker as EngineSettings);
   if (!yes) await confirm(terminal, purge ? data : undefined);
@@ -76,7 +77,7 @@ export async function uninstall(
   if (purge && typeof dataDir === 'string' && existsSync(dataDir))
     terminal.out(`${dataDir} stays, because it may have other files. It has the node's keys: delete it yourself.\n`);
   if (!purge && data.length > 0)
-    terminal.out(`Its volumes stay, and so do ${data.join(', ')}. \`photoncloud-ctl install\` starts it again.\n`);
+    terminal.out(`Its volumes stay, and so do ${data.join(', ')}. \`${commandLine('install')}\` starts it again.\n`);
   return exitCodes.done;
 }
 
@@ -103,7 +104,7 @@ export async function warnOfOldContainers(
     .filter((name) => name.endsWith(takenOverSuffix) && !name.includes('/'));
   if (names.length > 0)
     terminal.err(
-      `These containers stay stopped: ${names.sort().join(', ')}. To use them again, first run: photoncloud-ctl stack hand-back STACK\n`,
+      `These containers stay stopped: ${names.sort().join(', ')}. To use them again, first run: ${commandLine('handBackStack', { stack: 'STACK' })}\n`,
     );
 }
 

@@ -1,6 +1,7 @@
 // Runs other commands in this process as the administrator of this machine's cluster, whatever the caller has
 // configured.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { InstallHost } from '#install/context.ts';
 
@@ -45,7 +46,7 @@ export async function insist<T>(signal: AbortSignal, what: string, step: () => P
     if (found !== undefined) return found;
     if (isLast)
       throw new PhotonError('timeout', `timed out waiting for ${what}`, {
-        next: 'Run photoncloud-ctl status and photoncloud-ctl doctor',
+        next: advise`Run ${commandFor('clusterStatus')} and ${commandFor('diagnoseCluster')}`,
       });
     await sleep(250);
   }

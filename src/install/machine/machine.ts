@@ -1,6 +1,7 @@
 // Prepares this machine for a node: the part of an installation that all machines share.
 import { realpath, stat, chmod } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { daemonJson, describeMachineChange, type MachineChange, planMachine } from '#plan/install/machine-checks.ts';
@@ -37,11 +38,11 @@ export function requireSystemd({ dir }: Release): void {
   if (hasSystemd()) return;
   const store = '--endpoints https://IP:2379 --cluster NAME';
   throw new PhotonError('unsupported', 'systemd does not run on this machine', {
-    next: `Create the cluster once, and let your init system run the three programs (${byHand}):
+    next: advise`Create the cluster once, and let your init system run the three programs (${byHand}):
   ${dir}/photoncloud-ctl ${store} init --environment prod --store-dir /var/lib/photoncloud-store --write-config /etc/photoncloud/config.toml
   ${dir}/photoncloud-chainfire --data-dir /var/lib/photoncloud-store --listen-client-url https://IP:2379
   ${dir}/photoncloud-controller ${store} --ca-dir /etc/photoncloud/ca --state-dir /var/lib/photoncloud-controller
-  ${dir}/photoncloud-agent join …, as photoncloud-ctl node token create prints it`,
+  ${dir}/photoncloud-agent join …, as ${commandFor('createToken')} prints it`,
   });
 }
 

@@ -1,5 +1,6 @@
 // cluster reconnect: points the first machine's programs, then all nodes, at its address.
 // Guarantees: stops no app. One failed node does not stop the others, and the command can be repeated.
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { confirmRestore, readRestore, setNodeAddress } from '#ops/install/restore.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
@@ -113,7 +114,7 @@ async function reconnectNodes(
       if (!isLost) failed.push(name);
       say(
         isLost
-          ? `not reached. If it is lost: photoncloud-ctl node delete ${nodeId} --force`
+          ? `not reached. If it is lost: ${commandLine('deleteNode', { node: nodeId, force: true })}`
           : asPhotonError(thrown).explain(),
       );
     }

@@ -4,6 +4,7 @@
 // volume a second time.
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { advise, commandFor, commandLine, commandName } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
@@ -76,7 +77,7 @@ export async function checkRerun(host: InstallHost, nodeId: string, rerun: Rerun
       'conflict',
       `nothing was restored: this machine has a store in ${installPaths.store}, and ${why}`,
       {
-        next: 'To keep it, omit --restore; photoncloud-ctl backup restore restores a volume. To delete it and all volumes here: photoncloud-ctl uninstall --purge',
+        next: advise`To keep it, omit --restore; ${commandName('restoreBackup')} restores a volume. To delete it and all volumes here: ${commandFor('uninstall', { purge: true })}`,
       },
     );
 }
@@ -115,7 +116,7 @@ export function restoreServices(
     if (missing.length === 0) await holdMissing(context, successor.nodeId, []);
     if (tables.meta?.record.restore?.is_drill)
       context.terminal.out(
-        'This cluster is a drill, and makes no backups. To end it: photoncloud-ctl uninstall --purge\n',
+        `This cluster is a drill, and makes no backups. To end it: ${commandLine('uninstall', { purge: true })}\n`,
       );
     return report(context, missing, restoreWarnings((await snapshotOf(context)).tables));
   });
@@ -154,7 +155,7 @@ async function recordLoss(
       'conflict',
       `could not restore the volumes: an agent still runs on ${running.join(', ')}, with newer data`,
       {
-        next: 'To keep these machines: photoncloud-ctl cluster reconnect. To practise, use --drill instead. Otherwise turn them off, and run the same command again',
+        next: advise`To keep these machines: ${commandFor('reconnect')}. To practise, use --drill instead. Otherwise turn them off, and run the same command again`,
       },
     );
   const lost = new Set(others.map(({ node_id: id }) => id));
@@ -193,7 +194,7 @@ async function awaitNode(context: InstallContext, nodeId: string): Promise<void>
     const node = createContext(snapshot).nodes.get(nodeId);
     if (node.health !== 'alive' || isFaulty(node))
       throw new PhotonError('timeout', `node/${nodeId} ${whyNotPlaceable(node)}`, {
-        next: 'Run photoncloud-ctl doctor, then the same command again',
+        next: advise`Run ${commandFor('diagnoseCluster')}, then the same command again`,
       });
     return (
       (node.entry?.record.last_heartbeat ?? '') > (snapshot.tables.meta?.record.restore?.restored_at ?? '') || undefined
@@ -217,7 +218,7 @@ async function restoreWithImages(host: InstallHost, context: InstallContext, nod
     name: `stack ${name}`,
     services: unbuilt.filter(({ stack }) => stack === name).map((service) => service.name),
     problem: `its images are lost: ${text}`,
-    advice: `fix the cause, or deploy the latest commit: photoncloud-ctl stack resume ${name}`,
+    advice: `fix the cause, or deploy the latest commit: ${commandLine('resumeStack', { stack: name })}`,
   }));
   return [...failed, ...(await restoreData(host, context, nodeId))];
 }
@@ -257,7 +258,7 @@ async function setPasswords(host: InstallHost, context: InstallContext): Promise
   for (const job of passwordJobs((await snapshotOf(context)).tables)) {
     const { run } = await createRun(context, job);
     const left = await awaitAll(host, context, runRows(context, [run]), servicesMs);
-    const advice = `set the password of its database: photoncloud-ctl job run ${job}`;
+    const advice = `set the password of its database: ${commandLine('runJob', { job })}`;
     failed.push(...left.map(([, { text }]) => ({ name: job, services: [], problem: text, advice })));
   }
   return failed;
@@ -278,7 +279,7 @@ async function awaitServices(
   const { rows, watched } = serviceRows(context, targets);
   const restored = rows.map((row) => untilRestored(context, row));
   const left = await awaitAll(host, context, { rows: restored, watched }, servicesMs);
-  return left.map(([{ name }, { advice = `photoncloud-ctl why ${name}`, text }]) => ({
+  return left.map(([{ name }, { advice = commandLine('explainSubject', { subject: name }), text }]) => ({
     name,
     services: [name],
     problem: text,

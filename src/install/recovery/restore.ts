@@ -6,6 +6,7 @@ import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { installPaths, installPorts } from '#model/install/installation.ts';
@@ -219,7 +220,7 @@ async function fillStore(
     const logins = await new Credentials(admin).endRestored(admin.operator);
     if (logins.length > 0)
       admin.terminal.err(
-        'The users, passwords, tokens and passkeys of the backup are valid, even those that were revoked since. Check: photoncloud-ctl user list, photoncloud-ctl token list, and: photoncloud-ctl passkey list\n',
+        `The users, passwords, tokens and passkeys of the backup are valid, even those that were revoked since. Check: ${commandLine('listUsers')}, ${commandLine('listApiTokens')}, and: ${commandLine('listPasskeys')}\n`,
       );
   });
   await diskFiles.remove(file);

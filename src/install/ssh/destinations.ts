@@ -1,6 +1,7 @@
 // Remembers how this user reaches each node over SSH. Not in the store: names of hosts and users belong to a user's
 // own configuration.
 import { join } from 'node:path';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
@@ -56,7 +57,7 @@ export async function openNodeShell(
   const remembered = await rememberedDestination(context, node);
   if (caller !== ip && remembered === undefined)
     throw new PhotonError('conflict', `no controller has verified that node/${nodeId} is at ${ip}`, {
-      next: `If it is, remove joined_from: photoncloud-ctl edit node ${nodeId}. Otherwise delete the node`,
+      next: advise`If it is, remove joined_from: ${commandFor('readForEdit', { kind: 'node', id: nodeId })}. Otherwise delete the node`,
     });
   const byAddress = sshUser === undefined ? ip : `${sshUser}@${ip}`;
   const isHere = caller === ip && (await isOwnAddress(ip));
@@ -65,7 +66,7 @@ export async function openNodeShell(
     if (machineId === undefined || (await machineIdOf(shell)) === machineId) return shell;
     throw new PhotonError('conflict', `this is not the machine of node/${nodeId}: it has another machine id`, {
       where: shell.name,
-      next: `If it was reinstalled: photoncloud-ctl node add HOST --node ${nodeId} --replace`,
+      next: advise`If it was reinstalled: ${commandFor('addNodes', { hosts: ['HOST'], node: nodeId, replace: true })}`,
     });
   } catch (thrown) {
     await shell.close();

@@ -1,5 +1,6 @@
 // Gives an operator with the CA directory full access to the store.
 import { readFile } from 'node:fs/promises';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { StoreAccess } from '#store/etcd/access.ts';
@@ -80,7 +81,7 @@ function refusePlaintext(endpoints: readonly string[]): void {
   throw new PhotonError('invalid_argument', 'this command needs a store with TLS', {
     where: plain,
     expected: 'https',
-    next: `To give the store certificates: photoncloud-ctl --endpoints ${endpoints.join().replaceAll('http:', 'https:')} store secure`,
+    next: `To give the store certificates: ${commandLine('secureStore', { endpoints: endpoints.join().replaceAll('http:', 'https:') })}`,
   });
 }
 

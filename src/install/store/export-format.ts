@@ -5,6 +5,7 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { commandName } from '#model/core/advice.ts';
 import { parseJson } from '#model/core/json.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { fileError } from '#platform/system/files.ts';
@@ -31,7 +32,7 @@ type Line = ({ key: string; value: string } | { key_base64: string; value_base64
 const cutOff = (where: string): PhotonError =>
   new PhotonError('invalid_argument', 'the export is incomplete or invalid', {
     where,
-    expected: 'the output of photoncloud-ctl store export',
+    expected: `the output of ${commandName('exportStore').text}`,
   });
 
 function checkFormat({ photoncloud_export: format }: Partial<Head>, where: string): void {

@@ -3,6 +3,7 @@
 // Guarantees: the store only answers clients with a certificate of the cluster. A directory with other data is not
 // changed.
 import { join } from 'node:path';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
@@ -59,7 +60,7 @@ async function writeFiles(dir: string, hostname: string, storeCa: StoreCa): Prom
   if (!isOurs && (await diskFiles.list(dir)).length > 0)
     throw new PhotonError('already_exists', 'the directory is not empty, and init never overwrites', {
       where: dir,
-      next: 'Choose another directory with --store-dir. To secure the store of an existing cluster: photoncloud-ctl store secure',
+      next: advise`Choose another directory with --store-dir. To secure the store of an existing cluster: ${commandFor('secureStore')}`,
     });
   await writeMemberFiles(tls, hostname.replace(/^\[|\]$/g, ''), storeCa);
 }

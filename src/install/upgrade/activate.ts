@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { installPaths, type UnitProgram } from '#model/install/installation.ts';
 import { checkFit } from '#plan/install/upgrade/upgrade.ts';
@@ -61,7 +62,7 @@ export async function activate(host: InstallHost): Promise<number> {
   } finally {
     lock.close();
   }
-  if (programs.length === 0) host.terminal.out('To make this machine a cluster: sudo photoncloud-ctl install\n');
+  if (programs.length === 0) host.terminal.out(`To make this machine a cluster: sudo ${commandLine('install')}\n`);
   return exitCodes.done;
 }
 

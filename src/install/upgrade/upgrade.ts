@@ -2,6 +2,7 @@
 // by itself.
 // Guarantees: changes no machine before all were read, and none after a failure. Can be repeated.
 import { join } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { installPaths, type ReleaseInfo } from '#model/install/installation.ts';
@@ -129,7 +130,7 @@ async function switchAll<R extends ReleaseInfo>(
       const { code, message } = asPhotonError(thrown);
       const back =
         at > 0 && plan.compareVersions(to.version, from.version) > 0
-          ? '. To go back: photoncloud-ctl upgrade --rollback'
+          ? `. To go back: ${commandLine('rollBackUpgrade')}`
           : '';
       throw new PhotonError(code, message.replace(/^photoncloud-ctl: /, ''), {
         where: node,

@@ -1,4 +1,5 @@
 // Reasons that are about services, their rollouts and their instances.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { bytesText, cpusText } from '#model/core/bytes.ts';
 import { deleteCommand, editCommand } from '#model/core/commands.ts';
 import { failure } from '#model/core/failures.ts';
@@ -40,13 +41,14 @@ export const appReasons = {
     {},
     () =>
       'it is still starting: its node pulls the image, starts the app, or waits for its first successful health check',
-    ({ node, output }) => `wait; if it stays, read ${output}, and the log of the agent: ${nodeLogsCommand({ node })}`,
+    ({ node, output }) =>
+      advise`wait; if it stays, read ${output}, and the log of the agent: ${nodeLogsCommand({ node })}`,
   ),
   waiting_for_dependency: row(
     { services: 'texts', problems: 'texts' },
     ({ problems }) => `waits for ${problems.join('; ')}`,
     (_, { services: [first = 'SERVICE'] = [] }: { services?: readonly string[] }) =>
-      `see why ${first} is not ready: photoncloud-ctl why service/${first}`,
+      advise`see why ${first} is not ready: ${commandFor('explainSubject', { subject: `service/${first}` })}`,
   ),
   /** `services`: the way from one round to itself. */
   dependency_cycle: row(
@@ -58,7 +60,7 @@ export const appReasons = {
     { service: 'text', problem: 'text' },
     ({ service, problem }) => `waits to join ${service}: ${problem}`,
     (_, { service }) =>
-      `it starts as soon as it can join ${service}; if it keeps waiting, check that service: photoncloud-ctl why ${service}`,
+      advise`it starts as soon as it can join ${service}; if it keeps waiting, check that service: ${commandFor('explainSubject', { subject: service })}`,
   ),
   users_used_up: row(
     {},
@@ -76,26 +78,26 @@ export const appReasons = {
   unhealthy: row(
     { problem: 'text?' },
     ({ problem }) => problem ?? 'no longer ready',
-    ({ output }) => `read ${output}`,
+    ({ output }) => advise`read ${output}`,
   ),
   /** `timeout_ms`: the app was ready before, and did not respond within this time. It may be only slow. */
   probe_failed: row(
     { problem: 'text?', timeout_ms: 'number?' },
     ({ problem }) => problem ?? 'no health check has passed yet',
     ({ output }) =>
-      `read ${output}; check the port of the app, and its health check: healthcheck in a compose file, health in a record`,
+      advise`read ${output}; check the port of the app, and its health check: healthcheck in a compose file, health in a record`,
   ),
   verify_pending: row(
     { problem: 'text?' },
     ({ problem }) => `the app has not served a request for its route yet${problem === undefined ? '' : `: ${problem}`}`,
-    ({ output }) => `wait; if it stays, read ${output}`,
+    ({ output }) => advise`wait; if it stays, read ${output}`,
   ),
   /** `after_s`: the start period. */
   verify_failed: row(
     { problem: 'text', host: 'text', after_s: 'number' },
     ({ after_s: afterS, host, problem }) => `the app still fails requests for ${host} after ${afterS} s: ${problem}`,
     ({ output, replace }) =>
-      `read ${output}; then ${replace}. If the app only starts slowly, give it a health check. To deploy it without this probe, set update: {verify: false} below x-photoncloud`,
+      advise`read ${output}; then ${replace}. If the app only starts slowly, give it a health check. To deploy it without this probe, set update: {verify: false} below x-photoncloud`,
   ),
   verify_previous: row(
     { instance: 'text' },
@@ -108,7 +110,7 @@ export const appReasons = {
       code === undefined
         ? 'the app exited; the exit code is unknown'
         : `the app exited with code ${code}${signalTexts[code - 128] ?? ''}`,
-    ({ output, replace }) => `read ${output}; then ${replace}`,
+    ({ output, replace }) => advise`read ${output}; then ${replace}`,
   ),
   not_restarted: row(
     { exit_code: 'number' },
@@ -118,8 +120,8 @@ export const appReasons = {
         : `the app exited with code ${code}, and run.restart_policy is never`,
     ({ output, service }, { exit_code: code }) =>
       code === 0
-        ? `read ${output}. A server must stay in the foreground; if the app is meant to exit, remove its ports and expose from the compose file`
-        : `read ${output}; to start it again: photoncloud-ctl rollout restart ${service}`,
+        ? advise`read ${output}. A server must stay in the foreground; if the app is meant to exit, remove its ports and expose from the compose file`
+        : advise`read ${output}; to start it again: ${commandFor('restartService', { service })}`,
   ),
   /** `limit`: in bytes. */
   out_of_memory: row(
@@ -133,12 +135,12 @@ export const appReasons = {
   crashed: row(
     { problem: 'text', ...crash },
     ({ problem, output }) => withOutput(problem, output),
-    ({ output }) => `read ${output}`,
+    ({ output }) => advise`read ${output}`,
   ),
   restarting: row(
     { after_s: 'number', problem: 'text?', ...crash },
     ({ after_s, problem, output }) => withOutput(`not ready for ${after_s} s${because(problem)}`, output),
-    ({ output }) => `read ${output}; the agent restarts an app that is not ready after health.restart_after_s`,
+    ({ output }) => advise`read ${output}; the agent restarts an app that is not ready after health.restart_after_s`,
   ),
   join_lost: row(
     { service: 'text' },
@@ -155,7 +157,7 @@ export const appReasons = {
     { problem: 'text', output: 'text?' },
     ({ problem, output }) => withOutput(problem, output),
     ({ service }) =>
-      `correct post_start, or run it again in a new container: photoncloud-ctl rollout restart ${service}`,
+      advise`correct post_start, or run it again in a new container: ${commandFor('restartService', { service })}`,
   ),
   // Its end.
   previous_writer: row(
@@ -163,11 +165,11 @@ export const appReasons = {
     ({ instance }) => `waits until the previous instance ${instance} has stopped, because that may write to its data`,
     ({ node }, { instance, obstacle }) => {
       if (obstacle === 'store')
-        return `the agent stops that instance only while it trusts the store. See why it does not: ${nodeLogsCommand({ node })}`;
+        return advise`the agent stops that instance only while it trusts the store. See why it does not: ${nodeLogsCommand({ node })}`;
       if (obstacle === 'record')
         return `fix or delete assignments/${node}/${instance}: the agent stops no instance whose record is invalid or frozen`;
       if (obstacle === 'engine')
-        return `the engine of that instance does not respond. See why: ${nodeLogsCommand({ node })}`;
+        return advise`the engine of that instance does not respond. See why: ${nodeLogsCommand({ node })}`;
       return 'nothing: the agent stops that instance, and then starts this one';
     },
   ),
@@ -202,7 +204,7 @@ export const appReasons = {
     { instance: 'text' },
     ({ instance }) => `${instance} is registered for an app that another program starts, but its service has run now`,
     (_, { instance }) =>
-      `remove run from the service, or end the registration as an operator: ${deleteCommand(instance)}`,
+      advise`remove run from the service, or end the registration as an operator: ${deleteCommand(instance)}`,
   ),
   // Quotas and sizes.
   /** `resource`: a field of `resources`. */
@@ -213,7 +215,7 @@ export const appReasons = {
       return `the stack ${stack} would need ${text(desired)}${name}, and its quota is ${text(quota)}`;
     },
     (_, { stack }) =>
-      `lower replicas or resources in the stack; or an operator raises the quota: ${editCommand('quota', stack)}`,
+      advise`lower replicas or resources in the stack; or an operator raises the quota: ${editCommand('quota', stack)}`,
   ),
   quota_needs_resources: row(
     { stack: 'text', resource: 'text', service: 'text?' },
@@ -251,19 +253,20 @@ export const appReasons = {
     { service: 'text', revision: 'text', previous: 'text?' },
     ({ revision, previous }) =>
       `the rollout ${previous === undefined ? 'of revision' : `from revision ${previous} to`} ${revision} is paused`,
-    ({ service }) => `photoncloud-ctl rollout resume ${service}`,
+    ({ service }) => commandFor('resumeRollout', { service }),
     'notice',
   ),
   canary_waiting: row(
     { service: 'text', revision: 'text', previous: 'text?' },
     ({ revision, previous }) => `revision ${revision} runs as a canary beside ${previous}, and waits for its promotion`,
-    ({ service }) => `photoncloud-ctl rollout promote ${service}, or photoncloud-ctl rollout undo ${service}`,
+    ({ service }) => advise`${commandFor('promoteRollout', { service })}, or ${commandFor('undoRollout', { service })}`,
     'notice',
   ),
   canary_impossible: row(
     { service: 'text', problem: 'text' },
     ({ problem }) => `no canary can start beside the old instances: ${problem}`,
-    ({ service }) => `remove update.canary, or continue without a canary: photoncloud-ctl rollout promote ${service}`,
+    ({ service }) =>
+      advise`remove update.canary, or continue without a canary: ${commandFor('promoteRollout', { service })}`,
   ),
   /** `made`: how many instances of the revision exist or existed. */
   rollout_failed: row(
@@ -276,14 +279,15 @@ export const appReasons = {
             ? 'its instances are kept'
             : `ready instances of revision ${previous} are kept`
       }`,
-    ({ replace, service }) => `read the output of its instances: photoncloud-ctl logs ${service}; then ${replace}`,
+    ({ replace, service }) =>
+      advise`read the output of its instances: ${commandFor('readLogs', { subjects: [service] })}; then ${replace}`,
   ),
   rollout_rolled_back: row(
     { revision: 'text', previous: 'text?', secrets: 'text?' },
     ({ revision, previous = 'before', secrets }) =>
       `the new revision ${revision} was not ready in time; the service rolls back to revision ${previous}${secrets ? `, with ${secrets}` : ''}`,
     ({ service }) =>
-      `read the output of the instances that failed: photoncloud-ctl logs ${service} --previous; then apply a fixed revision`,
+      advise`read the output of the instances that failed: ${commandFor('readLogs', { subjects: [service], previous: true })}; then apply a fixed revision`,
   ),
   // Events of instances.
   placed: fact(

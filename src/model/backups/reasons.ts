@@ -1,4 +1,5 @@
 // Reasons that are about the backups of volumes, and their restores. `slot` and `volume`: `SERVICE/SLOT`.
+import { type Advice, advise, commandFor, commandName } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { count } from '#model/core/count.ts';
 import { phaseTexts } from '#model/core/phrases.ts';
@@ -6,19 +7,19 @@ import { fact, row } from '#model/core/reason-row.ts';
 import { releaseVolumeCommand, restoreCommand } from '#model/core/commands.ts';
 import { shellWord } from '#model/core/shell-word.ts';
 
-const failed = (verb: string, advice: (slot: string) => string) =>
+const failed = (verb: string, advice: (slot: string) => string | Advice) =>
   row(
     { slot: 'text', problem: 'text' },
     ({ problem, slot }) => `could not ${verb} ${slot}: ${problem}`,
     (_, { slot }) => advice(slot),
   );
 
-const overdue = (noun: string, command: string) =>
+const overdue = (noun: string, command: string | Advice) =>
   row(
     { slot: 'text', due: 'text', problem: 'text?' },
     ({ due, problem, slot }) =>
       `the ${noun} of ${slot} is due since ${due}${problem === undefined ? '' : `: ${problem}`}`,
-    (_, { slot }) => `to start it now, or to see why it does not: ${command} ${slot}`,
+    (_, { slot }) => advise`to start it now, or to see why it does not: ${command} ${slot}`,
   );
 
 /** `volumes`: the new ones, if the data in use stays. */
@@ -29,31 +30,31 @@ export const backupReasons = {
   no_backup_target: row(
     { services: 'text' },
     ({ services }) => `the data of ${services} is not backed up: the cluster has no backup target`,
-    'add one: photoncloud-ctl backup target add NAME LOCATION. To acknowledge that a service needs none: photoncloud-ctl backup exclude SERVICE',
+    advise`add one: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}. To acknowledge that a service needs none: ${commandFor('excludeFromBackups', { name: 'SERVICE' })}`,
   ),
   bind_mount_no_backup: row(
     { source: 'text' },
     ({ source }) => `the bind mount ${source} is not backed up`,
     (_, { source }) =>
-      `to back it up: photoncloud-ctl backup include ${shellWord(source)}. If it is only read, mount it read-only. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
+      advise`to back it up: ${commandFor('includeInBackups', { name: source })}. If it is only read, mount it read-only. To acknowledge that it needs no backup: ${commandFor('excludeFromBackups', { name: source })}`,
   ),
   file_no_backup: row(
     { source: 'text' },
     ({ source }) => `${source} is not backed up: it is the bind mount of a single file`,
     (_, { source }) =>
-      `mount its directory instead; or, if the app only reads it, add :ro. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
+      advise`mount its directory instead; or, if the app only reads it, add :ro. To acknowledge that it needs no backup: ${commandFor('excludeFromBackups', { name: source })}`,
   ),
   job_volume_no_backup: row(
     { source: 'text' },
     ({ source }) => `${source} is not backed up: only a job writes to it`,
     (_, { source }) =>
-      `mount it writable in a service too. To acknowledge that it needs no backup: photoncloud-ctl backup exclude ${shellWord(source)}`,
+      advise`mount it writable in a service too. To acknowledge that it needs no backup: ${commandFor('excludeFromBackups', { name: source })}`,
   ),
   network_volume_no_backup: row(
     { source: 'text' },
     ({ source }) => `${source} is not backed up: it is on a network file system`,
     (_, { source }) =>
-      `back it up on its server; or, if the app only reads it, mount it read-only. To acknowledge this: photoncloud-ctl backup exclude ${shellWord(source)}`,
+      advise`back it up on its server; or, if the app only reads it, mount it read-only. To acknowledge this: ${commandFor('excludeFromBackups', { name: source })}`,
   ),
   recover_blocked: row(
     { source: 'text', problem: 'text' },
@@ -61,14 +62,14 @@ export const backupReasons = {
     (_, { source }) =>
       source.startsWith('/')
         ? 'use a named volume instead, or remove recover'
-        : `back it up: photoncloud-ctl backup include ${shellWord(source)}; or remove recover. A cache without a database may start empty beside other data, if backup.exclude of each service that writes it names it`,
+        : advise`back it up: ${commandFor('includeInBackups', { name: source })}; or remove recover. A cache without a database may start empty beside other data, if backup.exclude of each service that writes it names it`,
   ),
   // Targets.
   backups_unprotected: row(
     { target: 'text' },
     ({ target }) =>
       `the target ${target} is a directory, which is no protection: root on a node can delete its backups`,
-    'back up to S3 or SFTP instead: photoncloud-ctl backup target add',
+    advise`back up to S3 or SFTP instead: ${commandName('addBackupTarget')}`,
   ),
   backup_programs_missing: row(
     { controller: 'text', programs: 'texts' },
@@ -85,33 +86,33 @@ export const backupReasons = {
   ),
   data_backup_waits: failed(
     'start a backup or a verification of',
-    (slot) => `fix that; to see the last backups: photoncloud-ctl backup list ${slot}`,
+    (slot) => advise`fix that; to see the last backups: ${commandFor('listBackups', { slots: slot })}`,
   ),
-  data_backup_overdue: overdue('backup', 'photoncloud-ctl backup run'),
+  data_backup_overdue: overdue('backup', commandName('runBackup')),
   /** `due`: the next scheduled backup, if no retry comes before it. */
   data_backup_failed: row(
     { slot: 'text', problem: 'text', due: 'text?' },
     ({ problem, slot }) => `could not back up ${slot}: ${problem}`,
     (_, { due, slot }) =>
       due === undefined
-        ? `fix that; with a schedule the controller retries, or run photoncloud-ctl backup run ${slot}`
-        : `fix that, then run photoncloud-ctl backup run ${slot}. The backup stops the app, so the controller does not retry it before it is due at ${due}`,
+        ? advise`fix that; with a schedule the controller retries, or run ${commandFor('runBackup', { slots: slot })}`
+        : advise`fix that, then run ${commandFor('runBackup', { slots: slot })}. The backup stops the app, so the controller does not retry it before it is due at ${due}`,
   ),
   data_backup_warning: row(
     { slot: 'text', problem: 'text' },
     ({ problem, slot }) => `saved a backup of ${slot}, but ${problem}`,
-    (_, { slot }) => `fix that, then run photoncloud-ctl backup run ${slot}`,
+    (_, { slot }) => advise`fix that, then run ${commandFor('runBackup', { slots: slot })}`,
   ),
-  data_verify_overdue: overdue('verification', 'photoncloud-ctl backup verify'),
+  data_verify_overdue: overdue('verification', commandName('verifyBackup')),
   data_verify_failed: failed(
     'verify the backup of',
     (slot) =>
-      `do not rely on this backup. Fix the cause; if the repository is damaged, the controller starts a repair. This warning stays until a check passes. Unless you have a newer backup, run: photoncloud-ctl backup run ${slot}`,
+      advise`do not rely on this backup. Fix the cause; if the repository is damaged, the controller starts a repair. This warning stays until a check passes. Unless you have a newer backup, run: ${commandFor('runBackup', { slots: slot })}`,
   ),
   data_verify_inconclusive: failed(
     'finish the verification of',
     (slot) =>
-      `fix that; it is no fault of the backup. The controller retries, or run photoncloud-ctl backup verify ${slot}`,
+      advise`fix that; it is no fault of the backup. The controller retries, or run ${commandFor('verifyBackup', { slots: slot })}`,
   ),
   backups_not_repaired: row(
     { slot: 'text', problem: 'text' },
@@ -124,14 +125,14 @@ export const backupReasons = {
     ({ ids, number, slot }) =>
       `${slot} has ${count(number, 'damaged backup')} (${ids.join(', ')}${number > ids.length ? ', …' : ''}), which cannot be restored completely`,
     (_, { slot }) =>
-      `make a new backup, which also repairs them if the volume still has the lost data: photoncloud-ctl backup run ${slot}. To get the undamaged files of a volume: ${restoreCommand(slot)} ID --skip-damaged --as NAME. The repository frees no space while it has them. To delete them: photoncloud-ctl backup delete ${slot} --damaged`,
+      advise`make a new backup, which also repairs them if the volume still has the lost data: ${commandFor('runBackup', { slots: slot })}. To get the undamaged files of a volume: ${restoreCommand(slot, { snapshot: 'ID', skipDamaged: true, as: 'NAME' })}. The repository frees no space while it has them. To delete them: ${commandFor('deleteDamagedBackups', { slots: slot })}`,
   ),
   backups_shared: row(
     { slot: 'text', repository: 'text', days: 'number' },
     ({ repository, slot }) =>
       `the repository ${repository} of ${slot} has new backups that this cluster has not made, so no old ones are deleted there`,
     (_, { days }) =>
-      `a copy of this cluster may be running: turn it off, or give it a target at another location with photoncloud-ctl backup target add. The backups until then expire after ${days} days`,
+      advise`a copy of this cluster may be running: turn it off, or give it a target at another location with ${commandName('addBackupTarget')}. The backups until then expire after ${days} days`,
   ),
   // Archives of WAL.
   archive_stalled: row(
@@ -148,7 +149,7 @@ export const backupReasons = {
   archive_gap: row(
     { slot: 'text', problem: 'text' },
     ({ problem, slot }) => `${slot} can't be restored to every point in time, as its archive has a gap: ${problem}`,
-    'nothing: it continues with a new base backup, and this problem ends after a day. For the times that remain: photoncloud-ctl db list',
+    advise`nothing: it continues with a new base backup, and this problem ends after a day. For the times that remain: ${commandFor('listDatabases')}`,
   ),
   // Restores.
   /** With `revision`, the data is restored. */
@@ -158,16 +159,17 @@ export const backupReasons = {
       revision === undefined
         ? `it does not run until its data is restored on node ${to}`
         : `it does not run on the restored data until ${service} has rolled back to revision ${revision}`,
-    (_, { revision, service }) =>
+    (_, { revision, service = 'SERVICE' }) =>
       revision === undefined
-        ? 'nothing: it starts when the restore has ended. To see its progress: photoncloud-ctl volume moves'
-        : `run the restore command again; or, once all slots are restored: photoncloud-ctl rollout undo ${service} --to-revision ${revision}`,
+        ? advise`nothing: it starts when the restore has ended. To see its progress: ${commandFor('listMoves')}`
+        : advise`run the restore command again; or, once all slots are restored: ${commandFor('undoRollout', { service, toRevision: revision })}`,
     'notice',
   ),
   data_not_restored: row(
     { volume: 'text' },
     ({ volume }) => `the data of ${volume} was lost with its machine, and is not restored yet`,
-    (_, { volume }) => `restore it: ${restoreCommand(volume)}; or start without it: ${releaseVolumeCommand(volume)}`,
+    (_, { volume }) =>
+      advise`restore it: ${restoreCommand(volume)}; or start without it: ${releaseVolumeCommand(volume)}`,
   ),
   /** `databases`: the first ones. */
   databases_not_restored: row(
@@ -175,13 +177,13 @@ export const backupReasons = {
     ({ databases, number, slot }) =>
       `${slot} was restored without ${count(number, 'database')} (${databases.join(', ')}${number > databases.length ? ', …' : ''}), so its earlier backups do not expire`,
     (_, { slot }) =>
-      `restore a backup from before that restore: ${restoreCommand(slot)} ID, with --trust DATABASE if the restore has suggested it. To keep the other databases as they are, copy the data from it: photoncloud-ctl explain restore-rows. After that, or to do without the data: photoncloud-ctl volume start-empty ${slot}`,
+      advise`restore a backup from before that restore: ${restoreCommand(slot, { snapshot: 'ID' })}, with --trust DATABASE if the restore has suggested it. To keep the other databases as they are, copy the data from it: ${commandFor('explainTopic', { topic: 'restore-rows' })}. After that, or to do without the data: ${commandFor('startEmpty', { slots: slot })}`,
   ),
   path_not_restored: row(
     { path: 'text', node: 'text' },
     ({ node, path }) => `${path} is in no backup, and is missing or empty on node ${node}`,
     (_, { node, path }) =>
-      `copy or mount ${path} on node ${node}, and run install --restore there again. To accept an empty directory: photoncloud-ctl volume start-empty ${shellWord(path)}`,
+      advise`copy or mount ${path} on node ${node}, and run install --restore there again. To accept an empty directory: ${commandFor('startEmpty', { slots: path })}`,
   ),
   restoring: row(
     { ...restore, phase: 'text', bytes: 'number?', copied_bytes: 'number?', problem: 'text?', revision: 'text?' },
@@ -194,13 +196,14 @@ export const backupReasons = {
       const state = revision === undefined ? (doing ?? read) : `waiting for the rollback to revision ${revision}`;
       return `restoring ${volume} on ${to}: ${state}${problem === undefined ? '' : `; ${problem}`}`;
     },
-    (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,
+    (_, { volume }) =>
+      advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelMove', { name: volume })}`,
   ),
   restore_failed: row(
     { ...restore, problem: 'text?' },
     ({ problem = 'no reason is recorded', to, volume }) => `could not restore ${volume} on ${to}: ${problem}`,
     (_, { volume }) =>
-      `fix the cause and retry, or restore another backup; the data in use has not changed. To do without the restore: photoncloud-ctl volume move ${volume} --cancel`,
+      advise`fix the cause and retry, or restore another backup; the data in use has not changed. To do without the restore: ${commandFor('cancelMove', { name: volume })}`,
   ),
   /** `problem`: the data that is not restored. */
   restore_done: row(
@@ -213,7 +216,7 @@ export const backupReasons = {
     (_, { problem, volume }) =>
       problem === undefined
         ? 'nothing'
-        : `get the missing data from another backup. If this one is not damaged, you can also fix the cause and restore it again. To list the backups: photoncloud-ctl backup list ${volume}`,
+        : advise`get the missing data from another backup. If this one is not damaged, you can also fix the cause and restore it again. To list the backups: ${commandFor('listBackups', { slots: volume })}`,
   ),
   // Events.
   data_backed_up: fact(

@@ -1,15 +1,18 @@
 // Reasons that are about the CA, and the certificates of nodes and services.
+import { type Advice, advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { failure } from '#model/core/failures.ts';
 import { because, listed, signerAdvice } from '#model/core/phrases.ts';
 import { type About, fact, row } from '#model/core/reason-row.ts';
 
 /** Returns the advice to join again, for a node that can't request a new certificate with its current one. */
-function joinAgain({ node }: Pick<About, 'node'>): string {
-  return `run photoncloud-ctl node token create --node ${node} --replace, then the printed command on the machine; its instances keep running`;
+function joinAgain({ node }: Pick<About, 'node'>): Advice {
+  return advise`run ${commandFor('createToken', { node, replace: true })}, then the printed command on the machine; its instances keep running`;
 }
 
-function replaceCertificate({ node }: About, { holder }: { holder: string }): string {
-  return holder === `node/${node}` ? joinAgain({ node }) : `run photoncloud-ctl why node/${node}`;
+function replaceCertificate({ node }: About, { holder }: { holder: string }): Advice {
+  return holder === `node/${node}`
+    ? joinAgain({ node })
+    : advise`run ${commandFor('explainSubject', { subject: `node/${node}` })}`;
 }
 
 function awaitBundle(): string {
@@ -24,7 +27,7 @@ export const certificateReasons = {
   certificate_pending: row(
     { service: 'text', problem: 'text?', advice: 'text?' },
     ({ service, problem }) => `${service} has no certificate on this node yet${because(problem)}`,
-    (about) => `${signerAdvice(about)}; see photoncloud-ctl why node/${about.node}`,
+    (about) => advise`${signerAdvice(about)}; see ${commandFor('explainSubject', { subject: `node/${about.node}` })}`,
   ),
   certificate_failed: row({ problem: 'text' }, ({ problem }) => problem, signerAdvice),
   certificate_expired: row(
@@ -38,7 +41,7 @@ export const certificateReasons = {
       service === undefined
         ? 'its certificates are revoked'
         : `the certificate of ${service} on this node is revoked, and it gets no other: ${problem}`,
-    'to allow it new certificates: photoncloud-ctl cert renew service/NAME',
+    advise`to allow it new certificates: ${commandFor('renewCertificates', { holder: 'service/NAME' })}`,
   ),
   identity_lost: row({ problem: 'text', advice: 'text?' }, ({ problem }) => problem, joinAgain),
   api_unreachable: failure(signerAdvice),
@@ -85,18 +88,19 @@ export const certificateReasons = {
   certificate_unassigned: row(
     { holder: 'text' },
     ({ holder }) => `${holder} has a certificate and no assignment here`,
-    ({ node }) => `nothing if its last instance has just ended; else run photoncloud-ctl why node/${node}`,
+    ({ node }) =>
+      advise`nothing if its last instance has just ended; else run ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   certificate_replaced: row(
     { holder: 'text' },
     ({ holder }) => `${holder}: a newer certificate was issued than the one in use`,
-    ({ node }) => `run photoncloud-ctl why node/${node}`,
+    ({ node }) => advise`run ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   certificate_unrecorded: row(
     { holder: 'text', fingerprint: 'text' },
     ({ holder, fingerprint }) =>
       `${holder}: the store does not know its certificate ${fingerprint}: revoking ${holder} would miss it`,
-    (_, { fingerprint }) => `photoncloud-ctl cert revoke --fingerprint ${fingerprint} --reason 'not on record'`,
+    (_, { fingerprint }) => commandFor('revokeCertificates', { fingerprint, reason: 'not on record' }),
     'critical',
   ),
   root_missing: row(
@@ -131,7 +135,7 @@ export const certificateReasons = {
   revoked_in_use: row(
     { holders: 'texts' },
     ({ holders }) => `revoked certificates are still in use: ${listed(holders)}`,
-    ({ node }) => `see why it was not replaced: photoncloud-ctl why node/${node}`,
+    ({ node }) => advise`see why it was not replaced: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
     'critical',
   ),
   revoked_soon: row(
@@ -142,14 +146,14 @@ export const certificateReasons = {
   issuer_replaced: row(
     { ca: 'text', holders: 'texts' },
     ({ ca, holders }) => `issued by the CA ${ca}, which no longer signs: ${listed(holders)}`,
-    'nothing during a rotation of the CA: the agents renew them; photoncloud-ctl cert rotate-ca --status shows the progress',
+    advise`nothing during a rotation of the CA: the agents renew them; ${commandFor('caRotationStatus')} shows the progress`,
   ),
   // The CA. `what`: `the root ID`, `the issuing CA ID`.
-  ca_expired: row({ what: 'text' }, ({ what }) => `${what} has expired`, 'photoncloud-ctl cert rotate-ca', 'critical'),
+  ca_expired: row({ what: 'text' }, ({ what }) => `${what} has expired`, commandFor('rotateCa'), 'critical'),
   ca_expires: row(
     { what: 'text', after: 'text' },
     ({ what, after }) => `${what} expires in ${after}`,
-    'photoncloud-ctl cert rotate-ca',
+    commandFor('rotateCa'),
   ),
   ca_broken: row(
     { path: 'text', problem: 'text' },
@@ -157,12 +161,7 @@ export const certificateReasons = {
     'repair it, or copy this directory from another controller',
     'critical',
   ),
-  ca_unnamed: row(
-    {},
-    () => 'the store names no CA that signs for the cluster',
-    'photoncloud-ctl cert init',
-    'critical',
-  ),
+  ca_unnamed: row({}, () => 'the store names no CA that signs for the cluster', commandFor('createCa'), 'critical'),
   ca_missing: row(
     { path: 'text', ca: 'text' },
     ({ path, ca }) => `${path} lacks the CA ${ca}, which signs for the cluster: a controller here cannot sign`,
@@ -177,7 +176,7 @@ export const certificateReasons = {
       const more = others.length > 0 ? `, and ${others.length} more` : '';
       return `the rotation to the CA ${to} waits: ${first}${more}`;
     },
-    'photoncloud-ctl cert rotate-ca --status shows all that it waits for',
+    advise`${commandFor('caRotationStatus')} shows all that it waits for`,
   ),
   ca_signer_missing: row(
     {},
@@ -188,29 +187,30 @@ export const certificateReasons = {
     { controller: 'text', ca: 'text' },
     ({ controller, ca }) => `the controller ${controller} lacks the directory ${ca} in its CA directory`,
     (_, { ca, controller }) =>
-      `copy the directory ${ca} to the CA directory of controller ${controller}: photoncloud-ctl control-plane sync`,
+      advise`copy the directory ${ca} to the CA directory of controller ${controller}: ${commandFor('syncControlPlane')}`,
   ),
   ca_store_distrusts: row(
     { ca: 'text' },
     ({ ca }) =>
-      `etcd takes no certificates of the CA ${ca} yet: run photoncloud-ctl control-plane sync, or store secure`,
-    'photoncloud-ctl control-plane sync; for the embedded store or your own etcd: photoncloud-ctl store secure',
+      `etcd takes no certificates of the CA ${ca} yet: run ${commandLine('syncControlPlane')}, or ${commandLine('secureStore')}`,
+    advise`${commandFor('syncControlPlane')}; for the embedded store or your own etcd: ${commandFor('secureStore')}`,
   ),
   ca_store_outdated: row(
     { root: 'text' },
     ({ root }) =>
-      `etcd shows a certificate below the previous root ${root}: run photoncloud-ctl control-plane sync, or store secure`,
-    'photoncloud-ctl control-plane sync; for the embedded store or your own etcd: photoncloud-ctl store secure',
+      `etcd shows a certificate below the previous root ${root}: run ${commandLine('syncControlPlane')}, or ${commandLine('secureStore')}`,
+    advise`${commandFor('syncControlPlane')}; for the embedded store or your own etcd: ${commandFor('secureStore')}`,
   ),
   ca_node_distrusts: row(
     { node: 'text', root: 'text' },
     ({ node, root }) => `node ${node} does not trust the root ${root} yet`,
-    (_, { node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
+    (_, { node }) =>
+      advise`wait a few seconds; if it stays, run ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   ca_node_absent: row(
     { node: 'text' },
     ({ node }) => `node ${node} is lost, and does not count as failed yet`,
-    (_, { node }) => `repair node ${node}, or delete it: photoncloud-ctl node delete ${node}`,
+    (_, { node }) => advise`repair node ${node}, or delete it: ${commandFor('deleteNode', { node })}`,
   ),
   ca_certificate_pending: row(
     { holder: 'text', until: 'text' },

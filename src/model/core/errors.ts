@@ -1,5 +1,6 @@
 // The error catalog: every failure that an operator or a program may have to act on has a code here.
 // Guarantees: a code has exactly one class and one exit code. Callers match on `code` or `class`, never on text.
+import { type Advice, asAdvice } from './advice.ts';
 
 /** How a program may react to an error: retry, read and decide again, reject the input, or stop. */
 export type ErrorClass = 'retryable' | 'conflict' | 'invalid' | 'terminal';
@@ -90,7 +91,7 @@ export interface ErrorDetails {
   /** The value or state that was expected. */
   expected?: string | undefined;
   /** What the operator can do about it. */
-  next?: string | undefined;
+  next?: string | Advice | undefined;
   cause?: unknown;
 }
 
@@ -100,16 +101,24 @@ export class PhotonError extends Error {
   readonly code: ErrorCode;
   readonly where: string | undefined;
   readonly expected: string | undefined;
+  /** The text of the advice. */
   readonly next: string | undefined;
   readonly facts: ErrorFacts;
+  readonly #advice: Advice | undefined;
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
     this.code = code;
     this.where = details.where;
     this.expected = details.expected;
-    this.next = details.next;
+    this.#advice = details.next === undefined ? undefined : asAdvice(details.next);
+    this.next = this.#advice?.text;
     this.facts = details.facts ?? {};
+  }
+
+  /** What the operator can do about it. Pass this on, not `next`, to keep its actions. */
+  get advice(): Advice | undefined {
+    return this.#advice;
   }
 
   get class(): ErrorClass {

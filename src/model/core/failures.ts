@@ -1,6 +1,6 @@
 // Failures as reasons: each code of the catalog of errors, so that a record can say why an action failed.
 import { type ErrorCode, errorCodes } from './errors.ts';
-import { type Advice, fact, row, type Row, type Severity } from './reason-row.ts';
+import { fact, row, type Row, type RowAdvice, type Severity } from './reason-row.ts';
 
 /**
  * `problem` is the failure in words, those of foreign programs included; programs read the rest. `attempts`: only of a
@@ -21,7 +21,7 @@ const shape = {
 type Failure = typeof shape;
 
 /** Returns the row of an error code that has advice in its subject. */
-export function failure(advice: Advice<Failure>, severity?: Severity): Row<Failure> {
+export function failure(advice: RowAdvice<Failure>, severity?: Severity): Row<Failure> {
   return row(shape, ({ problem }) => problem, advice, severity);
 }
 

@@ -3709,6 +3709,29 @@ export interface DeploymentStatus {
    */
   advice?: string;
   /**
+   * The actions that the advice names.
+   *
+   * @maxItems 64
+   *
+   * Items: Something that the user can do.
+   */
+  advice_actions?: {
+    /**
+     * The name of an operation, or of a command that has none.
+     */
+    name: string;
+    /**
+     * The known part of its input.
+     */
+    input: {
+      [k: string]: unknown;
+    };
+    /**
+     * The action as a command line, exactly as the advice has it.
+     */
+    command: string;
+  }[];
+  /**
    * Why it has failed.
    */
   failure?: {

@@ -1,4 +1,5 @@
 // Parts of sentences and of advice that the reasons of several subjects use.
+import { type Advice, commandFor } from './advice.ts';
 import { type About, unnamed } from './reason-row.ts';
 
 export const memoryKeys =
@@ -6,13 +7,13 @@ export const memoryKeys =
 
 export const cpuKeys = 'cpus or deploy.resources.limits.cpus in a compose file, resources.cpu_millicores in a record';
 
-export const editMeta = 'photoncloud-ctl edit cluster';
+export const editMeta = commandFor('readForEdit', { kind: 'cluster' });
 
 const maxNamed = 8;
 
 /** Returns the command that prints the output of a node's agent, sidecars and Caddy. */
-export function nodeLogsCommand({ node }: Pick<About, 'node'>): string {
-  return `photoncloud-ctl logs node/${node}`;
+export function nodeLogsCommand({ node }: Pick<About, 'node'>): Advice {
+  return commandFor('readLogs', { subjects: [`node/${node}`] });
 }
 
 /** Returns the advice for a node that needs a controller to sign its certificate. */

@@ -1,4 +1,5 @@
 // One row of the catalog of reasons: which details a code has, its sentence, its advice and its severity.
+import { type Advice, advise, commandFor } from './advice.ts';
 
 /** Type of a detail in a record. A trailing `?` makes it optional. */
 export type Field = 'text' | 'number' | 'texts' | 'text?' | 'number?' | 'texts?';
@@ -19,17 +20,17 @@ export interface About {
   node: string;
   service: string;
   /** Command that edits the record. */
-  edit: string;
+  edit: Advice;
   /** `SERVICE/INSTANCE_ID` */
   instance: string;
   /** Command that lets the instance leave its node. */
-  release: string;
+  release: Advice;
   /** `SERVICE/RUN` */
   run: string;
   /** Where the app's output is. */
-  output: string;
+  output: Advice;
   /** How to replace a faulty revision: by a fixed one, or by the previous one if there is any. */
-  replace: string;
+  replace: string | Advice;
   /** API addresses of the controllers that sign certificates; undefined if the cluster was not read. */
   signers?: readonly string[];
   /** Set if the service is known to have no backup. */
@@ -40,16 +41,16 @@ export interface About {
 export const unnamed: About = {
   node: 'NODE',
   service: 'SERVICE',
-  edit: 'photoncloud-ctl edit KIND ID',
+  edit: commandFor('readForEdit', { kind: 'KIND', id: 'ID' }),
   instance: 'SERVICE/INSTANCE_ID',
-  release: 'photoncloud-ctl volume release SERVICE/SLOT',
+  release: commandFor('releaseVolumes', { slots: ['SERVICE/SLOT'] }),
   run: 'SERVICE/RUN',
-  output: 'its output: photoncloud-ctl logs INSTANCE',
+  output: advise`its output: ${commandFor('readLogs', { subjects: ['INSTANCE'] })}`,
   replace: 'apply a fixed revision',
 };
 
 /** What the operator can do: an imperative phrase in lower case, without a full stop. */
-export type Advice<S extends Shape> = string | ((about: About, details: Details<S>) => string);
+export type RowAdvice<S extends Shape> = string | Advice | ((about: About, details: Details<S>) => string | Advice);
 
 /**
  * The most severe first. `critical`: something does not work. `warning`: it works less well, or soon fails. `notice`:
@@ -62,7 +63,7 @@ export interface Row<S extends Shape> {
   readonly shape: S;
   /** What holds or happened. Starts in lower case, ends without a full stop. */
   readonly sentence: (details: Details<S>) => string;
-  readonly advice?: Advice<S>;
+  readonly advice?: RowAdvice<S>;
   /** Absent: a warning. */
   readonly severity?: Severity;
 }
@@ -71,7 +72,7 @@ export interface Row<S extends Shape> {
 export function row<const S extends Shape>(
   shape: S,
   sentence: Row<S>['sentence'],
-  advice: NoInfer<Advice<S>>,
+  advice: NoInfer<RowAdvice<S>>,
   severity: Severity = 'warning',
 ): Row<S> {
   return { shape, sentence, advice, severity };

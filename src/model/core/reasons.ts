@@ -1,4 +1,5 @@
 // Reasons that are about any record.
+import { advise } from './advice.ts';
 import { listed } from './phrases.ts';
 import { fact, row } from './reason-row.ts';
 
@@ -44,7 +45,7 @@ export const recordReasons = {
     { key: 'text?', path: 'text?', problem: 'text?' },
     ({ key = 'the record', path, problem = 'is invalid' }) =>
       `${key}: ${path === undefined ? '' : `${path} `}${problem}; nothing that it describes changes until it is fixed`,
-    ({ edit }) => `fix the record: ${edit}; until then nothing that it describes is changed`,
+    ({ edit }) => advise`fix the record: ${edit}; until then nothing that it describes is changed`,
   ),
   record_frozen: row(
     { key: 'text', problem: 'text' },
@@ -54,7 +55,7 @@ export const recordReasons = {
   record_skipped: row(
     { key: 'text' },
     ({ key }) => `${key}: the record is invalid and was skipped`,
-    ({ edit }) => `fix the record: ${edit}`,
+    ({ edit }) => advise`fix the record: ${edit}`,
   ),
   changed_by: fact(
     { verb: 'text', user: 'text', fields: 'texts?' },
@@ -70,7 +71,7 @@ export const recordReasons = {
     { path: 'text', nearest: 'text?' },
     ({ path, nearest }) =>
       `${path} is not a field of this record and has no effect${nearest === undefined ? '' : `; did you mean ${nearest}?`}`,
-    ({ edit }) => `remove the field, or correct its name: ${edit}`,
+    ({ edit }) => advise`remove the field, or correct its name: ${edit}`,
     'notice',
   ),
   unknown_key: row(

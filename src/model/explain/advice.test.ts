@@ -5,7 +5,7 @@ import { adviceOn, nextStep } from './advice.ts';
 import { failureOf } from './of-error.ts';
 
 test('a code of a newer program has general advice', () => {
-  assert.match(adviceOn('invented_later'), /^read the log of the program/);
+  assert.match(adviceOn('invented_later').text, /^read the log of the program/);
   assert.equal(adviceOn('toString'), adviceOn('invented_later'));
 });
 
@@ -13,7 +13,7 @@ test('advice names its surroundings, or placeholders', () => {
   assert.equal(adviceOn('rollout_paused', { service: 'web' }), 'photoncloud-ctl rollout resume web');
   assert.equal(adviceOn('rollout_paused'), 'photoncloud-ctl rollout resume SERVICE');
   assert.match(
-    adviceOn('port_taken', {}, { port: 8080 }),
+    adviceOn('port_taken', {}, { port: 8080 }).text,
     /^free the port on the node \(ss -ltunp 'sport = :8080' shows the process\)/,
   );
 });

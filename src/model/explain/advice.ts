@@ -1,5 +1,6 @@
 // Reads the advice and the severity of a reason from its row. Readers add the advice to the sentence.
 // Guarantees: every code has both, one that this version does not know too.
+import { type Advice, asAdvice, asSentence } from '#model/core/advice.ts';
 import { type About, type Details, type Severity, type Shape, unnamed } from '#model/core/reason-row.ts';
 import { isReasonCode, type ReasonCode, rowOf } from './reasons.ts';
 
@@ -13,41 +14,25 @@ export function adviceOn(
   code: string,
   about: Partial<About> = {},
   details: Readonly<Record<string, unknown>> = {},
-): string {
-  if (typeof details['advice'] === 'string')
-    return details['advice'].replace(/^[A-Z](?=[a-z])/, (first) => first.toLowerCase());
+): Advice {
+  // A node can report any details, so advice in them is only text.
+  const reported = details['advice'];
+  if (typeof reported === 'string')
+    return asAdvice(reported.replace(/^[A-Z](?=[a-z])/, (first) => first.toLowerCase()));
+
   const found = isReasonCode(code) ? rowOf(code).advice : undefined;
-  if (typeof found !== 'function') return found ?? general;
+  if (typeof found !== 'function') return asAdvice(found ?? general);
   try {
-    return found({ ...unnamed, ...about }, details as Details<Shape>);
+    return asAdvice(found({ ...unnamed, ...about }, details as Details<Shape>));
   } catch {
     // A node can report a code with the details of another one.
-    return general;
+    return asAdvice(general);
   }
 }
 
-/** Checks whether the dashboard could take a part of a text for a command. */
-export const hasCommand = (text: string): boolean => /photoncloud-ctl/i.test(text);
-
-/**
- * Returns a mark if the advice for these details may have a command that is not the catalog's. A node can report any
- * details.
- * `problem` and `output` are parts of the sentence only.
- */
-export function reportedMark({
-  output: _output,
-  problem: _problem,
-  ...others
-}: Readonly<Record<string, unknown>> = {}): {
-  is_reported?: true;
-} {
-  return hasCommand(JSON.stringify(others)) ? { is_reported: true } : {};
-}
-
 /** Returns the advice for a reason as a sentence, for the next step of an error. */
-export function nextStep(code: ReasonCode, about: Partial<About> = {}, details: object = {}): string {
-  const advice = adviceOn(code, about, { ...details });
-  return advice.startsWith('photoncloud-ctl') ? `Run ${advice}` : advice.charAt(0).toUpperCase() + advice.slice(1);
+export function nextStep(code: ReasonCode, about: Partial<About> = {}, details: object = {}): Advice {
+  return asSentence(adviceOn(code, about, { ...details }));
 }
 
 /** Returns the usual severity of a reason. A check that knows more, such as that a service is down, may change it. */

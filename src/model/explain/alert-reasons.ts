@@ -1,4 +1,5 @@
 // Reasons that are about alerts.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { row } from '#model/core/reason-row.ts';
 
 export const alertReasons = {
@@ -6,6 +7,6 @@ export const alertReasons = {
     { channel: 'text', problem: 'text' },
     ({ channel, problem }) => `could not send to the channel ${channel}: ${problem}`,
     (_, { channel }) =>
-      `check the receiver, or add the channel again with another URL; then run photoncloud-ctl alert test ${channel}`,
+      advise`check the receiver, or add the channel again with another URL; then run ${commandFor('testAlertChannel', { name: channel })}`,
   ),
 } as const;

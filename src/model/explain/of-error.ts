@@ -11,6 +11,6 @@ export interface Failure {
 
 export function failureOf(error: PhotonError): Failure {
   const { code, facts, next } = error;
-  const isOwn = next !== undefined && next !== nextStep(code, {}, facts);
+  const isOwn = next !== undefined && next !== nextStep(code, {}, facts).text;
   return { code, message: error.describe(), facts: { ...facts, ...(isOwn && { advice: next }) } };
 }

@@ -1,4 +1,5 @@
 // Reasons that are about the access of a service to its machine: grants, and the policy of a node.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { row } from '#model/core/reason-row.ts';
 
 function signatureAdvice(image: string, found: string | undefined): string {
@@ -45,8 +46,8 @@ export const grantReasons = {
     },
     (_, { lacks, service }) =>
       lacks === 'revision'
-        ? `correct the service, or roll back to that revision as an operator: photoncloud-ctl rollout undo ${service}`
-        : `an operator checks and grants it: photoncloud-ctl grant add ${service}; or remove the access from the service`,
+        ? advise`correct the service, or roll back to that revision as an operator: ${commandFor('undoRollout', { service })}`
+        : advise`an operator checks and grants it: ${commandFor('addGrant', { services: [service] })}; or remove the access from the service`,
   ),
   ungranted_writer: row(
     { instance: 'text', volume: 'text' },

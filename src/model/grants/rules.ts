@@ -1,4 +1,5 @@
 // Rules for grants.
+import { commandLine } from '#model/core/advice.ts';
 import type { Grant } from '#model/core/generated.ts';
 import type { Refuse } from '#model/core/problem.ts';
 
@@ -14,6 +15,6 @@ export function checkGrant(
       '$.spec_sha256',
       undefined,
       'required',
-      'is missing: copy it from photoncloud-ctl why SERVICE, or set later_revisions',
+      `is missing: copy it from ${commandLine('explainSubject', { subject: 'SERVICE' })}, or set later_revisions`,
     );
 }

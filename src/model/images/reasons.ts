@@ -1,4 +1,5 @@
 // Reasons that are about images, their registries, and services that follow a tag.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { failure } from '#model/core/failures.ts';
 import { fact, row } from '#model/core/reason-row.ts';
@@ -22,12 +23,12 @@ export const imageReasons = {
     { images: 'texts' },
     ({ images }) => `its instances run different images for the same tag: ${images.join('; ')}`,
     ({ edit }) =>
-      `name the image by its digest (run.image: REPOSITORY@sha256:…), so that all nodes run the same: ${edit}`,
+      advise`name the image by its digest (run.image: REPOSITORY@sha256:…), so that all nodes run the same: ${edit}`,
   ),
   login_needed: row(
     { problem: 'text', advice: 'text?', version: 'text?' },
     ({ problem }) => problem,
-    'see the logins: photoncloud-ctl registry list',
+    advise`see the logins: ${commandFor('listLogins')}`,
   ),
   image_downloading: row(
     { node: 'text', bytes: 'number', total_bytes: 'number' },
@@ -61,7 +62,7 @@ export const imageReasons = {
     ({ node, problem }) => `${node} could not build its image: ${problem}`,
     ({ service }, { attempt }) =>
       attempt === undefined
-        ? `check the agent of that node; then build again: photoncloud-ctl rollout restart ${service}`
+        ? advise`check the agent of that node; then build again: ${commandFor('restartService', { service })}`
         : 'correct run.build, or fix the cause: the node tries again within five minutes',
   ),
   build_refused: row(
@@ -81,7 +82,8 @@ export const imageReasons = {
     { image: 'text' },
     ({ image }) =>
       `the update to ${image} failed: the service has rolled back to its previous image, and does not try this one again`,
-    ({ service }) => `read why: photoncloud-ctl logs ${service} --previous; then push a fixed image`,
+    ({ service }) =>
+      advise`read why: ${commandFor('readLogs', { subjects: [service], previous: true })}; then push a fixed image`,
   ),
   /** `at`: the end of the backup before it. */
   update_failed: row(
@@ -89,7 +91,7 @@ export const imageReasons = {
     ({ image }) =>
       `the update to ${image} failed, and may have changed the data: the previous image does not start by itself`,
     (_, { at, previous, service }) =>
-      `restore the data and the revision from before the update: photoncloud-ctl backup restore ${service} --at ${at} --to-revision ${previous}`,
+      advise`restore the data and the revision from before the update: ${commandFor('restoreRevision', { slots: service, at, toRevision: previous })}`,
   ),
   // Events.
   digest_unknown: fact(

@@ -1,4 +1,5 @@
 // Reasons that are about routes, Caddy, and the certificates and local names of hosts.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { failure } from '#model/core/failures.ts';
 import { nodeLogsCommand } from '#model/core/phrases.ts';
@@ -12,13 +13,14 @@ export const ingressReasons = {
   route_errors: row(
     { routes: 'texts' },
     () => 'it passes on requests that an app keeps failing',
-    'see which services are affected: photoncloud-ctl problems',
+    advise`see which services are affected: ${commandFor('listProblems')}`,
     'notice',
   ),
   route_fails: row(
     { host: 'text', path: 'text' },
     ({ host, path }) => `requests for ${host}${path} keep failing with a server error (5xx), although the app is ready`,
-    ({ service }) => `read the app's output: photoncloud-ctl logs ${service}; check its settings, and its database`,
+    ({ service }) =>
+      advise`read the app's output: ${commandFor('readLogs', { subjects: [service] })}; check its settings, and its database`,
     'critical',
   ),
   // Routes that the controller refuses.
@@ -27,31 +29,31 @@ export const ingressReasons = {
     { host: 'text', path: 'text', service: 'text', holder: 'text' },
     ({ host, path, service, holder }) =>
       `services ${holder} and ${service} both have a route for ${host}${path}, which leads to ${holder}`,
-    ({ edit }) => `remove the route from one of the services: ${edit}`,
+    ({ edit }) => advise`remove the route from one of the services: ${edit}`,
   ),
   tls_conflict: row(
     { host: 'text', holder: 'text', tls: 'text' },
     ({ host, holder, tls }) => `the older service ${holder} decides about the certificate of ${host}, with tls ${tls}`,
-    ({ edit }) => `remove tls from the route, or set the same in both services: ${edit}`,
+    ({ edit }) => advise`remove tls from the route, or set the same in both services: ${edit}`,
   ),
   /** `owned`: the name of `holder`, which is `host`, or matches it as a wildcard, or is matched by it. */
   host_taken: row(
     { host: 'text', service: 'text', holder: 'text', owned: 'text', stack: 'text?' },
     ({ host, service, holder, owned, stack }) =>
       `${service} gets no route for ${host}: ${owned} belongs to ${stack === undefined ? 'the services without a stack' : `the stack ${stack}`}, by a route of ${holder}`,
-    ({ edit }) => `first remove it from the other stack, or choose another host name: ${edit}`,
+    ({ edit }) => advise`first remove it from the other stack, or choose another host name: ${edit}`,
   ),
   host_reserved: row(
     { host: 'text', service: 'text', dashboard: 'text' },
     ({ host, service, dashboard }) =>
       `${service} gets no route for ${host}: ${dashboard} is the host name of the dashboard`,
-    ({ edit }) => `choose another host name: ${edit}`,
+    ({ edit }) => advise`choose another host name: ${edit}`,
   ),
   routes_too_large: row(
     { service: 'text', bytes: 'number', most: 'number' },
     ({ bytes, most, service }) =>
       `${service} gets no new or changed routes: its routes take ${bytesText(bytes)}, and the routes of the cluster would exceed their limit of ${bytesText(most)}. Its domains with new access rules respond with 503`,
-    ({ edit }) => `use fewer routes in its stack, or shorter headers, allow lists and pages: ${edit}`,
+    ({ edit }) => advise`use fewer routes in its stack, or shorter headers, allow lists and pages: ${edit}`,
   ),
   auth_refused: row(
     { service: 'text', target: 'text', problem: 'text' },
@@ -66,17 +68,17 @@ export const ingressReasons = {
       `the route of ${service} at :${listen}/${protocol} is closed${node === undefined ? '' : ` on ${node}`}: ${problem}`,
     (_, { cause, listen, node = unnamed.node, service }) => {
       if (cause === 'grant')
-        return `an operator applies the service with --allow-host-access; photoncloud-ctl why ${service} shows its grant`;
+        return advise`an operator applies the service with --allow-host-access; ${commandFor('explainSubject', { subject: service })} shows its grant`;
       if (cause === 'limit') return 'remove another TCP or UDP route';
       if (cause === 'share')
         return "remove another TCP or UDP route of the stack, or set port_routes in the stack's quota";
-      if (cause === 'sidecar') return `read the sidecar's log: ${nodeLogsCommand({ node })}`;
-      const other = `another port for listen: ${editCommand('service', service)}`;
+      if (cause === 'sidecar') return advise`read the sidecar's log: ${nodeLogsCommand({ node })}`;
+      const other = advise`another port for listen: ${editCommand('service', service)}`;
       if (cause === 'policy')
-        return `change the policy in the agent's configuration and restart the agent, or choose ${other}`;
+        return advise`change the policy in the agent's configuration and restart the agent, or choose ${other}`;
       return cause === 'program'
-        ? `free the port (ss -ltunp 'sport = :${listen}' shows the process), or choose ${other}`
-        : `choose ${other}`;
+        ? advise`free the port (ss -ltunp 'sport = :${listen}' shows the process), or choose ${other}`
+        : advise`choose ${other}`;
     },
   ),
   // Routes that are not served.
@@ -84,24 +86,26 @@ export const ingressReasons = {
     { host: 'text', path: 'text' },
     ({ host, path }) => `no node serves ${host}${path}`,
     ({ edit }) =>
-      `start a node with Caddy and the role ingress, or add the role to one: ${edit}. See docs/guides/add-machines.md#make-a-node-an-ingress-node. For photoncloud-ctl dev, install Caddy and start a new cluster with --dir`,
+      advise`start a node with Caddy and the role ingress, or add the role to one: ${edit}. See docs/guides/add-machines.md#make-a-node-an-ingress-node. For ${commandFor('dev')}, install Caddy and start a new cluster with --dir`,
   ),
   dashboard_unserved: row(
     { host: 'text' },
     ({ host }) => `no node serves the dashboard at ${host}: no ingress node has the address of a controller`,
-    'add the role ingress to the node of a control-plane machine: photoncloud-ctl edit node NODE',
+    advise`add the role ingress to the node of a control-plane machine: ${commandFor('readForEdit', { kind: 'node', id: 'NODE' })}`,
   ),
   /** `problem`: what keeps the node from serving the route. */
   routes_pending: row(
     { node: 'text', host: 'text', path: 'text', problem: 'text?' },
     ({ node, host, path, problem }) =>
       `node ${node} does not serve ${host}${path} yet${problem === undefined ? '' : `: ${problem}`}`,
-    ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
+    ({ node }) =>
+      advise`wait a few seconds; if it stays, run ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   ingress_behind: row(
     { node: 'text' },
     ({ node }) => `the agent of node ${node} has not applied its current routes yet`,
-    ({ node }) => `wait a few seconds; if it stays, run photoncloud-ctl why node/${node}`,
+    ({ node }) =>
+      advise`wait a few seconds; if it stays, run ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   routed: row(
     {},
@@ -118,24 +122,27 @@ export const ingressReasons = {
     { host: 'text', path: 'text', secret: 'text', problem: 'text', others: 'texts?' },
     ({ host, path, secret, problem }) =>
       `${host}${path} answers 503, because basic_auth cannot use ${secret}: ${problem}`,
-    'set a user and a password: photoncloud-ctl secret set NAME --stack STACK --basic-auth USER. If it has those, check that a controller runs',
+    advise`set a user and a password: ${commandFor('setRoutePassword', { name: 'NAME', stack: 'STACK', user: 'USER' })}. If it has those, check that a controller runs`,
   ),
   /** For a route beyond those whose cause the node reports. */
   route_unusable: row(
     { host: 'text', path: 'text', problem: 'text' },
     ({ host, path, problem }) => `${host}${path} may lack its passwords or its certificate: ${problem}`,
-    ({ node }) => `check the secrets of this route, and fix the routes that photoncloud-ctl why node/${node} names`,
+    ({ node }) =>
+      advise`check the secrets of this route, and fix the routes that ${commandFor('explainSubject', { subject: `node/${node}` })} names`,
   ),
   ingress_unreachable: row(
     { node: 'text', address: 'text', problem: 'text' },
     ({ node, address, problem }) => `could not reach the Caddy of node ${node} at ${address}: ${problem}`,
-    ({ node }) => `check the firewalls between this machine and the node, then run photoncloud-ctl why node/${node}`,
+    ({ node }) =>
+      advise`check the firewalls between this machine and the node, then run ${commandFor('explainSubject', { subject: `node/${node}` })}`,
     'critical',
   ),
   route_failed: row(
     { node: 'text', host: 'text', path: 'text', service: 'text', problem: 'text' },
     ({ node, host, path, problem }) => `could not fetch ${host}${path} through node ${node}: ${problem}`,
-    ({ node }, { service }) => `run photoncloud-ctl why ${service}, then photoncloud-ctl why node/${node}`,
+    ({ node }, { service }) =>
+      advise`run ${commandFor('explainSubject', { subject: service })}, then ${commandFor('explainSubject', { subject: `node/${node}` })}`,
     'critical',
   ),
   // Caddy.
@@ -151,7 +158,7 @@ export const ingressReasons = {
   caddy_too_old: row(
     {},
     () => 'its Caddy lacks the PROXY protocol, and refuses connections that use it',
-    'install Caddy 2.7 or newer on the node, or remove ingress.proxy_protocol: photoncloud-ctl edit cluster',
+    advise`install Caddy 2.7 or newer on the node, or remove ingress.proxy_protocol: ${commandFor('readForEdit', { kind: 'cluster' })}`,
   ),
   caddy_outdated: row(
     { node: 'text' },
@@ -169,7 +176,7 @@ export const ingressReasons = {
     { host: 'text' },
     ({ host }) => `${host} has no certificate yet`,
     (about) =>
-      `wait a minute: until then, visitors get a page that says so. If it stays, read Caddy's log: ${nodeLogsCommand(about)}`,
+      advise`wait a minute: until then, visitors get a page that says so. If it stays, read Caddy's log: ${nodeLogsCommand(about)}`,
     'notice',
   ),
   https_failed: row(
@@ -185,12 +192,12 @@ export const ingressReasons = {
   https_expires: row(
     { host: 'text', expires_at: 'text' },
     ({ host, expires_at }) => `the certificate of ${host} expires ${expires_at}`,
-    'get a new certificate, and store it in the secret of the route: photoncloud-ctl secret set NAME',
+    advise`get a new certificate, and store it in the secret of the route: ${commandFor('setSecret', { name: 'NAME' })}`,
   ),
   https_expired: row(
     { host: 'text', expired_at: 'text' },
     ({ host, expired_at }) => `the certificate of ${host} expired ${expired_at}`,
-    (about) => `renew it: ${nodeLogsCommand(about)} shows why the node has no newer one`,
+    (about) => advise`renew it: ${nodeLogsCommand(about)} shows why the node has no newer one`,
     'critical',
   ),
   host_elsewhere: row(
@@ -228,19 +235,19 @@ export const ingressReasons = {
   floating_unheld: row(
     { address: 'text' },
     ({ address }) => `no node reports that it holds the floating address ${address}`,
-    'wait some seconds; if it stays, check that a node with the role ingress runs, and run photoncloud-ctl why node/NODE for it',
+    advise`wait some seconds; if it stays, check that a node with the role ingress runs, and run ${commandFor('explainSubject', { subject: 'node/NODE' })} for it`,
     'critical',
   ),
   floating_outside: row(
     { address: 'text' },
     ({ address }) => `no node can hold the floating address ${address}: it is in no subnet of an ingress node`,
-    `choose a free address of their subnet: ${editCommand('cluster')}. Without a shared LAN, set floating.command in the configuration of their agents`,
+    advise`choose a free address of their subnet: ${editCommand('cluster')}. Without a shared LAN, set floating.command in the configuration of their agents`,
     'critical',
   ),
   floating_of_node: row(
     { address: 'text', node: 'text' },
     ({ address, node }) => `no node takes the floating address ${address}: it is the own address of ${node}`,
-    `choose a free address: ${editCommand('cluster')}`,
+    advise`choose a free address: ${editCommand('cluster')}`,
     'critical',
   ),
   floating_split: row(
@@ -260,18 +267,18 @@ export const ingressReasons = {
     { address: 'text', node: 'text' },
     ({ address, node }) => `node ${node} cannot take the floating address ${address} now`,
     ({ node }) =>
-      `wait some seconds; if it stays, check that its Caddy responds, and read keepalived's log: ${nodeLogsCommand({ node })}`,
+      advise`wait some seconds; if it stays, check that its Caddy responds, and read keepalived's log: ${nodeLogsCommand({ node })}`,
   ),
   floating_in_use: row(
     { address: 'text' },
     ({ address }) => `this node does not take the floating address ${address}: it is in use on its network`,
-    `choose a free address outside the range of DHCP: ${editCommand('cluster')}`,
+    advise`choose a free address outside the range of DHCP: ${editCommand('cluster')}`,
   ),
   floating_failed: row(
     { address: 'text', problem: 'text' },
     ({ address, problem }) => `this node cannot hold the floating address ${address}: ${problem}`,
     (about) =>
-      `fix that; the node retries by itself. It needs the package keepalived, whose log is in: ${nodeLogsCommand(about)}`,
+      advise`fix that; the node retries by itself. It needs the package keepalived, whose log is in: ${nodeLogsCommand(about)}`,
   ),
   floating_command_failed: row(
     { address: 'text', output: 'text' },
@@ -281,7 +288,7 @@ export const ingressReasons = {
   floating_not_moved: row(
     {},
     () => 'waiting for another node to hold the floating address',
-    'wait some seconds; if it stays, check that the other ingress nodes reach this one by VRRP and at port 80, and run photoncloud-ctl doctor ingress',
+    advise`wait some seconds; if it stays, check that the other ingress nodes reach this one by VRRP and at port 80, and run ${commandFor('diagnoseCluster', { topics: ['ingress'] })}`,
   ),
   // Events.
   caddy_started: fact({}, () => 'Caddy started'),

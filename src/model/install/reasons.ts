@@ -1,4 +1,5 @@
 // Reasons that are about the control plane and the backup of the cluster.
+import { advise, commandFor, commandName } from '#model/core/advice.ts';
 import { row } from '#model/core/reason-row.ts';
 
 export const installReasons = {
@@ -21,7 +22,7 @@ export const installReasons = {
   controller_missing: row(
     { node: 'text' },
     ({ node }) => `node ${node} is part of the control plane, but its controller does not run`,
-    'start photoncloud-controller there, or remove the machine: photoncloud-ctl control-plane remove',
+    advise`start photoncloud-controller there, or remove the machine: ${commandName('removeControlPlane')}`,
   ),
   // The backup of the cluster.
   backup_failed: row(
@@ -32,16 +33,16 @@ export const installReasons = {
   backup_not_copied: row(
     {},
     () => 'no target has received the backup of the cluster, which has the key to all other backups',
-    'add an S3 bucket or an SFTP server, which gets it within a minute: photoncloud-ctl backup target add --help',
+    advise`add an S3 bucket or an SFTP server, which gets it within a minute: ${commandName('addBackupTarget')} --help`,
   ),
   backup_old: row(
     { controller: 'text', at: 'text' },
     ({ at, controller }) => `the newest backup of the controller ${controller} is from ${at}`,
-    'a controller writes backups only of a store that it reaches and trusts: photoncloud-ctl doctor store',
+    advise`a controller writes backups only of a store that it reaches and trusts: ${commandFor('diagnoseCluster', { topics: ['store'] })}`,
   ),
   recovery_keys_differ: row(
     {},
     () => 'the controllers encrypt their backups for different recovery keys',
-    'give all of them a new one: photoncloud-ctl cluster recovery-key',
+    advise`give all of them a new one: ${commandFor('replaceRecoveryKey')}`,
   ),
 } as const;

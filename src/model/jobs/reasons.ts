@@ -1,4 +1,5 @@
 // Reasons that are about jobs and their runs.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 
 export const jobReasons = {
@@ -8,7 +9,7 @@ export const jobReasons = {
     { job: 'text' },
     ({ job }) => `it is stopped while the job ${job} runs`,
     (_, { job }) =>
-      `wait for the end of the run: photoncloud-ctl why service/${job}. To end it now: photoncloud-ctl job stop RUN`,
+      advise`wait for the end of the run: ${commandFor('explainSubject', { subject: `service/${job}` })}. To end it now: ${commandFor('stopRun', { run: 'RUN' })}`,
     'notice',
   ),
   job_timer: row({ problem: 'text' }, ({ problem }) => problem, 'nothing: it continues by itself'),
@@ -23,17 +24,17 @@ export const jobReasons = {
     { started: 'number', problem: 'text?' },
     ({ started, problem = 'the run failed' }) => `${problem}${started === 0 ? '; none of its tasks was started' : ''}`,
     ({ run, service }) =>
-      `read its output: photoncloud-ctl job logs ${run}; then run it again: photoncloud-ctl job run ${service}`,
+      advise`read its output: ${commandFor('readJobOutput', { run })}; then run it again: ${commandFor('runJob', { job: service })}`,
   ),
   task_stopped: row(
     {},
     () => 'the task was stopped before it was done',
-    'to run the job again: photoncloud-ctl job run SERVICE',
+    advise`to run the job again: ${commandFor('runJob', { job: 'SERVICE' })}`,
   ),
   revision_lost: row(
     { revision: 'text' },
     ({ revision }) => `the record of revision ${revision}, with which the run began, is deleted`,
-    'to run the job again: photoncloud-ctl job run SERVICE',
+    advise`to run the job again: ${commandFor('runJob', { job: 'SERVICE' })}`,
   ),
   // Its schedule.
   invalid_schedule: row(
@@ -46,7 +47,7 @@ export const jobReasons = {
     { run: 'text', due: 'text', until: 'text' },
     ({ run, due, until }) =>
       `the run of ${due} waits for ${run} to end, and is missed after ${until} (schedule.concurrency forbid)`,
-    ({ run }) => `wait for the run to end, or stop it: photoncloud-ctl job stop ${run}`,
+    ({ run }) => advise`wait for the run to end, or stop it: ${commandFor('stopRun', { run })}`,
     'notice',
   ),
   previous_job: row(

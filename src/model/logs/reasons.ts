@@ -1,11 +1,12 @@
 // Reasons that are about the forwarding of logs.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { row } from '#model/core/reason-row.ts';
 
 export const logReasons = {
   log_forwarding_failed: row(
     { problem: 'text' },
     ({ problem }) => `could not forward logs: ${problem}; the agent retries from the same line`,
-    'check the receiver, or set another one: photoncloud-ctl log-forwarding enable URL',
+    advise`check the receiver, or set another one: ${commandFor('enableLogForwarding', { url: 'URL' })}`,
   ),
   logs_late: row(
     { delay: 'text' },
@@ -16,6 +17,6 @@ export const logReasons = {
   logs_lost: row(
     { problem: 'text' },
     ({ problem }) => `the receiver of logs lacks lines: ${problem}`,
-    'check the limits of the receiver, and whether it keeps up: photoncloud-ctl log-forwarding status. This warning ends an hour after the last loss',
+    advise`check the limits of the receiver, and whether it keeps up: ${commandFor('logForwardingStatus')}. This warning ends an hour after the last loss`,
   ),
 } as const;

@@ -1,10 +1,11 @@
 // Reasons that are about moves of data. `volume`: the service and slot.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { phaseTexts } from '#model/core/phrases.ts';
 import { type About, row } from '#model/core/reason-row.ts';
 
-function moveAgain(_: About, { to, volume }: { to: string; volume: string }): string {
-  return `run photoncloud-ctl volume move ${volume} --to ${to}, or drain its node again`;
+function moveAgain(_: About, { to, volume }: { to: string; volume: string }): Advice {
+  return advise`run ${commandFor('moveVolume', { name: volume, to })}, or drain its node again`;
 }
 
 const move = { volume: 'text', from: 'text?', to: 'text' } as const;
@@ -15,7 +16,7 @@ export const moveReasons = {
   held_for_move: row(
     { to: 'text' },
     ({ to }) => `it does not run until its data has moved to node ${to}`,
-    'nothing: it starts when the move has ended. To see its progress: photoncloud-ctl volume moves',
+    advise`nothing: it starts when the move has ended. To see its progress: ${commandFor('listMoves')}`,
     'notice',
   ),
   moving: row(
@@ -49,7 +50,8 @@ export const moveReasons = {
       ];
       return `${volume} moves to ${to}: ${parts.filter((part) => part !== '').join(', ')}${problem === undefined ? '' : `; ${problem}`}`;
     },
-    (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,
+    (_, { volume }) =>
+      advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelMove', { name: volume })}`,
   ),
   move_queued: row(
     { volume: 'text' },
@@ -65,7 +67,7 @@ export const moveReasons = {
   move_failed: row(
     ended,
     ({ problem = 'no reason is recorded', to, volume }) => `could not move ${volume} to ${to}: ${problem}`,
-    (about, details) => `the data is still where it was. Remove the cause, then ${moveAgain(about, details)}`,
+    (about, details) => advise`the data is still where it was. Remove the cause, then ${moveAgain(about, details)}`,
   ),
   move_cancelled: row(
     ended,
@@ -88,6 +90,6 @@ export const moveReasons = {
     { slots: 'texts', from: 'text', to: 'text', problem: 'text?' },
     ({ from, problem, slots, to }) =>
       `a rebalance moves ${slots.join(', ')} from ${from} to ${to}${problem ? `; it waits: ${problem}` : ''}`,
-    'nothing: it continues by itself. To cancel it: photoncloud-ctl rebalance --cancel',
+    advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelRebalance')}`,
   ),
 } as const;

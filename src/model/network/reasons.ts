@@ -1,10 +1,11 @@
 // Reasons that are about calls between services: addresses, ports, sidecars and the firewall.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { because, editMeta, listed, nodeLogsCommand } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { wireguardPort } from './wireguard.ts';
 
 /** For an absent node of a WireGuard mesh, whose agent may well run. */
-export const checkMeshPath = `run photoncloud-ctl doctor on the node: it must reach UDP port ${wireguardPort} of the control plane`;
+export const checkMeshPath = advise`run ${commandFor('diagnoseHere')} on the node: it must reach UDP port ${wireguardPort} of the control plane`;
 
 function openKernelPath(cause: string): string {
   if (cause === 'nftables') return `remove "firewall-backend" from the node's daemon.json, and reboot the node`;
@@ -24,7 +25,7 @@ const placeTogether = 'place both services on one node, with the constraint node
 const unroutedCauses = {
   no_network: {
     why: 'it is on another machine, and the cluster has no WireGuard network',
-    next: `${placeTogether}, or turn the network on: photoncloud-ctl network enable`,
+    next: advise`${placeTogether}, or turn the network on: ${commandFor('enableNetwork')}`,
   },
   no_path: {
     why: 'it is on another machine, to which WireGuard has no direct path',
@@ -32,7 +33,7 @@ const unroutedCauses = {
   },
   node: {
     why: 'it is on another machine, and a condition of one of the two nodes keeps their containers apart',
-    next: `${placeTogether}, or resolve that condition, which photoncloud-ctl problems lists`,
+    next: advise`${placeTogether}, or resolve that condition, which ${commandFor('listProblems')} lists`,
   },
   sidecars: {
     why: 'these calls must pass the sidecars, which know only names',
@@ -44,21 +45,20 @@ export type UnroutedCause = keyof typeof unroutedCauses;
 const unroutedOf = (cause: unknown) =>
   unroutedCauses[Object.hasOwn(unroutedCauses, String(cause)) ? (cause as UnroutedCause) : 'no_path'];
 
-const repairPath =
-  'check the network and the firewalls between the two machines; to test their paths: photoncloud-ctl doctor network';
+const repairPath = advise`check the network and the firewalls between the two machines; to test their paths: ${commandFor('diagnoseCluster', { topics: ['network'] })}`;
 
 export const networkReasons = {
   // Virtual addresses and names.
   addresses_used_up: row(
     { range: 'text' },
     ({ range }) => `all virtual addresses of ${range} are in use, so the name of this service does not resolve`,
-    `set a larger service_range: ${editMeta}; all services get new addresses`,
+    advise`set a larger service_range: ${editMeta}; all services get new addresses`,
   ),
   in_service_range: row(
     { address: 'text' },
     ({ address }) =>
       `its address ${address} is in service_range, the network of the services' virtual addresses: other nodes may not reach it`,
-    `set service_range to a network that no machine uses: ${editMeta}`,
+    advise`set service_range to a network that no machine uses: ${editMeta}`,
   ),
   address_unknown: row(
     { keys: 'texts' },
@@ -70,13 +70,13 @@ export const networkReasons = {
     { range: 'text', network: 'text' },
     ({ range, network }) =>
       `containers here can't call services by name: the machine uses ${network}, which overlaps service_range ${range}`,
-    `choose a network that no machine uses: set service_range with ${editMeta}`,
+    advise`choose a network that no machine uses: set service_range with ${editMeta}`,
   ),
   names_missing: row(
     { services: 'texts' },
     ({ services }) =>
       `containers of ${services.join(', ')} can't call services by name: they were created while names did not work here`,
-    'replace them: photoncloud-ctl rollout restart SERVICE',
+    advise`replace them: ${commandFor('restartService', { service: 'SERVICE' })}`,
   ),
   // Ports.
   /** `address`: where the port was to be opened; `problem`: the failure in words, if there was one. */
@@ -103,7 +103,7 @@ export const networkReasons = {
     { subset: 'text' },
     ({ subset }) => `no instance is in the subset ${subset}, so calls to the service fail`,
     ({ service }) =>
-      `unless a failover is in progress, read photoncloud-ctl logs ${service}; the sidecar logs the responses to its checks: photoncloud-ctl logs node/NODE`,
+      advise`unless a failover is in progress, read ${commandFor('readLogs', { subjects: [service] })}; the sidecar logs the responses to its checks: ${commandFor('readLogs', { subjects: ['node/NODE'] })}`,
     'critical',
   ),
   mesh_off: row(
@@ -118,17 +118,17 @@ export const networkReasons = {
       address === undefined
         ? 'the sidecar does not serve it yet'
         : `the sidecar can't take the app's calls at ${address}, which is in use by another process`,
-    ({ node }) => `see the conditions of its node: photoncloud-ctl why node/${node}`,
+    ({ node }) => advise`see the conditions of its node: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   sidecar_down: row(
     { problem: 'text' },
     ({ problem }) => problem,
-    (about) => `read the sidecar's log: ${nodeLogsCommand(about)}`,
+    (about) => advise`read the sidecar's log: ${nodeLogsCommand(about)}`,
   ),
   sidecar_problem: row(
     { service: 'text', problem: 'text' },
     ({ service, problem }) => `${service}: ${problem}`,
-    (about) => `read the sidecar's log: ${nodeLogsCommand(about)}`,
+    (about) => advise`read the sidecar's log: ${nodeLogsCommand(about)}`,
   ),
   sidecar_started: fact({ process: 'text' }, ({ process }) => `${process} started`),
   sidecar_restarted: fact({ process: 'text' }, ({ process }) => `${process} had exited and was restarted`),
@@ -177,7 +177,7 @@ export const networkReasons = {
   network_pending: row(
     { service: 'text', problem: 'text?', advice: 'text?' },
     ({ service, problem }) => `${service} has no network on this node yet${because(problem)}`,
-    (about) => `wait; if it stays, read the log of the agent: ${nodeLogsCommand(about)}`,
+    (about) => advise`wait; if it stays, read the log of the agent: ${nodeLogsCommand(about)}`,
   ),
   isolation_off: row(
     { problem: 'text' },
@@ -216,7 +216,7 @@ export const networkReasons = {
     { nodes: 'texts' },
     ({ nodes }) =>
       `the containers on ${listed(nodes)} are not routed from this node: a network of its machine overlaps their range`,
-    'change that network, or set another container_range with: photoncloud-ctl edit cluster',
+    advise`change that network, or set another container_range with: ${commandFor('readForEdit', { kind: 'cluster' })}`,
   ),
   docker_flushed: fact(
     {},
@@ -259,7 +259,7 @@ export const networkReasons = {
     { pool: 'text' },
     () => "a container got no response from the sidecar's DNS server",
     (_, { pool }) =>
-      `let the firewall accept packets from containers. With ufw: ufw allow in on br-+ from ${pool}. Without a firewall, see the node's conditions: photoncloud-ctl status`,
+      advise`let the firewall accept packets from containers. With ufw: ufw allow in on br-+ from ${pool}. Without a firewall, see the node's conditions: ${commandFor('clusterStatus')}`,
     'critical',
   ),
   calls_blocked: row(

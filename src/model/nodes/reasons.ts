@@ -1,4 +1,5 @@
 // Reasons that are about a node: why it takes no work, or can't do it.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { runtimeName } from './container-engines.ts';
 import { failure } from '#model/core/failures.ts';
 import { memoryKeys, nodeLogsCommand } from '#model/core/phrases.ts';
@@ -38,14 +39,14 @@ export const nodeReasons = {
   machine_waiting: row(
     { machines: 'number' },
     ({ machines }) => `${machines} ${machines === 1 ? 'machine' : 'machines'} asked to join without a token`,
-    'list them with photoncloud-ctl node list --pending',
+    advise`list them with ${commandFor('listPendingMachines')}`,
     'notice',
   ),
   no_agent: row(
     { node: 'text' },
     ({ node }) => `no agent has ever reported for node ${node}`,
     ({ node }) =>
-      `run photoncloud-ctl node token create --node ${node}, then the printed command on the machine; if it has joined, start photoncloud-agent there`,
+      advise`run ${commandFor('createToken', { node })}, then the printed command on the machine; if it has joined, start photoncloud-agent there`,
   ),
   node_doubt: row(
     { node: 'text' },
@@ -69,7 +70,8 @@ export const nodeReasons = {
   node_failed: row(
     { node: 'text' },
     ({ node }) => `node ${node} has not responded for so long that it counts as failed`,
-    ({ node }) => `repair the machine or its agent; if it is lost permanently: photoncloud-ctl node delete ${node}`,
+    ({ node }) =>
+      advise`repair the machine or its agent; if it is lost permanently: ${commandFor('deleteNode', { node })}`,
     'critical',
   ),
   node_deleted: row(
@@ -87,7 +89,7 @@ export const nodeReasons = {
     ({ nodes }) =>
       `${nodes} nodes lost their agents at once, which may be a fault of the network, so the controller moves no instances`,
     ({ node }) =>
-      `check the network and the store: once the agents are back, the cluster continues by itself. Set the state of a dead machine to failed: photoncloud-ctl edit node ${node}. If fewer nodes are missing, the controller replaces them after the grace period`,
+      advise`check the network and the store: once the agents are back, the cluster continues by itself. Set the state of a dead machine to failed: ${commandFor('readForEdit', { kind: 'node', id: node })}. If fewer nodes are missing, the controller replaces them after the grace period`,
     'critical',
   ),
   suspended: row(
@@ -95,7 +97,7 @@ export const nodeReasons = {
     ({ part }) =>
       `it wrote more than its share of the store (${part}), so the controller has suspended it: it can no longer report its state`,
     ({ node }) =>
-      `an agent never writes that much, so check the machine. If it is compromised: photoncloud-ctl node delete ${node} --force; otherwise: photoncloud-ctl node resume ${node}`,
+      advise`an agent never writes that much, so check the machine. If it is compromised: ${commandFor('deleteNode', { node, force: true })}; otherwise: ${commandFor('resumeNode', { node })}`,
     'critical',
   ),
   // Its agent and its engines.
@@ -109,7 +111,7 @@ export const nodeReasons = {
   processes_unknown: row(
     { problem: 'text' },
     ({ problem }) => `the agent can't list its processes: ${problem}`,
-    (about) => `read the log of the agent, which could not list its processes: ${nodeLogsCommand(about)}`,
+    (about) => advise`read the log of the agent, which could not list its processes: ${nodeLogsCommand(about)}`,
   ),
   driver_off: row(
     { driver: 'text', assignment: 'text?' },
@@ -123,7 +125,7 @@ export const nodeReasons = {
   live_restore_off: row(
     {},
     () => 'dockerd runs without live-restore: if it restarts, every container here restarts',
-    'run photoncloud-ctl install on the node, or set "live-restore": true in its daemon.json',
+    advise`run ${commandFor('install')} on the node, or set "live-restore": true in its daemon.json`,
     'notice',
   ),
   limits_off: row(
@@ -181,7 +183,7 @@ export const nodeReasons = {
     ({ address, current }) =>
       `this machine no longer has its address ${address}; ${current === undefined ? 'it has none that peers can reach' : `it has ${current}`}`,
     ({ edit }) =>
-      `give the machine its address again, or set ip to the new one: ${edit}. With node.follow_address = true the agent does that itself`,
+      advise`give the machine its address again, or set ip to the new one: ${edit}. With node.follow_address = true the agent does that itself`,
   ),
   address_refused: row(
     { address: 'text', cause: 'text' },
@@ -190,10 +192,10 @@ export const nodeReasons = {
       return `the controller refuses the address ${address} that the node states: ${text}`;
     },
     ({ edit }, { cause }) => {
-      const byHand = `if you know the machine's address, enter it as ip and remove any joined_from: ${edit}`;
+      const byHand = advise`if you know the machine's address, enter it as ip and remove any joined_from: ${edit}`;
       const isUnreached = cause === 'not_there' || cause === 'no_api';
       return isUnreached
-        ? `let the controller reach the agent's API (agent_api in its configuration, port 9102); or, ${byHand}`
+        ? advise`let the controller reach the agent's API (agent_api in its configuration, port 9102); or, ${byHand}`
         : byHand;
     },
   ),
@@ -210,7 +212,7 @@ export const nodeReasons = {
   cordoned: row(
     { node: 'text' },
     ({ node }) => `node ${node} is cordoned: it keeps its instances and takes no new ones`,
-    ({ node }) => `to let it take new instances: ${uncordonCommand(node)}`,
+    ({ node }) => advise`to let it take new instances: ${uncordonCommand(node)}`,
   ),
   /** `node`: all of a node is to be emptied. */
   draining: row(
@@ -248,17 +250,17 @@ export const nodeReasons = {
   task_running: row(
     { job: 'text' },
     ({ job }) => `it runs a task of job ${job}`,
-    ({ run }) => `wait for the run to end, or stop it: photoncloud-ctl job stop ${run}`,
+    ({ run }) => advise`wait for the run to end, or stop it: ${commandFor('stopRun', { run })}`,
   ),
   service_deleted: row(
     {},
     () => 'its service is deleted, and it was registered by hand',
-    ({ instance }) => `delete the instance: ${deleteCommand(instance)}`,
+    ({ instance }) => advise`delete the instance: ${deleteCommand(instance)}`,
   ),
   unmanaged: row(
     {},
     () => 'it was started outside PhotonCloud',
-    ({ instance }) => `stop it, then delete its record: ${deleteCommand(instance)}`,
+    ({ instance }) => advise`stop it, then delete its record: ${deleteCommand(instance)}`,
   ),
   leaves_last: row(
     {},
@@ -268,7 +270,8 @@ export const nodeReasons = {
   replacement_pending: row(
     {},
     () => 'it stays until another instance is ready in its place',
-    ({ node, service }) => `run photoncloud-ctl why service/${service}; to end the drain: ${uncordonCommand(node)}`,
+    ({ node, service }) =>
+      advise`run ${commandFor('explainSubject', { subject: `service/${service}` })}; to end the drain: ${uncordonCommand(node)}`,
   ),
   // Events.
   agent_started: fact({ adopted: 'number' }, ({ adopted }) =>

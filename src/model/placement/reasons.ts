@@ -1,4 +1,5 @@
 // Reasons that are about placement: why a node can't run one more instance, and why no node does.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { deployersAdvice } from '#model/grants/reasons.ts';
 import { bytesText, cpusText } from '#model/core/bytes.ts';
 import { tieText } from '#model/core/phrases.ts';
@@ -32,7 +33,7 @@ export const placementReasons = {
     },
     (_, { faulty, lacks }) => {
       if (faulty !== undefined)
-        return `repair ${faulty}: photoncloud-ctl why node/${faulty} says how; or add a node that fits`;
+        return advise`repair ${faulty}: ${commandFor('explainSubject', { subject: `node/${faulty}` })} says how; or add a node that fits`;
       if (lacks.some((lack) => lack.includes('(policy.deployers)'))) return deployersAdvice;
       if (lacks.length === 1 && lacks[0]?.includes('max_per_node'))
         return 'add a node: placement.max_per_node allows no more on the present ones';
@@ -44,30 +45,30 @@ export const placementReasons = {
   no_matching_node: row(
     {},
     () => 'it runs on each node that matches its placement and its driver, and there is none',
-    ({ edit }) => `give a node the roles and labels that placement names, or change it: ${edit}`,
+    ({ edit }) => advise`give a node the roles and labels that placement names, or change it: ${edit}`,
   ),
   /** `problem`: why the instance of a global service does not fit on its node. */
   node_unfit: row(
     { node: 'text', problem: 'text' },
     ({ node, problem }) => `its instance on node ${node} cannot start: ${problem}`,
-    ({ edit }) => `fix that on the node, or exclude the node with placement: ${edit}`,
+    ({ edit }) => advise`fix that on the node, or exclude the node with placement: ${edit}`,
   ),
   moves_soon: row(
     { instance: 'text', node: 'text', problem: 'text' },
     ({ instance, node, problem }) => `node ${node} ${problem}: ${instance} moves unless the node recovers`,
-    'repair the node: photoncloud-ctl status shows its conditions',
+    advise`repair the node: ${commandFor('clusterStatus')} shows its conditions`,
   ),
   pinned: row(
     { instance: 'text', node: 'text' },
     ({ instance, node }) => `${instance} stays with node ${node}, which is failed: ${tieText(undefined)}`,
-    ({ instance }) => `repair the node, or have the instance replaced elsewhere: ${deleteCommand(instance)}`,
+    ({ instance }) => advise`repair the node, or have the instance replaced elsewhere: ${deleteCommand(instance)}`,
   ),
   /** `use`: such as `publishes ports`. `problem`: what keeps it from starting there, or would move another instance. */
   bound_to_node: row(
     { node: 'text', use: 'text', problem: 'text' },
     ({ node, problem, use }) => `it stays on node ${node}, because it ${use}: ${problem}`,
     ({ edit }, { node }) =>
-      `fix that, or wait until it ends; to move it instead, exclude the node in placement: ${edit}; or drain it: photoncloud-ctl node drain ${node}`,
+      advise`fix that, or wait until it ends; to move it instead, exclude the node in placement: ${edit}; or drain it: ${commandFor('drainNode', { node })}`,
   ),
   /** `problem`: why it was no longer bound; absent if it has followed its data or another service. */
   left_node: row(
@@ -75,7 +76,7 @@ export const placementReasons = {
     ({ at, from, problem, slot, to, use }) =>
       `slot ${slot} now ${use} on ${to}, and no longer on ${from}${problem === undefined ? '' : `, because ${problem}`} (${at})`,
     ({ edit }, { from, to }) =>
-      `use the address of ${to} from now on; or move it back with the constraint node.id==${from}: ${edit}`,
+      advise`use the address of ${to} from now on; or move it back with the constraint node.id==${from}: ${edit}`,
     'notice',
   ),
   // One node.
@@ -107,7 +108,7 @@ export const placementReasons = {
     { node: 'text', constraint: 'text', problem: 'text' },
     ({ node, constraint, problem }) => `could not evaluate ${constraint} for ${node}: ${problem}`,
     ({ edit }) =>
-      `correct the expression, and test for a label before reading it, as in has(node.labels.zone) && node.labels.zone == "a": ${edit}`,
+      advise`correct the expression, and test for a label before reading it, as in has(node.labels.zone) && node.labels.zone == "a": ${edit}`,
   ),
   /** `beside`: the service that the node must run. `apart`: the one that it must not. */
   affinity_unmet: row(
@@ -117,7 +118,7 @@ export const placementReasons = {
         ? `${node} does not run ${beside}, which must be beside it`
         : `${node} runs ${apart}, which must not be beside it`,
     ({ service }) =>
-      `place its instances again, unless they are bound to their nodes: photoncloud-ctl rollout restart ${service}`,
+      advise`place its instances again, unless they are bound to their nodes: ${commandFor('restartService', { service })}`,
   ),
   architecture_missing: fact(
     { node: 'text', arch: 'text', architectures: 'texts' },

@@ -1,4 +1,5 @@
 // How much one stack may take of the pools that all stacks share.
+import { type Advice, advise } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { editCommand } from '#model/core/commands.ts';
 import type { Quota } from '#model/core/generated.ts';
@@ -65,12 +66,12 @@ export function describeShare({ pool, share, stack }: Share): string {
   return `the share of ${owner}, ${amount} ${text}`;
 }
 
-export function adviceOnShare({ pool, stack }: Omit<Share, 'share'>): string {
+export function adviceOnShare({ pool, stack }: Omit<Share, 'share'>): string | Advice {
   return stack === undefined
     ? 'delete some of these services, or move them into stacks, each of which has its own share'
-    : `use fewer in the stack, or ${adviceOnQuota(pool, stack)}`;
+    : advise`use fewer in the stack, or ${adviceOnQuota(pool, stack)}`;
 }
 
-export function adviceOnQuota(pool: string, stack: string): string {
-  return `ask an operator to raise ${pool} in its quota: ${editCommand('quota', stack)}. To create a quota, see docs/guides/quotas.md`;
+export function adviceOnQuota(pool: string, stack: string): Advice {
+  return advise`ask an operator to raise ${pool} in its quota: ${editCommand('quota', stack)}. To create a quota, see docs/guides/quotas.md`;
 }

@@ -1,4 +1,5 @@
 // Reasons that are about reboots of machines, and updates of their operating systems.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { uncordonCommand } from '#model/core/commands.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 
@@ -10,30 +11,30 @@ export const rebootReasons = {
   reboot_pending: row(
     { node: 'text', runs: 'text', causes: 'texts' },
     ({ node, runs, causes }) => `${node} runs ${runs}, and needs a reboot: ${causes.join(', and ')}`,
-    'photoncloud-ctl node reboot --all --if-required',
+    commandFor('reboot', { all: true, ifRequired: true }),
   ),
   reboot_draining: row(
     {},
     () => 'it is drained for a reboot',
     ({ node }) =>
-      `if the rolling reboot has stopped, run node reboot again. To cancel the reboot: ${uncordonCommand(node)}`,
+      advise`if the rolling reboot has stopped, run node reboot again. To cancel the reboot: ${uncordonCommand(node)}`,
   ),
   reboot_ordered: row(
     {},
     () => 'its reboot is ordered, and it has not returned yet',
     ({ node }) =>
-      `if the machine does not return, check its console and journalctl -u photoncloud-agent. To cancel the reboot: ${uncordonCommand(node)}`,
+      advise`if the machine does not return, check its console and journalctl -u photoncloud-agent. To cancel the reboot: ${uncordonCommand(node)}`,
   ),
   reboot_turn: row(
     { node: 'text', progress: 'text', update: 'text?' },
     ({ node, progress, update }) =>
       `the rolling ${update === undefined ? 'reboot' : 'OS update'} is at ${node}: ${progress}`,
-    'nothing: it continues by itself. To cancel it: photoncloud-ctl node reboot --cancel',
+    advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelReboot')}`,
   ),
   reboot_stopped: row(
     { node: 'text', problem: 'text' },
     ({ node, problem }) => `the rolling reboot has stopped at ${node}: ${problem}`,
-    'fix the cause, and run node reboot again. To acknowledge it instead: photoncloud-ctl node reboot --cancel',
+    advise`fix the cause, and run node reboot again. To acknowledge it instead: ${commandFor('cancelReboot')}`,
   ),
   os_update_running: row(
     {},
@@ -43,12 +44,13 @@ export const rebootReasons = {
   os_update_stopped: row(
     { node: 'text', problem: 'text' },
     ({ node, problem }) => `the rolling OS update has stopped at ${node}: ${problem}`,
-    'fix the cause, and run node update-os again. To acknowledge it instead: photoncloud-ctl node update-os --cancel',
+    advise`fix the cause, and run node update-os again. To acknowledge it instead: ${commandFor('cancelOsUpdate')}`,
   ),
   reboot_routes: row(
     {},
     () => 'it does not serve its routes yet after its reboot',
-    ({ node }) => `nothing if it has just booted; otherwise see its other conditions: photoncloud-ctl why node/${node}`,
+    ({ node }) =>
+      advise`nothing if it has just booted; otherwise see its other conditions: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   reboot_refused: row(
     { problem: 'text', requested_at: 'text' },
@@ -58,7 +60,8 @@ export const rebootReasons = {
   rebooting: row(
     {},
     () => 'its machine shuts down or has just booted; the app starts again there',
-    ({ node }) => `wait for the machine; if it is up, see photoncloud-ctl why node/${node}`,
+    ({ node }) =>
+      advise`wait for the machine; if it is up, see ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   // Events. `how`: `unexpected` if the agent ran, and saw no shutdown.
   rebooted: fact({ how: 'text?' }, ({ how }) => `the machine ${rebootedText(how)}`),

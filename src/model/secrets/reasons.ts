@@ -1,4 +1,5 @@
 // Reasons that are about secrets and their master key.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { because, signerAdvice } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { secretCommand, secretTitle } from './secrets.ts';
@@ -18,8 +19,8 @@ export const secretReasons = {
     },
     (_, { lacks, use, ...id }) =>
       lacks === 'secret'
-        ? `create it: ${secretCommand('create', id)}${use === 'basic_auth' ? ' --basic-auth USER' : ''}`
-        : `apply the service without a version, to use the current one; or set the secret again: ${secretCommand('set', id)}`,
+        ? advise`create it: ${secretCommand('create', id)}${use === 'basic_auth' ? ' --basic-auth USER' : ''}`
+        : advise`apply the service without a version, to use the current one; or set the secret again: ${secretCommand('set', id)}`,
   ),
   secret_pending: row(
     { secrets: 'texts', problem: 'text?', advice: 'text?' },
@@ -35,7 +36,7 @@ export const secretReasons = {
     { key: 'text' },
     ({ key }) =>
       `the cluster is sealed: no controller has the master key ${key}. Apps continue; changes of secrets wait, as do instances whose node lacks their secrets`,
-    'give three shares: photoncloud-ctl cluster unseal',
+    advise`give three shares: ${commandFor('unsealKey')}`,
     'critical',
   ),
   master_key_lost: row(
@@ -54,6 +55,6 @@ export const secretReasons = {
   key_rotation_interrupted: row(
     { key: 'text' },
     ({ key }) => `a rotation waits: no running controller has the next master key ${key}`,
-    'start it again: photoncloud-ctl secret rotate-key, or photoncloud-ctl cluster seal',
+    advise`start it again: ${commandFor('rotateKey')}, or ${commandFor('seal')}`,
   ),
 } as const;

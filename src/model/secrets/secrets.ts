@@ -1,4 +1,5 @@
 // Names of secrets, and the defaults of `run.secrets` (ADR 18).
+import { type Advice, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { AlertChannel, BackupTarget, Run, Secret, SecretUse } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -246,7 +247,7 @@ export function isGitLogin({ name, scope }: SecretId): boolean {
   return name === gitSecret(scope, 'token').name || name === gitSecret(scope, 'key').name;
 }
 
-export function secretCommand(verb: 'create' | 'set' | 'delete', { name, scope }: SecretId): string {
+export function secretCommand(verb: 'create' | 'set' | 'delete', { name, scope }: SecretId): Advice {
   const stack = stackOfScope(scope);
-  return ['photoncloud-ctl', 'secret', verb, name, ...(stack === undefined ? [] : ['--stack', stack])].join(' ');
+  return commandFor(`${verb}Secret`, { name, stack });
 }

@@ -74,6 +74,10 @@ export function statusAfter(
   if (!next.partial) delete next.partial;
   if (next.message !== undefined) next.message = cut(next.message);
   if (next.advice !== undefined) next.advice = cut(next.advice);
+  // The change may have replaced the advice, and the cut may have removed a command.
+  const actions = next.advice_actions?.filter(({ command }) => next.advice?.includes(command)) ?? [];
+  if (actions.length > 0) next.advice_actions = actions;
+  else delete next.advice_actions;
   if (next.failure) next.failure = { ...next.failure, message: cut(next.failure.message) };
   return next;
 }

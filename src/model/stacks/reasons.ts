@@ -1,4 +1,5 @@
 // Reasons that are about stacks.
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { DeploymentOrigin } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
 import { type Details, fact, row } from '#model/core/reason-row.ts';
@@ -25,13 +26,14 @@ export const stackReasons = {
   deployment_partial: row(
     { stack: 'text', number: 'number', problem: 'text' },
     ({ number, problem }) => `the stack has only a part of deployment ${number}, which ${problem}`,
-    (_about, { stack }) => `fix the cause, and deploy again; or roll back: photoncloud-ctl stack rollback ${stack}`,
+    (_about, { stack }) =>
+      advise`fix the cause, and deploy again; or roll back: ${commandFor('rollbackStack', { stack })}`,
     'critical',
   ),
   deletion_partial: row(
     { stack: 'text', services: 'texts' },
     ({ services }) => `the deletion of the stack was interrupted, and has left ${listed(services)}`,
-    (_about, { stack }) => `run it again: photoncloud-ctl stack delete ${stack} --yes`,
+    (_about, { stack }) => advise`run it again: ${commandFor('deleteStack', { stack, confirm: true })}`,
   ),
   prune_pending: row(
     { number: 'number', services: 'texts' },
@@ -41,13 +43,14 @@ export const stackReasons = {
   held_for_takeover: row(
     { stack: 'text', node: 'text' },
     ({ node }) => `it does not run until the containers of Docker Compose on ${node} have stopped`,
-    (_about, { stack }) => `nothing: it starts then. To cancel the takeover: photoncloud-ctl stack hand-back ${stack}`,
+    (_about, { stack }) =>
+      advise`nothing: it starts then. To cancel the takeover: ${commandFor('handBackStack', { stack })}`,
     'notice',
   ),
   taking_over: row(
     { stack: 'text', progress: 'text' },
     ({ progress, stack }) => `the takeover of the stack ${stack} has not ended: ${progress}`,
-    'nothing: it continues by itself. To see its progress: photoncloud-ctl get takeovers',
+    advise`nothing: it continues by itself. To see its progress: ${commandFor('getRecords', { kind: 'takeovers' })}`,
     'notice',
   ),
   takeover_failed: row(
@@ -55,13 +58,13 @@ export const stackReasons = {
     ({ problem, stack }) =>
       `the takeover of the stack ${stack} has failed, and its old containers are as before: ${problem}`,
     (_about, { stack }) =>
-      `fix the cause, and run the command again. To acknowledge it instead: photoncloud-ctl delete takeover ${stack} --force`,
+      advise`fix the cause, and run the command again. To acknowledge it instead: ${commandFor('deleteRecords', { kind: 'takeover', ids: [stack], force: true })}`,
   ),
   hand_back_failed: row(
     { stack: 'text', node: 'text', problem: 'text' },
     ({ node, problem, stack }) =>
       `the stack ${stack} is deleted, but not all old containers on ${node} run: ${problem}`,
-    (_about, { stack }) => `fix the cause, and run: photoncloud-ctl stack hand-back ${stack}`,
+    (_about, { stack }) => advise`fix the cause, and run: ${commandFor('handBackStack', { stack })}`,
     'critical',
   ),
   second_writer: row(
@@ -81,13 +84,13 @@ export const stackReasons = {
     { stack: 'text', commit: 'text', problem: 'text' },
     ({ commit, problem }) => `commit ${commit} has failed: ${problem}`,
     (_about, { stack }) =>
-      `push a fix, or correct a variable with stack set-env, or an option with stack deploy. For the logs of a crash: photoncloud-ctl stack logs ${stack} --previous. To try this commit again: photoncloud-ctl stack resume ${stack}`,
+      advise`push a fix, or correct a variable with stack set-env, or an option with stack deploy. For the logs of a crash: ${commandFor('stackLogs', { stack, previous: true })}. To try this commit again: ${commandFor('resumeStack', { stack })}`,
   ),
   commit_needs_grant: row(
     { stack: 'text', commit: 'text', problem: 'text' },
     ({ commit, problem }) => `commit ${commit} waits for an operator: ${problem}`,
     (_about, { commit, stack }) =>
-      `review the commit, then run as an operator: photoncloud-ctl stack approve ${stack} ${commit}`,
+      advise`review the commit, then run as an operator: ${commandFor('approveCommit', { stack, commit })}`,
   ),
   following_retries: row(
     { stack: 'text', problem: 'text' },
@@ -99,19 +102,20 @@ export const stackReasons = {
     { stack: 'text', problem: 'text' },
     ({ problem }) => `new commits are not deployed: ${problem}`,
     (_about, { stack }) =>
-      `fix the cause; the controller retries. To change the credentials: photoncloud-ctl stack deploy ${stack} --from URL`,
+      advise`fix the cause; the controller retries. To change the credentials: ${commandFor('connectStack', { stack, url: 'URL' })}`,
   ),
   rebuild_failed: row(
     { stack: 'text', problem: 'text' },
     ({ problem }) => `could not replace its lost images: ${problem}`,
     (_about, { stack }) =>
-      `fix the cause; the controller retries. Or deploy the latest commit now: photoncloud-ctl stack resume ${stack}`,
+      advise`fix the cause; the controller retries. Or deploy the latest commit now: ${commandFor('resumeStack', { stack })}`,
   ),
   following_paused: row(
     { stack: 'text', by: 'text', cause: 'text' },
     ({ by, cause }) =>
       `new commits are not deployed: ${by} has paused that${cause === 'pause' ? '' : ` by a deployment (${cause})`}`,
-    (_about, { stack }) => `to deploy the latest commit, and follow again: photoncloud-ctl stack resume ${stack}`,
+    (_about, { stack }) =>
+      advise`to deploy the latest commit, and follow again: ${commandFor('resumeStack', { stack })}`,
     'notice',
   ),
 } as const;

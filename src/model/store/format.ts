@@ -1,5 +1,6 @@
 // The one format version of records, protocols, exports and the embedded store's file. See
 // docs/adr/0012-one-format-version.md.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 
@@ -54,10 +55,10 @@ export function describeFormats(own = formatVersion): string {
 }
 
 /** Returns what an operator does with a cluster whose format is too old for a program. */
-export function adviceOnOlderFormat(format: number): string {
+export function adviceOnOlderFormat(format: number): string | Advice {
   return format < firstFormat
     ? 'create a new cluster, and apply your records to it: there is no migration from that format, so save the data of the volumes first'
-    : `upgrade to a release with format ${format + 1} first, and run photoncloud-ctl upgrade --finish`;
+    : advise`upgrade to a release with format ${format + 1} first, and run ${commandFor('finishUpgrade')}`;
 }
 
 /**
@@ -66,6 +67,6 @@ export function adviceOnOlderFormat(format: number): string {
 export function formatError(code: ErrorCode, what: string, format: number, where: string): PhotonError {
   return new PhotonError(code, `${what} has format ${format}, but this program supports only ${describeFormats()}`, {
     where,
-    next: `Nothing was changed. ${format > formatVersion ? 'Upgrade this program' : `To continue, ${adviceOnOlderFormat(format)}`}`,
+    next: advise`Nothing was changed. ${format > formatVersion ? 'Upgrade this program' : advise`To continue, ${adviceOnOlderFormat(format)}`}`,
   });
 }

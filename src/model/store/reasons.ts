@@ -1,11 +1,12 @@
 // Reasons that are about the store.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { editMeta } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { adviceOnOlderFormat, describeFormats } from './format.ts';
 
-function raise(epoch: number): string {
-  return `raise epoch above ${epoch}: ${editMeta}`;
+function raise(epoch: number): Advice {
+  return advise`raise epoch above ${epoch}: ${editMeta}`;
 }
 
 /** Why a program does not trust its store. `epoch`: the remembered one, which a higher one overrules. */
@@ -15,38 +16,38 @@ export const distrustReasons = {
     { uid: 'text?' },
     () => 'the store has no meta record of this cluster',
     (_, { uid }) =>
-      `check the cluster id and the endpoints; restore a lost record from a backup${uid === undefined ? '' : `, with uid ${uid}`}, or create a new cluster: photoncloud-ctl init --environment ENV`,
+      advise`check the cluster id and the endpoints; restore a lost record from a backup${uid === undefined ? '' : `, with uid ${uid}`}, or create a new cluster: ${commandFor('init', { environment: 'ENV' })}`,
     'critical',
   ),
   invalid_meta: row(
     {},
     () => "the cluster's meta record is invalid, and no earlier one is known",
-    `correct the record: ${editMeta}`,
+    advise`correct the record: ${editMeta}`,
     'critical',
   ),
   uid_lost: row(
     { uid: 'text', epoch: 'number' },
     ({ uid }) => `the meta record has lost the uid ${uid}`,
-    (_, { epoch }) => `put the uid back: ${editMeta}; or, to continue without it, ${raise(epoch)}`,
+    (_, { epoch }) => advise`put the uid back: ${editMeta}; or, to continue without it, ${raise(epoch)}`,
     'critical',
   ),
   foreign_store: row(
     { uid: 'text', known: 'text', epoch: 'number' },
     ({ uid, known }) => `it is another store: its uid is ${uid}, not ${known}`,
-    (_, { epoch }) => `check the endpoints; or, to continue with this store, ${raise(epoch)}`,
+    (_, { epoch }) => advise`check the endpoints; or, to continue with this store, ${raise(epoch)}`,
     'critical',
   ),
   older_state: row(
     { epoch: 'number' },
     () => 'the store was restored from an older state: changes that were seen before are missing',
-    (_, { epoch }) => `to continue with the restored state, ${raise(epoch)}`,
+    (_, { epoch }) => advise`to continue with the restored state, ${raise(epoch)}`,
     'critical',
   ),
   restore_unconfirmed: row(
     { backup_at: 'text' },
     ({ backup_at: at }) =>
       `the cluster was restored from its backup of ${at}, and is frozen until an operator confirms that`,
-    'list what the backup does not know: photoncloud-ctl cluster reconnect. To stop that and continue: photoncloud-ctl cluster confirm-restore',
+    advise`list what the backup does not know: ${commandFor('reconnect')}. To stop that and continue: ${commandFor('confirmRestore')}`,
     'critical',
   ),
   /** `program`: set if another program shows the reason. */
@@ -61,13 +62,13 @@ export const distrustReasons = {
   no_node_record: row(
     {},
     () => 'the store has no Node record of this node',
-    'check node_id; if the record was deleted by mistake, apply it again: photoncloud-ctl apply -f FILE',
+    advise`check node_id; if the record was deleted by mistake, apply it again: ${commandFor('apply', { files: ['FILE'] })}`,
     'critical',
   ),
   invalid_node_record: row(
     {},
     () => "this node's Node record is invalid",
-    ({ node }) => `correct the record: photoncloud-ctl edit node ${node}`,
+    ({ node }) => advise`correct the record: ${commandFor('readForEdit', { kind: 'node', id: node })}`,
     'critical',
   ),
 } as const;
@@ -77,7 +78,7 @@ export const storeReasons = {
   store_full: row(
     { problem: 'text?' },
     ({ problem }) => problem ?? 'the store is out of space: controllers and agents cannot write',
-    'run `photoncloud-ctl store compact`, then `photoncloud-ctl store defrag`; if the store is soon full again, free disk space or raise its quota',
+    advise`run \`${commandFor('compactStore')}\`, then \`${commandFor('defragStore')}\`; if the store is soon full again, free disk space or raise its quota`,
     'critical',
   ),
   share_crowded: row(
@@ -85,7 +86,7 @@ export const storeReasons = {
     ({ node, part, bytes, limit }) =>
       `node ${node} uses ${bytesText(bytes)} of the ${bytesText(limit)} that the store has for its ${part}; the store refuses more`,
     ({ node }) =>
-      `if the machine is compromised: photoncloud-ctl node delete ${node} --force. To free the history now: photoncloud-ctl store compact. For larger shares, raise --quota of the store`,
+      advise`if the machine is compromised: ${commandFor('deleteNode', { node, force: true })}. To free the history now: ${commandFor('compactStore')}. For larger shares, raise --quota of the store`,
   ),
   store_member_down: row(
     { host: 'text' },
@@ -96,7 +97,7 @@ export const storeReasons = {
   store_open: row(
     { store: 'text' },
     ({ store }) => `${store} has no access control: anyone who can reach it has full access`,
-    'photoncloud-ctl store secure',
+    commandFor('secureStore'),
   ),
   uid_given: fact({}, () => 'the controller gave the cluster its uid'),
   // An agent without it.

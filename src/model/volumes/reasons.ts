@@ -1,4 +1,5 @@
 // Reasons that are about volumes, their copies and their disks.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { failure } from '#model/core/failures.ts';
 import { tieText } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
@@ -11,40 +12,40 @@ export const volumeReasons = {
     { instance: 'text', node: 'text', problem: 'text', volume: 'text?' },
     ({ instance, problem, volume }) => `${instance} can't move, though ${problem}: ${tieText(volume)}`,
     ({ release }, { volume }) =>
-      `${volume === undefined ? 'to let it move' : `move its data: photoncloud-ctl volume move ${volume} --to NODE; or, to start elsewhere without its data`}: ${release}; or scale the service down`,
+      advise`${volume === undefined ? 'to let it move' : advise`move its data: ${commandFor('moveVolume', { name: volume, to: 'NODE' })}; or, to start elsewhere without its data`}: ${release}; or scale the service down`,
   ),
   local_volume: row(
     { instance: 'text', node: 'text', volume: 'text' },
     ({ instance, node, volume }) => `${instance} stays with node ${node}, which is failed: ${tieText(volume)}`,
-    ({ release }) => `repair the node, or start elsewhere without its data: ${release}`,
+    ({ release }) => advise`repair the node, or start elsewhere without its data: ${release}`,
   ),
   /** `volumes`: the data that it needs, such as `app/0 on node-1`. */
   data_apart: row(
     { volumes: 'texts' },
     ({ volumes }) => `its volumes have data on different nodes: ${volumes.join(', ')}`,
     ({ edit }) =>
-      `give one of its volumes another name: ${edit}; or bring the data to one node: photoncloud-ctl volume move NAME --to NODE`,
+      advise`give one of its volumes another name: ${edit}; or bring the data to one node: ${commandFor('moveVolume', { name: 'NAME', to: 'NODE' })}`,
   ),
   /** `volumes`: such as `db-data on node-1`. `volume`: the service and slot. */
   data_unrecorded: row(
     { volumes: 'texts', nodes: 'texts', volume: 'text' },
     ({ volumes }) => `nodes report data that no record names: ${volumes.join(', ')}`,
     (_, { nodes, volume }) =>
-      `confirm the node with its data: ${nodes.map((node) => `photoncloud-ctl volume bind ${volume} ${node}`).join('; or ')}`,
+      `confirm the node with its data: ${nodes.map((node) => commandFor('bindVolume', { slot: volume, node })).join('; or ')}`,
   ),
   data_unreported: row(
     { nodes: 'texts', volume: 'text' },
     ({ nodes }) =>
       `nodes may have its data, as they have not reported their volumes since the store was restored: ${nodes.join(', ')}`,
     (_, { volume }) =>
-      `start the agents of these nodes, or delete the nodes; if an agent runs, its node has too many volumes to report: delete unused ones there; or name the node with the data: photoncloud-ctl volume bind ${volume} NODE`,
+      advise`start the agents of these nodes, or delete the nodes; if an agent runs, its node has too many volumes to report: delete unused ones there; or name the node with the data: ${commandFor('bindVolume', { slot: volume, node: 'NODE' })}`,
   ),
   /** `slots`: all whose records bind the instance to the node. */
   data_on_deleted_node: row(
     { volume: 'text', node: 'text', slots: 'texts' },
     ({ node, volume }) => `the data of ${volume} is on node ${node}, which is deleted`,
     (_, { slots, volume }) =>
-      `let the machine join again; or make sure that it is off, and restore a backup: ${restoreCommand(volume)} --machine-is-off; or start empty: ${releaseVolumeCommand(...slots)}`,
+      advise`let the machine join again; or make sure that it is off, and restore a backup: ${restoreCommand(volume, { isMachineOff: true })}; or start empty: ${releaseVolumeCommand(...slots)}`,
   ),
   /**
    * `problem`: why `recover` starts no restore. `archived_at`: the last time in an archive of WAL, if that is later
@@ -58,7 +59,7 @@ export const volumeReasons = {
       return `the data of ${volume} is on node ${node}, which is failed; ${backup}${problem === undefined ? '' : `; recover waits: ${problem}`}`;
     },
     (_, { archived_at: at, volume }) =>
-      `repair the node; or make sure that its machine is off, and restore the data elsewhere: ${at === undefined ? restoreCommand(volume) : restoreToTimeCommand(volume, at)} --machine-is-off`,
+      advise`repair the node; or make sure that its machine is off, and restore the data elsewhere: ${at === undefined ? restoreCommand(volume, { isMachineOff: true }) : restoreToTimeCommand(volume, at, { isMachineOff: true })}`,
     'critical',
   ),
   data_lost: fact({}, () => 'the node that had its data was deleted, so the cluster no longer has that copy'),
@@ -66,7 +67,8 @@ export const volumeReasons = {
   member_waits: row(
     { problem: 'text' },
     ({ problem }) => `it waits for ${problem}`,
-    ({ service }) => `if that lasts, see the output of the other members: photoncloud-ctl logs ${service}`,
+    ({ service }) =>
+      advise`if that lasts, see the output of the other members: ${commandFor('readLogs', { subjects: [service] })}`,
   ),
   member_needed: row(
     { instance: 'text' },
@@ -83,21 +85,20 @@ export const volumeReasons = {
     { ready: 'number', members: 'number' },
     ({ ready, members }) =>
       `only ${ready} of its ${members} members are ready, so it would not survive the loss of another one`,
-    ({ service }) => `bring back or repair the other members; for their state: photoncloud-ctl why ${service}`,
+    ({ service }) =>
+      advise`bring back or repair the other members; for their state: ${commandFor('explainSubject', { subject: service })}`,
   ),
   members_outdated: row(
     { image: 'text', name: 'text', stack: 'text?', members: 'number' },
     () => 'its members run the scripts of another release, so it may not fail over if it hangs',
-    (_, { image, members, name, stack }) => {
-      const inStack = stack === undefined ? '' : ` --stack ${stack}`;
-      return `restart one member at a time with the current scripts: photoncloud-ctl db create ${image} ${name} --replicas ${members}${inStack} --wait`;
-    },
+    (_, { image, members, name, stack }) =>
+      advise`restart one member at a time with the current scripts: ${commandFor('createDatabaseServer', { image, name, replicas: members, stack, wait: true })}`,
   ),
   no_writable_primary: row(
     { problem: 'text' },
     ({ problem }) => `it has no writable primary: ${problem}`,
     ({ service }) =>
-      `a failover takes up to a minute. If this lasts, see the members with photoncloud-ctl why ${service}, and their output: photoncloud-ctl logs ${service}`,
+      advise`a failover takes up to a minute. If this lasts, see the members with ${commandFor('explainSubject', { subject: service })}, and their output: ${commandFor('readLogs', { subjects: [service] })}`,
     'critical',
   ),
   dump_member_absent: row(
@@ -110,7 +111,7 @@ export const volumeReasons = {
     { node: 'text', volume: 'text' },
     ({ node }) => `its copy is on node ${node}, which is failed, and no other member is ready`,
     (_, { volume }) =>
-      `repair the node; or make sure that the lost machines are off, and release all slots but one, which may lack the last writes: ${releaseVolumeCommand(volume)}`,
+      advise`repair the node; or make sure that the lost machines are off, and release all slots but one, which may lack the last writes: ${releaseVolumeCommand(volume)}`,
     'critical',
   ),
   primary_changing: row(
@@ -123,14 +124,14 @@ export const volumeReasons = {
     { instances: 'texts' },
     ({ instances }) => `${instances.join(' and ')} are each a primary, so their data may diverge`,
     ({ service }) =>
-      `stop the consumers of ${service}, and find the instance with the right data: photoncloud-ctl logs ${service}`,
+      advise`stop the consumers of ${service}, and find the instance with the right data: ${commandFor('readLogs', { subjects: [service] })}`,
     'critical',
   ),
   health_warning: row(
     { warnings: 'texts' },
     ({ warnings }) => `its health check warns: ${warnings.join('; ')}`,
     ({ service }) =>
-      `change that in the app; for PostgreSQL, see docs/guides/postgres-failover.md. For the instances: photoncloud-ctl why ${service}`,
+      advise`change that in the app; for PostgreSQL, see docs/guides/postgres-failover.md. For the instances: ${commandFor('explainSubject', { subject: service })}`,
   ),
   member_rebuilt: fact({}, () => 'a member starts empty, and clones the primary'),
   // Copies.
@@ -141,11 +142,11 @@ export const volumeReasons = {
       state === 'outdated'
         ? `the copy of ${volume} on its node is outdated, so no app starts on it`
         : `the data of ${volume} is ${state === 'leaving' ? 'leaving' : 'arriving at'} its node`,
-    'wait for the move or the restore; if there is none, see which node has the current copy: photoncloud-ctl volume list',
+    advise`wait for the move or the restore; if there is none, see which node has the current copy: ${commandFor('listVolumes')}`,
   ),
   copy_missing: failure(({ hasNoBackup, service }) => {
-    const restore = hasNoBackup ? '' : `; or restore a backup: ${restoreCommand(service)}`;
-    return `mount the disk that has the data, or put a single file back${restore}; or start with the files that are there now, if any, which stay unchanged: photoncloud-ctl volume start-empty ${service}`;
+    const restore = hasNoBackup ? '' : advise`; or restore a backup: ${restoreCommand(service)}`;
+    return advise`mount the disk that has the data, or put a single file back${restore}; or start with the files that are there now, if any, which stay unchanged: ${commandFor('startEmpty', { slots: service })}`;
   }),
   /** The paths are those of the app. `new_volume`, `volume`: the names or paths with the new and the previous one. */
   database_new: row(
@@ -156,7 +157,7 @@ export const volumeReasons = {
       return `it opens a new database in ${place}, so it gets no calls${kept}; nothing was deleted`;
     },
     ({ service }, { slot }) =>
-      `return to the previous database: photoncloud-ctl rollout undo ${service}, or deploy the previous image, mounts and settings. To continue without the previous data instead: photoncloud-ctl volume start-empty ${slot}`,
+      advise`return to the previous database: ${commandFor('undoRollout', { service })}, or deploy the previous image, mounts and settings. To continue without the previous data instead: ${commandFor('startEmpty', { slots: slot })}`,
     'critical',
   ),
   /** `problem`: why the trial has shown no database. `output`: its last line. `missing`: where the database is gone. */
@@ -169,8 +170,8 @@ export const volumeReasons = {
     },
     (_, { missing, slot }) =>
       missing === undefined
-        ? `correct the service, or deploy its previous settings. If a trial cannot work for it, allow its starts without one: photoncloud-ctl volume start-unchecked ${slot}`
-        : `put the database or its mount back, or restore it: photoncloud-ctl backup restore ${slot}. To continue without the previous data instead: photoncloud-ctl volume start-empty ${slot}`,
+        ? advise`correct the service, or deploy its previous settings. If a trial cannot work for it, allow its starts without one: ${commandFor('startUnchecked', { slots: slot })}`
+        : advise`put the database or its mount back, or restore it: ${commandFor('restoreBackup', { slots: slot })}. To continue without the previous data instead: ${commandFor('startEmpty', { slots: slot })}`,
     'critical',
   ),
   /** `volume`: its name or path. */
@@ -179,7 +180,7 @@ export const volumeReasons = {
     ({ node, volume }) =>
       `the copy of ${volume} on node ${node} is diverged: its service continued on older data while the node was lost, so this copy may have writes that no other has`,
     (_, { node, volume }) =>
-      `copy it into a volume that a service can mount: photoncloud-ctl volume copy ${volume} NAME --node ${node}; or continue with it, without the writes since the restore: photoncloud-ctl volume choose ${volume} --node ${node}; or discard it: photoncloud-ctl volume delete ${volume} --node ${node}`,
+      advise`copy it into a volume that a service can mount: ${commandFor('copyVolume', { name: volume, as: 'NAME', node })}; or continue with it, without the writes since the restore: ${commandFor('chooseVolume', { name: volume, node })}; or discard it: ${commandFor('deleteVolume', { name: volume, node })}`,
     'critical',
   ),
   copy_refused: fact({ problem: 'text' }, ({ problem }) => problem),

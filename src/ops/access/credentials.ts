@@ -1,6 +1,7 @@
 // Creates, lists and ends API tokens, sessions, login links and passkeys.
 // Guarantees: a user sees and ends only the own ones, and an operator of the cluster those without more roles. No
 // result has a hash.
+import { advise, commandFor, commandName } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Credential } from '#model/core/generated.ts';
 import type { UserRole, RoleBinding } from '#plan/access/principal.ts';
@@ -91,7 +92,7 @@ export async function createPersonalToken(
   const login = sourceIdOf(holder, 'user');
   if (login === undefined)
     throw new PhotonError('unsupported', `only an invited user has personal tokens, and you are ${holder.user}`, {
-      next: 'To log a laptop in as a user, see: photoncloud-ctl login --help. For a token that belongs to no user, use --role instead of --personal',
+      next: advise`To log a laptop in as a user, see: ${commandName('login')} --help. For a token that belongs to no user, use --role instead of --personal`,
     });
   // The new one would outlive the revocation of a stolen one.
   if (sourceIdOf(holder, 'token') !== undefined)
@@ -241,14 +242,20 @@ async function list(context: CredentialsContext, type: CredentialType): Promise<
   return valid.sort((a, b) => b.created_at.localeCompare(a.created_at));
 }
 
-async function end(context: CredentialsContext, type: CredentialType, id: string): Promise<CredentialSummary> {
+const listCommands = { passkey: 'listPasskeys', session: 'listSessions', token: 'listApiTokens' } as const;
+
+async function end(
+  context: CredentialsContext,
+  type: keyof typeof listCommands,
+  id: string,
+): Promise<CredentialSummary> {
   const { credentials, holder } = context.logins;
   const stored = isId(id) ? (await credentials.find(type, id))?.record : undefined;
   const record = stored && ((await credentials.current(stored)) ?? stored);
   // The message has no id: it may be the whole secret.
   if (!record || !isVisible(record, holder))
     throw new PhotonError('not_found', `there is no ${type} with this id${type === 'token' ? ' or name' : ''}`, {
-      next: `See: photoncloud-ctl ${type} list`,
+      next: advise`See: ${commandFor(listCommands[type])}`,
     });
   if (!owns(holder, record) && !manages(holder, record.roles))
     throw new PhotonError(

@@ -1,4 +1,5 @@
 // What the operations on users and on credentials share.
+import { advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Credential } from '#model/core/generated.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
@@ -75,7 +76,9 @@ export async function dashboardUrls(context: CredentialsContext): Promise<[strin
     );
   const [url, ...others] = new Set([...(isServed ? [`https://${host}`] : []), ...(await context.logins.urls())]);
   if (url !== undefined) return [url, ...others];
-  throw new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'See: photoncloud-ctl status' });
+  throw new PhotonError('api_unreachable', 'no controller with an API runs', {
+    next: advise`See: ${commandFor('clusterStatus')}`,
+  });
 }
 
 /** A result with a secret that logs the CLI in. */
@@ -87,7 +90,7 @@ export interface WithLoginCommand {
 export async function loginCommand(context: OpContext): Promise<WithLoginCommand> {
   try {
     const { caFingerprint, controllers } = await findJoinTarget(context);
-    return { login_command: `photoncloud-ctl login ${controllers.join()} --ca-fingerprint sha256:${caFingerprint}` };
+    return { login_command: commandLine('login', { url: controllers.join(), fingerprint: `sha256:${caFingerprint}` }) };
   } catch (thrown) {
     if (thrown instanceof PhotonError && thrown.code === 'not_found') return {};
     throw thrown;

@@ -1,5 +1,6 @@
 // Invites, lists, changes and disables users.
 // Guarantees: only an admin changes a user. No result has a credential, except the link of a new invitation.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { User } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -89,7 +90,7 @@ export async function inviteUser(
   const user = await change(context, name, reset ? 'user_reset' : 'user_invited', (before): User => {
     if (before && !reset)
       throw new PhotonError('already_exists', `there is a user ${name} already`, {
-        next: `To end its password, passkeys, sessions and personal tokens, and invite it again: photoncloud-ctl user invite ${name} --reset`,
+        next: advise`To end its password, passkeys, sessions and personal tokens, and invite it again: ${commandFor('inviteUser', { name, reset: true })}`,
       });
     const { created_at = timestamp(context.clock.now()), roles: kept = [] } = reset ? existing(name, before) : {};
     return { name, roles: checkedRoles(roles ?? kept), login_id: context.random.hex(8), created_at, ...inviter };
@@ -152,7 +153,7 @@ export async function deleteUser(context: CredentialsContext, { name }: { name: 
   await change(context, name, 'user_deleted', (before) => {
     if (existing(name, before).disabled) return undefined;
     throw new PhotonError('conflict', `${name} is not disabled`, {
-      next: `First run: photoncloud-ctl user disable ${name}`,
+      next: advise`First run: ${commandFor('disableUser', { name })}`,
     });
   });
   return { name };
@@ -175,5 +176,5 @@ async function change<U extends User | undefined>(
 
 function existing(name: string, user: User | undefined): User {
   if (user) return user;
-  throw new PhotonError('not_found', `there is no user ${name}`, { next: 'See: photoncloud-ctl user list' });
+  throw new PhotonError('not_found', `there is no user ${name}`, { next: advise`See: ${commandFor('listUsers')}` });
 }

@@ -1,5 +1,6 @@
 // Opens a terminal beside an app, through the agent of its node. The caller speaks `src/api/debug-protocol.ts` on the
 // channel.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { desiredOf } from '#model/apps/defaults.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -45,7 +46,7 @@ export async function findRunningInstances(
     'not_found',
     `${subject} has no running ${index === undefined ? 'instance' : `replica ${index}`}`,
     {
-      next: `To see why: photoncloud-ctl why ${subject}`,
+      next: advise`To see why: ${commandFor('explainSubject', { subject })}`,
     },
   );
 }
@@ -62,7 +63,9 @@ export function withDebugChannel<Channel, R>(
     const channel = await agents.openDebug(instance, context.signal).catch((thrown: unknown) => {
       const { code, message } = asPhotonError(thrown);
       throw code === 'not_found'
-        ? new PhotonError(code, message, { next: `To see why: photoncloud-ctl why ${instance.instance_id}` })
+        ? new PhotonError(code, message, {
+            next: advise`To see why: ${commandFor('explainSubject', { subject: instance.instance_id })}`,
+          })
         : thrown;
     });
     return use(channel);

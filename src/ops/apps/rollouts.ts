@@ -1,5 +1,6 @@
 // Shows and controls the rollouts of a service.
 // Each operation throws `not_found`, `invalid_record`, and `unsupported` for a job or a service without `run`.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { healthOfRevision, updateSettingsOf } from '#model/apps/defaults.ts';
 import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
@@ -81,7 +82,7 @@ export async function resumeRollout(context: OpContext, { service: name }: OfSer
   return changeService(context, name, (service) => {
     if (updateSettingsOf(service).paused) return withPause(service, false);
     if (!waits) return service;
-    const next = `To continue it: photoncloud-ctl rollout promote ${name}`;
+    const next = advise`To continue it: ${commandFor('promoteRollout', { service: name })}`;
     throw new PhotonError('conflict', 'its rollout waits for the promotion of its canaries', {
       where: `service/${name}`,
       next,
@@ -106,7 +107,7 @@ export async function promoteRollout(
   const refusal = (problem: string): PhotonError =>
     new PhotonError('conflict', problem, {
       where: `service/${name}`,
-      next: `To see its rollout: photoncloud-ctl rollout status ${name}`,
+      next: advise`To see its rollout: ${commandFor('rolloutStatus', { service: name })}`,
     });
   return changeService(context, name, (service) => {
     const requested = requestedRevision(service, records, status);
@@ -122,18 +123,19 @@ export async function promoteRollout(
 export function pausedError(name: string): PhotonError {
   return new PhotonError('conflict', 'its rollout is paused: nothing would be replaced', {
     where: `service/${name}`,
-    next: `Resume it first: photoncloud-ctl rollout resume ${name}`,
+    next: advise`Resume it first: ${commandFor('resumeRollout', { service: name })}`,
   });
 }
 
 function unversionedError({ name, run, stack }: Service): PhotonError {
-  const update = stack === undefined ? 'name a version in its tag' : `photoncloud-ctl stack pull ${stack} ${name}`;
+  const update =
+    stack === undefined ? 'name a version in its tag' : commandFor('pullStack', { stack, services: [name] });
   return new PhotonError(
     'invalid_argument',
     `the image ${run?.image} names no version: a restart may start another major version on its data`,
     {
       where: `service/${name}`,
-      next: `To restart it with the same image: photoncloud-ctl rollout restart ${name} --keep-image. To update it: ${update}`,
+      next: advise`To restart it with the same image: ${commandFor('restartService', { service: name, keepsPin: true })}. To update it: ${update}`,
     },
   );
 }
@@ -223,7 +225,7 @@ export function undoTarget(
   if (chosen) return chosen;
   throw new PhotonError('not_found', 'there is no previous revision to roll back to', {
     where,
-    next: `List the recorded revisions: photoncloud-ctl rollout history ${service.name}`,
+    next: advise`List the recorded revisions: ${commandFor('rolloutHistory', { service: service.name })}`,
   });
 }
 

@@ -1,4 +1,5 @@
 // Rolls one service back to a revision. In a stack that is drift, which lasts until its files are deployed again.
+import { type Advice, advise, commandFor, noteFields, warningFields, type WithActions } from '#model/core/advice.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -15,9 +16,12 @@ import { readUndo, type UndoInput, type Undone, writeUndo } from './rollouts.ts'
  * `GrantNeeded`, and as `readUndo`.
  * @role deployer for stacks, changes
  */
-export async function undoRollout(context: OpContext, input: UndoInput): Promise<Undone & { notes: string[] }> {
+export async function undoRollout(
+  context: OpContext,
+  input: UndoInput,
+): Promise<Undone & { notes: string[] } & WithActions> {
   const undo = await readUndo(context, input);
-  return { ...(await writeUndo(context, undo, input)), notes: notesOn(undo.stored) };
+  return { ...(await writeUndo(context, undo, input)), notes: [], ...noteFields(notesOn(undo.stored)) };
 }
 
 /**
@@ -28,18 +32,18 @@ export async function undoRollout(context: OpContext, input: UndoInput): Promise
 export async function diffUndo(
   context: SecretsContext,
   input: UndoInput & { showValues?: boolean },
-): Promise<Preview & { warnings: string[] }> {
+): Promise<Preview & { warnings: string[] } & WithActions> {
   const { restore, stored } = await readUndo(context, input);
   const changes = await planChanges(context, [manifestOf(context, restore(stored), 'the rollback')], { whole: true });
   const shown = input.showValues ? await withValues(context, stored.stack, changes) : changes;
   const options: GrantOptions = { ...input, hasUntrustedInput: true };
-  return { ...(await previewChanges(context, shown, options)), warnings: notesOn(stored) };
+  return { ...(await previewChanges(context, shown, options)), ...warningFields(notesOn(stored)) };
 }
 
-function notesOn(service: Service): string[] {
+function notesOn(service: Service): (string | Advice)[] {
   const { stack } = service;
   if (stack === undefined || isOfDatabase(service)) return [];
   return [
-    `the next deployment of the files of ${stack} undoes this. To roll back its files and variables instead: photoncloud-ctl stack rollback ${stack}`,
+    advise`the next deployment of the files of ${stack} undoes this. To roll back its files and variables instead: ${commandFor('rollbackStack', { stack })}`,
   ];
 }

@@ -1,4 +1,5 @@
 // Lists the backups of volumes, requests a backup or a verification, and waits for it.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { passwordSecret } from '#model/backups/backups.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { restoreCommand } from '#model/core/commands.ts';
@@ -62,11 +63,11 @@ export async function listBackups(
           'not_found',
           `the cluster knows no backups of ${slots}, but it was restored, and the target may have some`,
           {
-            next: `To look for one, and replace nothing: ${restoreCommand(slots)} --as NAME. To make one: photoncloud-ctl backup run ${slots}`,
+            next: advise`To look for one, and replace nothing: ${restoreCommand(slots, { as: 'NAME' })}. To make one: ${commandFor('runBackup', { slots })}`,
           },
         )
       : new PhotonError('not_found', `there are no backups of ${slots}`, {
-          next: `To make one: photoncloud-ctl backup run ${slots}`,
+          next: advise`To make one: ${commandFor('runBackup', { slots })}`,
         });
   const incomplete = `the target may have newer backups than these, because the cluster was restored from its backup of ${meta?.restore?.backup_at}. The next backup adds them to the list. Until then, backup restore without an ID takes the newest one in the target`;
   const nowMs = context.clock.now();
@@ -134,7 +135,7 @@ export async function runBackup(
       (await listBackups(context, { slots })).find((backup) => backup.snapshots.some(({ id }) => id === snapshot));
     if (!owner)
       throw new PhotonError('not_found', `${slots} has no backup ${snapshot} to verify`, {
-        next: `See: photoncloud-ctl backup list ${slots}`,
+        next: advise`See: ${commandFor('listBackups', { slots })}`,
       });
     only = { slot: owner.slot, snapshot };
   }

@@ -1,4 +1,5 @@
 // Includes data in backups, or excludes it. The choice is in the cluster's record, so that it survives each deployment.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -29,7 +30,7 @@ export async function includeInBackups(
   const all = writersOf(name).length > 0 ? [name] : named ? allDataOf(named) : [];
   if (all.length === 0)
     throw new PhotonError('not_found', `${name} is neither data that a service writes, nor a service with data`, {
-      next: 'Take the name from: photoncloud-ctl volume list',
+      next: advise`Take the name from: ${commandFor('listVolumes')}`,
     });
   const sources = all.filter(
     (source) => !isIncluded || writersOf(source).some(({ run }) => !networkDataOf(run).includes(source)),

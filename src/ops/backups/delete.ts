@@ -1,6 +1,7 @@
 // Deletes the backups that no retention deletes for a user: inherited ones, and damaged ones before their time.
 // Guarantees: nothing is deleted without a confirmation. A service that exists keeps its inherited backups until one of
 // its own has passed its check. The files of another cluster stay until it has had time to show that it still runs.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
@@ -113,7 +114,7 @@ function refuseLastBackups({ backups, meta, volumes }: ClusterTables, { service,
     'conflict',
     `nothing was deleted: ${service}/${slot} has no checked backup of this cluster yet`,
     {
-      next: `Run photoncloud-ctl backup run ${service}, and then photoncloud-ctl backup verify ${service}`,
+      next: advise`Run ${commandFor('runBackup', { slots: service })}, and then ${commandFor('verifyBackup', { slots: service })}`,
     },
   );
 }

@@ -6,6 +6,7 @@ import { describeFinding } from '#compose/file/findings.ts';
 import type { Side } from '#compose/templates/merge.ts';
 import type { AppSummary, Rendered, RenderInput } from '#compose/templates/render.ts';
 import type { TemplateTexts } from '#compose/templates/template.ts';
+import { type Advice, advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Catalog, Deployment, Stack } from '#model/core/generated.ts';
 import { describeTerms, exampleHost, labelOf } from '#model/stacks/catalogs.ts';
@@ -99,10 +100,10 @@ async function checkInstall(context: AgentsContext, stack: string, { app, unsear
   if (!record?.source?.git && !(await readRecords(context, 'service')).some((record) => record.stack === stack))
     return record;
   const update = record?.source?.template
-    ? `. To update it, or to wait for it and print its URL: photoncloud-ctl app update ${stack}`
+    ? advise`. To update it, or to wait for it and print its URL: ${commandFor('deployApp', { stack })}`
     : '';
   throw new PhotonError('invalid_argument', `the stack ${stack} exists; nothing was written`, {
-    next: `Choose another name with --as STACK${update}`,
+    next: advise`Choose another name with --as STACK${update}`,
   });
 }
 
@@ -120,7 +121,7 @@ async function readDeleted(context: StackContext, record: Stack): Promise<Render
       error.code,
       `could not read the passwords of the deleted stack ${record.stack}: ${error.message}`,
       {
-        next: `Choose another name with --as STACK, or delete its data, and then run: photoncloud-ctl stack delete ${record.stack} --purge`,
+        next: advise`Choose another name with --as STACK, or delete its data, and then run: ${commandFor('deleteStack', { stack: record.stack, purge: true })}`,
       },
     );
   });
@@ -138,7 +139,7 @@ async function readStart(context: StackContext, { hosts, prefer, stack, template
   const own = record?.source?.template;
   if (!own)
     throw new PhotonError('invalid_argument', `no stack ${stack} comes from a catalog`, {
-      next: 'See: photoncloud-ctl stack list',
+      next: advise`See: ${commandFor('listStacks')}`,
     });
   const { bundle } = (await readContent(context, record)).content;
   if (!bundle.template_files)
@@ -146,7 +147,7 @@ async function readStart(context: StackContext, { hosts, prefer, stack, template
       'invalid_argument',
       `the last deployment of ${stack} came from other files, which an update would replace`,
       {
-        next: `Roll back to a deployment of the template first: photoncloud-ctl stack history ${stack}`,
+        next: advise`Roll back to a deployment of the template first: ${commandFor('stackHistory', { stack })}`,
       },
     );
   const found = await findTemplate(context, `${own.catalog}/${own.name}`);
@@ -169,7 +170,7 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
       `the cluster has other values for ${replaced.join(', ')}, which the app's data may need`,
       {
         where: `stack ${stack}`,
-        next: `Leave them out of --env-file. To replace one anyway, first run: photoncloud-ctl stack set-env ${stack} ${replaced[0]}`,
+        next: advise`Leave them out of --env-file. To replace one anyway, first run: ${commandFor('setStackVariable', { stack, name: replaced[0] ?? 'NAME' })}`,
       },
     );
   const known = { ...stored, ...given };
@@ -188,13 +189,17 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
   if (template === undefined && changes.length === 0)
     yield {
       type: 'note',
-      message: `It has not changed. To look for a newer one: photoncloud-ctl catalog update ${catalog.name}`,
+      ...messageFields(
+        advise`It has not changed. To look for a newer one: ${commandFor('updateCatalog', { name: catalog.name })}`,
+      ),
     };
   for (const message of changes) yield { type: 'note', message, is_quote: true };
   if (Object.keys(variables).length > 0)
     yield {
       type: 'note',
-      message: `Its generated values are kept as secrets. To see them: photoncloud-ctl stack env ${stack}`,
+      ...messageFields(
+        advise`Its generated values are kept as secrets. To see them: ${commandFor('stackVariables', { stack })}`,
+      ),
     };
   const deployment: DeployInput = {
     ...options,
@@ -214,7 +219,7 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
 }
 
 /** Returns what the user must check after a deployment. */
-function warningsOf(input: AppInput, rendered: Rendered, lineage: readonly Deployment[]): string[] {
+function warningsOf(input: AppInput, rendered: Rendered, lineage: readonly Deployment[]): (string | Advice)[] {
   const { diverging, summary, variables } = rendered;
   const { hosts = [], stack, template, variables: given = {} } = input;
   const warning = (names: string[], text: string): string[] =>
@@ -222,7 +227,7 @@ function warningsOf(input: AppInput, rendered: Rendered, lineage: readonly Deplo
   const partial = diverging.filter((name) => Object.hasOwn(given, name));
   const unrouted = summary.routes.length === 0 ? hosts.map(({ host }) => `--host ${host}=SERVICE:PORT`) : [];
   const isEdited = template !== undefined && lineage.some(({ origin }) => origin.type === 'edit');
-  const rollback = isEdited ? [`photoncloud-ctl stack rollback ${stack} --to ${lineage[0]?.number}`] : [];
+  const rollback = isEdited ? [commandFor('rollbackStack', { stack, to: lineage[0]?.number })] : [];
   return [
     warning(rollback, `The app starts without the edits that ${stack} had. To restore them`),
     warning(unrouted, 'The template names no port for HTTP, so the app gets no route. To add one'),

@@ -2,6 +2,7 @@
 // Guarantees: templates come from the commit that an operator has chosen. Texts for users have no control characters.
 import { plainText } from '#api/agent-protocol.ts';
 import type { TemplateTexts } from '#compose/templates/template.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Catalog } from '#model/core/generated.ts';
 import { isObject, parseJsonObject } from '#model/core/json.ts';
@@ -156,7 +157,7 @@ async function readEach(context: AgentsContext, only: string | undefined, patter
       read.push({ catalog, repository, texts: await repository.readTexts(catalog.commit, patterns) });
     } catch (thrown) {
       if (context.signal.aborted) throw thrown;
-      const { code, message, next } = asPhotonError(thrown);
+      const { advice: next, code, message } = asPhotonError(thrown);
       failures.push(
         new PhotonError(code, `could not search the catalog ${catalog.name}: ${message}`, { next, cause: thrown }),
       );
@@ -165,7 +166,9 @@ async function readEach(context: AgentsContext, only: string | undefined, patter
   const none = only === undefined ? 'the cluster has no catalog' : `there is no catalog ${only}`;
   throw (
     failures[0] ??
-    new PhotonError('not_found', none, { next: 'An operator adds one with: photoncloud-ctl catalog add URL' })
+    new PhotonError('not_found', none, {
+      next: advise`An operator adds one with: ${commandFor('addCatalog', { url: 'URL' })}`,
+    })
   );
 }
 
@@ -210,6 +213,8 @@ export async function findTemplate(context: AgentsContext, given: string): Promi
   const similar = nearest(name, names);
   throw new PhotonError('not_found', `no catalog has the app ${given}`, {
     next:
-      similar === undefined || similar === name ? 'See: photoncloud-ctl app search WORD' : `Did you mean ${similar}?`,
+      similar === undefined || similar === name
+        ? advise`See: ${commandFor('searchApps', { words: ['WORD'] })}`
+        : `Did you mean ${similar}?`,
   });
 }

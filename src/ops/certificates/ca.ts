@@ -1,6 +1,7 @@
 // Keeps the record of the cluster's CA, and controls its rotation. The caller creates the keys, and passes only public
 // facts.
 // Guarantees: keys and PEM data never reach the store. Each change has an audit record.
+import { advise, commandFor, warningFields, type WithActions } from '#model/core/advice.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -36,7 +37,7 @@ export async function checkNoCa({ store, clusterId }: OpContext): Promise<void> 
   if (!kv) return;
   throw new PhotonError('already_exists', `cluster ${clusterId} has a CA already`, {
     where: kv.key,
-    next: 'To replace it: photoncloud-ctl cert rotate-ca',
+    next: advise`To replace it: ${commandFor('rotateCa')}`,
   });
 }
 
@@ -47,16 +48,18 @@ export type FirstKeys = GenerationFacts & { master_key_id?: string };
  * Records the first CA, which signs at once. Throws `invalid_argument`, and `conflict` if the cluster has a CA.
  * @role admin, changes
  */
-export async function addFirstCa(context: OpContext, generation: FirstKeys): Promise<{ warnings: string[] }> {
+export async function addFirstCa(
+  context: OpContext,
+  generation: FirstKeys,
+): Promise<{ warnings: string[] } & WithActions> {
   const { store, clusterId } = context;
   // Read first: a caller removes the keys if this operation fails.
   const { kv } = await store.get(keyOf(clusterId, 'cluster'));
   await writeFirstCa(context, generation, []);
-  return {
-    warnings: kv
-      ? []
-      : [`cluster ${clusterId} itself does not exist yet: check --cluster, or create it with photoncloud-ctl init`],
-  };
+  if (kv) return { warnings: [] };
+  return warningFields([
+    advise`cluster ${clusterId} itself does not exist yet: check --cluster, or create it with ${commandFor('init')}`,
+  ]);
 }
 
 /** Records the first CA as `addFirstCa` does, and creates the records `others` in the same transaction. */
@@ -126,7 +129,7 @@ async function readWithoutRotation(context: OpContext): Promise<Entry<Certificat
   if (!isRotating(entry.record)) return entry;
   const { ca_id: caId } = nextCa(entry.record) ?? signingCa(entry.record) ?? { ca_id: '?' };
   throw new PhotonError('conflict', `the rotation to the CA ${caId} is still in progress`, {
-    next: 'See what it waits for: photoncloud-ctl cert rotate-ca --status. To skip lost nodes, use --finish',
+    next: advise`See what it waits for: ${commandFor('caRotationStatus')}. To skip lost nodes, use --finish`,
   });
 }
 

@@ -1,5 +1,6 @@
 // Shared by the operations that let machines join: options for the new node, the state of its id, and the controllers
 // to join.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JoinToken, Labels } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -76,7 +77,7 @@ export async function findJoinTarget(context: OpContext): Promise<JoinTarget> {
   const root = signing && trustedRoots(record).find(({ ca_id }) => ca_id === signing.root_id);
   if (!root) {
     throw new PhotonError('not_found', `cluster ${clusterId} has no CA that signs certificates`, {
-      next: 'Create one on the machine of a controller: photoncloud-ctl cert init',
+      next: advise`Create one on the machine of a controller: ${commandFor('createCa')}`,
     });
   }
   const living = await readRecords(context, 'controller');

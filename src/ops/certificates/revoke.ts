@@ -1,5 +1,6 @@
 // Revokes certificates now, or has them replaced and revokes them some minutes later.
 // Guarantees: covers all valid certificates of the holder, including previous ones. Revoking needs no controller.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { RevokedCertificate } from '#model/core/generated.ts';
@@ -182,7 +183,7 @@ function ofHolder(
   const found = revocationsOf(heldBy(records, whose), how);
   if (found.length > 0 || mayBeNone) return found;
   throw new PhotonError('not_found', `${selectorName(whose)} has no valid certificate in cluster ${clusterId}`, {
-    next: 'List the holders: photoncloud-ctl cert list',
+    next: advise`List the holders: ${commandFor('listCertificates')}`,
   });
 }
 

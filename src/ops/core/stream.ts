@@ -1,4 +1,5 @@
 // Turns callbacks into progress that the caller of an operation iterates.
+import type { WithActions } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { covers } from '#model/core/keys.ts';
 import { silentLog } from '#platform/silent-log.ts';
@@ -59,7 +60,7 @@ export async function follow<E, R>(operation: AsyncGenerator<E, R>, take: (event
 }
 
 /** A sentence for the operator. The operation continues. */
-export interface WarningEvent {
+export interface WarningEvent extends WithActions {
   type: 'warning';
   message: string;
 }
@@ -114,7 +115,7 @@ export async function withMirror<R>(
 }
 
 /** `warning`: a problem that the operator may have to fix. `note`: a fact or a next step. */
-export interface MessageEvent {
+export interface MessageEvent extends WithActions {
   type: 'warning' | 'note';
   message: string;
   /** It has the words of a commit or a catalog. Show it as it is, even if it looks like advice. */

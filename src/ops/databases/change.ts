@@ -1,4 +1,5 @@
 // Requests, follows and cancels the upgrade, rotation or restore of a database server. The controller carries it out.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -40,7 +41,7 @@ export async function readLastChange(
   const change = recordIn(found);
   if (change && change.outcome === undefined && (change.cancelled || !isSame(change)))
     throw new PhotonError('conflict', `${explainChange(change).message}; nothing was written`, {
-      next: `Wait for its end, or cancel it: photoncloud-ctl db cancel ${server}`,
+      next: advise`Wait for its end, or cancel it: ${commandFor('cancelDatabaseChange', { server })}`,
     });
   return { change, modRevision: modRevisionOf(found) };
 }

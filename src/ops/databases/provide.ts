@@ -1,6 +1,7 @@
 // Turns the `databases` of services into secrets, jobs and policies, for `apply` and `stack deploy`.
 // Guarantees: planning writes nothing. Only a deployer of the server's stack, or of a stack that the server allows,
 // creates a database. Needs a controller only if a secret is missing.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { type SecretContent, secretKey, secretTitle } from '#model/secrets/secrets.ts';
@@ -60,7 +61,7 @@ export async function readLogins(context: SecretsContext, server: Server, databa
     `could not build the URL of ${sqlNameOf(database)}: its secret has a line that is no generated login`,
     {
       where: secretTitle(id),
-      next: 'Find out who changed it with photoncloud-ctl audit list, and restore its previous value',
+      next: advise`Find out who changed it with ${commandFor('listAudit')}, and restore its previous value`,
     },
   );
 }
@@ -149,12 +150,12 @@ export function refuseNewDatabases(app: Service): void {
     `its database on ${missing.server} needs further records; nothing was written`,
     {
       where: `service/${app.name}`,
-      next: 'Use photoncloud-ctl apply, which writes them',
+      next: advise`Use ${commandFor('apply')}, which writes them`,
     },
   );
 }
 
-function invalidDatabaseError(app: Service, why: string, next: string): PhotonError {
+function invalidDatabaseError(app: Service, why: string, next: string | Advice): PhotonError {
   return new PhotonError('invalid_argument', `${why}; nothing was written`, { where: `service/${app.name}`, next });
 }
 
@@ -188,17 +189,20 @@ async function partFor(
   throw invalidDatabaseError(
     app,
     `it has no database on ${name} yet, and no server of that name allows the stack ${stack} to create one`,
-    `Ask an operator to run: photoncloud-ctl db allow ${name} ${stack}. For a server in your stack: photoncloud-ctl db create --stack`,
+    advise`Ask an operator to run: ${commandFor('allowDatabases', { server: name, stack })}. For a server in your stack: ${commandFor('createDatabaseServer', { image: 'IMAGE', name: 'NAME', stack })}`,
   );
 }
 
 function usableServer({ services }: Part, app: Service, database: Database, isShared: boolean): Server {
-  const refusal = (why: string, next: string): PhotonError => invalidDatabaseError(app, why, next);
+  const refusal = (why: string, next: string | Advice): PhotonError => invalidDatabaseError(app, why, next);
   const { server: name, stack } = database;
   const service = services.get(name);
   const server = serverOf(service);
   if (!server)
-    throw refusal(`there is no database server ${name}`, `To create it: photoncloud-ctl db create postgres:17 ${name}`);
+    throw refusal(
+      `there is no database server ${name}`,
+      advise`To create it: ${commandFor('createDatabaseServer', { image: 'postgres:17', name })}`,
+    );
   const present = databasesOn(server.service, services.values());
   const job = jobNameOf(database);
   if (services.has(job) && !present.some((database) => jobNameOf(database) === job))
@@ -216,7 +220,7 @@ function usableServer({ services }: Part, app: Service, database: Database, isSh
   if (other)
     throw refusal(
       `${name} cannot keep the data of two apps apart, and has the database ${sqlNameOf(other)}`,
-      `Create another server: photoncloud-ctl db create ${server.image} NAME`,
+      advise`Create another server: ${commandFor('createDatabaseServer', { image: server.image, name: 'NAME' })}`,
     );
   return server;
 }

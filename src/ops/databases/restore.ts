@@ -1,6 +1,15 @@
 // Requests the restore of a PostgreSQL server, or of one of its databases, to a point in time.
 // Guarantees: a time that the archive does not have, or a restore that cannot start, is refused before anything is
 // written.
+import {
+  type Advice,
+  adviceIn,
+  advise,
+  asSentence,
+  commandFor,
+  commandName,
+  replaceAction,
+} from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange, Move } from '#model/core/generated.ts';
 import { parseRestoreTime } from '#ops/core/time-options.ts';
@@ -107,7 +116,7 @@ export async function startDatabaseRestore(
     if (tables.services.has(name) || tables.volumes.has(name))
       throw new PhotonError('already_exists', 'exists already, or has left data', {
         where: `service/${name}`,
-        next: 'Choose another name, or delete the service and then its data: photoncloud-ctl volume delete',
+        next: advise`Choose another name, or delete the service and then its data: ${commandName('deleteVolume')}`,
       });
     // The move is planned before the server is written.
     const server = newServer({ name, ...(stack !== undefined && { stack }) }, point.base.image, resources);
@@ -143,7 +152,7 @@ export async function startDatabaseRestore(
   );
 }
 
-function refusalOf(name: string, at: string, why: string, next: string): PhotonError {
+function refusalOf(name: string, at: string, why: string, next: string | Advice): PhotonError {
   return new PhotonError('invalid_argument', `could not restore it to ${at}: ${why}`, {
     where: `service/${name}`,
     next,
@@ -153,14 +162,14 @@ function refusalOf(name: string, at: string, why: string, next: string): PhotonE
 function checkedPoint(context: PlanContext, server: Server, at: string, { as, database }: DatabaseRestoreInput): Point {
   const { tables } = context.snapshot;
   const { image, service } = server;
-  const refusal = (why: string, next: string): PhotonError => refusalOf(service.name, at, why, next);
+  const refusal = (why: string, next: string | Advice): PhotonError => refusalOf(service.name, at, why, next);
   const point = restorePointOf(tables, service.name, at, restoringSlotsOf(context, service.name));
   const archives = archivesOf(tables, service.name);
   const windows = windowsOf(archives, tables);
   if (!point && windows.length === 0) {
     const hasFailed = archives.some(({ bases }) => bases.some((base) => base.has_failed));
     const why = whyNoArchive(server, tables) ?? (hasFailed ? outsideWindow : 'it has no base backup yet');
-    throw refusal(why, `For its dumps: photoncloud-ctl backup list ${service.name}`);
+    throw refusal(why, advise`For its dumps: ${commandFor('listBackups', { slots: service.name })}`);
   }
   const later =
     msOf(at) > msOf(windows.at(-1)?.until) ? '. The archive of a running server follows within a minute' : '';
@@ -170,7 +179,7 @@ function checkedPoint(context: PlanContext, server: Server, at: string, { as, da
   if (!hasVersionOf(point.base, image)) throw refusal(`it ran ${point.base.image} at that time`, asNew);
   if (service.stopped) throw refusal('it is stopped', `Start it first. Or: ${asNew}`);
   if (database !== undefined && !databasesOn(service, recordsIn(tables.services)).map(sqlNameOf).includes(database))
-    throw refusal(`it has no database ${database}`, 'To list them: photoncloud-ctl db list');
+    throw refusal(`it has no database ${database}`, advise`To list them: ${commandFor('listDatabases')}`);
   return point;
 }
 
@@ -198,10 +207,17 @@ function moveOf(
   const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
   const move = requestRestore(context, { ...request, trigger: 'operator', is_source_off: isMachineOff }, underWay);
   if ('advice' in move) {
-    const advice = move.advice.replace(/backup restore \S+/, `db restore ${service} --at ${at}`);
+    const advice = replaceAction(adviceIn(move), 'restoreBackup', ({ input }) =>
+      commandFor('startDatabaseRestore', {
+        server: service,
+        at,
+        isMachineOff: input['isMachineOff'] === true,
+        as: input['as'] === undefined ? undefined : 'NAME',
+      }),
+    );
     const isCopy = service !== archive.service && tables.services.get(service)?.record.placement;
     const hint = isCopy ? `. It has the placement of ${archive.service}, which you can change first` : '';
-    throw refusalOf(service, at, move.problem, advice.charAt(0).toUpperCase() + advice.slice(1) + hint);
+    throw refusalOf(service, at, move.problem, advise`${asSentence(advice)}${hint}`);
   }
   if (move.volumes?.length !== 1)
     throw refusalOf(service, at, 'it has further volumes', 'Restore it as a new server, with --as NAME');

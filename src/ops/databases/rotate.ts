@@ -1,6 +1,7 @@
 // Requests new passwords for the databases of a server.
 // Guarantees: the user stores every value and allows it in each grant, so the controller only switches between
 // versions. No version becomes current here. If a previous rotation has added a password, this one continues with it.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
@@ -63,7 +64,7 @@ export async function startDatabaseRotation(
   if (databases.length === 0)
     throw new PhotonError('not_found', `has no database${only === undefined ? '' : ` ${only}`}`, {
       where: `service/${name}`,
-      next: 'To list them: photoncloud-ctl db list',
+      next: advise`To list them: ${commandFor('listDatabases')}`,
     });
   const names = databases.map(sqlNameOf);
   const namesIn = ({ rotation }: DatabaseChange) =>

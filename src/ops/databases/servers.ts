@@ -1,5 +1,6 @@
 // Creates and lists database servers, and opens them to stacks.
 // Guarantees: a server that is created again finds its data and its passwords.
+import { adviceFields, advise, commandFor, commandName, type WithActions } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Resources, Service, ServiceInstance } from '#model/core/generated.ts';
 import { urlSecretOf } from '#model/databases/requests.ts';
@@ -103,7 +104,7 @@ export async function writeServer(
   )
     throw new PhotonError('already_exists', `exists already${existing ? `, with ${existing.image}` : ''}`, {
       where,
-      next: 'To change its version: photoncloud-ctl db upgrade',
+      next: advise`To change its version: ${commandName('startDatabaseUpgrade')}`,
     });
   if (!found) await refuseOtherData(context, server, volume === undefined);
   const base = existing
@@ -122,10 +123,15 @@ export async function writeServer(
     writeSecrets(context, secrets, await planSecrets(context, secrets, contents, manifests), { isNew: true }),
   );
   if ((await listKind(context, 'backup-target')).length > 0) return written;
-  const note =
-    'it has NO BACKUPS until the cluster has a target for them. To add one: photoncloud-ctl backup target add';
+  const note = advise`it has NO BACKUPS until the cluster has a target for them. To add one: ${commandName('addBackupTarget')}`;
   return written.map((written) =>
-    written.kind === 'service' ? { ...written, notes: [...(written.notes ?? []), note] } : written,
+    written.kind === 'service'
+      ? {
+          ...written,
+          notes: [...(written.notes ?? []), note.text],
+          advice_actions: [...(written.advice_actions ?? []), ...note.actions],
+        }
+      : written,
   );
 }
 
@@ -148,9 +154,10 @@ async function replicated(
     whyNoReplicas(server),
     !memberCounts.includes(replicas) && `--replicas must be ${memberCounts.join(' or ')}`,
     nodes < replicas &&
-      `each member needs a node of its own, and the cluster has ${nodes} on which it may run. To add some: photoncloud-ctl node add`,
+      advise`each member needs a node of its own, and the cluster has ${nodes} on which it may run. To add some: ${commandName('addNodes')}`,
     change && change.outcome === undefined && explainChange(change).message,
-    stopped && `it is stopped. Start it first: photoncloud-ctl scale ${name}=${server.service.replicas ?? 1}`,
+    stopped &&
+      advise`it is stopped. Start it first: ${commandFor('scaleServices', { replicas: { [name]: server.service.replicas ?? 1 } })}`,
   ];
   const problem = problems.find((problem) => typeof problem === 'string');
   if (problem)
@@ -186,7 +193,7 @@ export async function readServer(context: OpContext, name: string): Promise<Serv
   if (server) return server;
   throw new PhotonError('invalid_argument', 'is not a database server', {
     where: `service/${name}`,
-    next: 'To list them: photoncloud-ctl db list',
+    next: advise`To list them: ${commandFor('listDatabases')}`,
   });
 }
 
@@ -244,7 +251,7 @@ export interface ListedServer {
   /** Why its last upgrade, rotation or restore has failed. */
   problem?: string;
   /** Which databases its last restore has left out, and what to do. */
-  missing?: { message: string; advice: string };
+  missing?: { message: string; advice: string } & WithActions;
   /** Its upgrade, rotation or restore that is under way, or has succeeded within the last day. */
   change?: string;
   /** Its last change, if that is a restore of one database. Earlier ones are not recorded. */
@@ -308,7 +315,7 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
     const problem = change && changeFailure(change, context.clock.now())?.message;
     const adding =
       replicatedVolumeOf(service.run) && !members
-        ? `it gets replicas; see: photoncloud-ctl why ${service.name}`
+        ? advise`it gets replicas; see: ${commandFor('explainSubject', { subject: service.name })}`
         : undefined;
     const text = adding ?? (change && describeChange(change, context.clock.now()));
     const backup = backups.find((backup) => backup.service === service.name && backup.stack === service.stack);
@@ -333,7 +340,9 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
       ...(members && { members }),
       ...(restore && { restore }),
       ...(problem !== undefined && { problem }),
-      ...(missing && { missing: { message: missing.message, advice: adviceOn(missing.reason, {}, missing.details) } }),
+      ...(missing && {
+        missing: { message: missing.message, ...adviceFields(adviceOn(missing.reason, {}, missing.details)) },
+      }),
       ...(text !== undefined && { change: text }),
       windows: windowsOf(own, { backupTargets }),
       archive_problems: own

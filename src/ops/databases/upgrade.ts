@@ -1,5 +1,6 @@
 // Requests the upgrade of a database server to another version.
 // Guarantees: the user writes the jobs, so the roles, grants and quotas of the user decide what they may run and mount.
+import { type Advice, advise, commandFor, textOf } from '#model/core/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -48,7 +49,7 @@ export async function startDatabaseUpgrade(
   if (isBegun && server.image !== image)
     throw new PhotonError('conflict', `its upgrade to ${server.image} has not ended`, {
       where: `service/${name}`,
-      next: `To end it: photoncloud-ctl db upgrade ${name} ${server.image}`,
+      next: advise`To end it: ${commandFor('startDatabaseUpgrade', { server: name, image: server.image })}`,
     });
   if (!isBegun && server.image === image) return { image, under_way: false };
   const id = context.random.hex(3);
@@ -63,8 +64,8 @@ async function writeUpgradeJobs(
   request: UpgradeRequest,
 ): Promise<void> {
   const { name, run, stack, stopped } = from.service;
-  const refusal = (why: string): PhotonError =>
-    new PhotonError('invalid_argument', `could not upgrade from ${from.image} to ${image}: ${why}`, {
+  const refusal = (why: string | Advice): PhotonError =>
+    new PhotonError('invalid_argument', `could not upgrade from ${from.image} to ${image}: ${textOf(why)}`, {
       where: `service/${name}`,
     });
   const to = serverOf({ ...from.service, run: { ...run, image } });
@@ -75,8 +76,8 @@ async function writeUpgradeJobs(
   if (difference < 0) throw refusal('an older version cannot load the data of a newer one');
   const obstacle = replicatedVolumeOf(run) && whyNoReplicas(to);
   if (obstacle) throw refusal(obstacle);
-  const start = stack === undefined ? editCommand('service', name) : `photoncloud-ctl stack start ${stack}`;
-  if (stopped) throw refusal(`it is stopped. Start it first: ${start}`);
+  const start = stack === undefined ? editCommand('service', name) : commandFor('startStack', { stack });
+  if (stopped) throw refusal(advise`it is stopped. Start it first: ${start}`);
   const node = (await readRecord(context, 'volume', [name, '0']))?.node_id;
   const upgrade = node === undefined ? undefined : planDatabaseUpgrade(from, to, { ...request, node });
   if (!upgrade) throw refusal('it has no data in a volume of a node');

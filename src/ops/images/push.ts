@@ -3,6 +3,7 @@
 // the others.
 import PQueue from 'p-queue';
 import { type ImageContent, type LocalImage, parseSizes } from '#api/image-protocol.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Node, Service } from '#model/core/generated.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -72,7 +73,7 @@ export async function* pushImage(
   const unknown = named.find((id) => !nodes.has(id));
   if (unknown !== undefined)
     throw new PhotonError('not_found', `there is no node ${unknown}`, {
-      next: 'To see all nodes: photoncloud-ctl node list',
+      next: advise`To see all nodes: ${commandFor('listNodes')}`,
     });
   const image = await context.findImage(name);
   const all = [...nodes.values()].map(({ record }) => record);

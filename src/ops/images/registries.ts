@@ -1,4 +1,5 @@
 // Saves, lists, tests and deletes the cluster's logins for registries. No operation returns a login.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { SecretId } from '#model/secrets/secrets.ts';
 import {
@@ -59,7 +60,7 @@ export async function testLogin(context: SecretsContext, name: LoginName): Promi
   if (warning !== undefined) throw new PhotonError('api_unreachable', `could not check the login: ${warning}`);
   if (problem === undefined) return name;
   throw new PhotonError('api_unreachable', problem, {
-    next: `To replace it: photoncloud-ctl registry login ${name.registry}`,
+    next: advise`To replace it: ${commandFor('loginRegistry', { registry: name.registry })}`,
   });
 }
 
@@ -67,7 +68,7 @@ async function existingId(context: OpContext, name: LoginName): Promise<SecretId
   const id = idOf(name);
   if (await hasSecret(context, id)) return id;
   throw new PhotonError('not_found', `there is no login for ${loginTitle(name)}`, {
-    next: 'See: photoncloud-ctl registry list',
+    next: advise`See: ${commandFor('listLogins')}`,
   });
 }
 

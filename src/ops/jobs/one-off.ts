@@ -1,6 +1,7 @@
 // Runs one command with the image, variables and volumes of a service, as a job that exists only for this run.
 // Guarantees: checks the records and their grant before the first write. Deletes them at the end, even after an error
 // or the signal.
+import { advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Run, Service } from '#model/core/generated.ts';
@@ -129,7 +130,9 @@ async function* deleteRecords(context: OpContext, changes: readonly Change[]): A
     if (error)
       yield {
         type: 'warning',
-        message: `${name} is left: ${error.message}. To delete it: photoncloud-ctl delete ${name}`,
+        ...messageFields(
+          advise`${name} is left: ${error.message}. To delete it: ${commandFor('deleteRecords', { kind: name })}`,
+        ),
       };
   }
 }
@@ -222,7 +225,7 @@ async function* connect<Channel>(
   }
   const answer = await asked;
   if (!(answer instanceof PhotonError)) return answer;
-  const { code, message, next = 'Run the command again' } = answer;
+  const { advice: next = 'Run the command again', code, message } = answer;
   if (code === 'policy_refused') throw new NotAttached(message);
   throw new PhotonError(code, `could not connect to the container, so the command has not run: ${message}`, {
     next,

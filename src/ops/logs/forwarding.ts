@@ -1,4 +1,5 @@
 // Sets the receiver of all logs, and shows which nodes do not send. No operation returns its URL or login.
+import { type Advice, advise, commandFor, warningFields, type WithActions } from '#model/core/advice.ts';
 import { isLocalHost } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta, Node } from '#model/core/generated.ts';
@@ -37,7 +38,7 @@ export interface LogForwardingStatus {
 export async function enableLogForwarding(
   context: SecretsContext,
   input: NewLogReceiver,
-): Promise<{ host: string; warnings: string[] }> {
+): Promise<{ host: string; warnings: string[] } & WithActions> {
   const { password, tenant, user } = input;
   const url = URL.parse(input.url);
   if (
@@ -74,7 +75,7 @@ export async function enableLogForwarding(
   const plain = isPlain
     ? [`the logs and any login reach ${host} unencrypted; outside a private network, use https://`]
     : [];
-  return { host, warnings: [...plain, ...silent] };
+  return { host, ...warningFields([...plain, ...silent]) };
 }
 
 /**
@@ -107,14 +108,14 @@ async function readNodes(context: OpContext): Promise<{ node: Node; isAlive: boo
 const maxNamed = 10;
 
 /** Returns a warning for each of the first nodes that send nothing. */
-function describeSilent(nodes: readonly { node: Node; isAlive: boolean }[]): string[] {
+function describeSilent(nodes: readonly { node: Node; isAlive: boolean }[]): (string | Advice)[] {
   const all = nodes.flatMap(({ isAlive, node }) => {
     const why = whySilent(node, isAlive);
     return why === undefined ? [] : `${node.node_id} sends nothing: ${why}`;
   });
   const rest =
     all.length > maxNamed
-      ? [`${all.length} nodes send nothing. To list them: photoncloud-ctl log-forwarding status`]
+      ? [advise`${all.length} nodes send nothing. To list them: ${commandFor('logForwardingStatus')}`]
       : [];
   return [...all.slice(0, maxNamed), ...rest];
 }

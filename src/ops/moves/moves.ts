@@ -1,4 +1,5 @@
 // Starts, cancels and lists moves of data, and waits for their end.
+import { type Advice, adviceFields, adviceIn, advise, asSentence, commandFor } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, Volume } from '#model/core/generated.ts';
@@ -86,11 +87,14 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
   const group = groupOfSlot(tables, slot, from);
   const [running] = (group?.slots ?? []).flatMap((slot) => activeMoveOf(tables, slot) ?? []);
   if (running?.to === to && running.desired !== 'cancelled') return startedOf(running, false, snapshot.revision);
-  const refuse = (problem: string, next: string): never => {
+  const refuse = (problem: string, next: string | Advice): never => {
     throw new PhotonError('unsupported', `can't move to ${to}: ${problem}`, { where: `volume ${input.name}`, next });
   };
   if (running)
-    refuse(`it is moving to ${running.to}`, `Wait, or cancel that: photoncloud-ctl volume move ${input.name} --cancel`);
+    refuse(
+      `it is moving to ${running.to}`,
+      advise`Wait, or cancel that: ${commandFor('cancelMove', { name: input.name })}`,
+    );
   if (!group || from === to) throw new PhotonError('invalid_argument', `${input.name} is on node ${to} already`);
   const planning = createContext(snapshot);
   const others = movesOf(tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
@@ -103,16 +107,12 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
     return createMove(context, { ...request, trigger: 'revert' });
   }
   if (!tables.liveness.has(from)) {
-    const revert = `. If its machine is off, you can revert to the outdated copy, without the later writes: ${revertCommand(input.name, to)}`;
-    const next = `Start it, or restore a backup${nodesWithOldCopy(planning, slot).includes(to) ? revert : ''}`;
+    const revert = advise`. If its machine is off, you can revert to the outdated copy, without the later writes: ${revertCommand(input.name, to)}`;
+    const next = advise`Start it, or restore a backup${nodesWithOldCopy(planning, slot).includes(to) ? revert : ''}`;
     refuse(`the agent of node ${from}, which has the data, does not run`, next);
   }
   const obstacle = obstacleOf(tables, group, input.withPaths);
-  if (obstacle)
-    refuse(
-      obstacle.problem,
-      obstacle.advice.replace(/^./, (first) => first.toUpperCase()),
-    );
+  if (obstacle) refuse(obstacle.problem, asSentence(adviceIn(obstacle)));
   const lack = targetCheck(planning, group, others)(to);
   if (lack !== undefined) refuse(lack, 'Fix that, or choose another node');
   const options = moveOptionsOf(input);
@@ -159,18 +159,18 @@ export async function chooseVolume(
   const { name, node: to } = input;
   const { from, ...slot } = ownerOfCopy(tables, input);
   const group = groupOfSlot(tables, slot, from);
-  const refusal = (problem: string, next: string) =>
+  const refusal = (problem: string, next: string | Advice) =>
     new PhotonError('unsupported', `can't choose the copy on ${to}: ${problem}`, { where: `volume ${name}`, next });
-  const copy = `give the service a new volume with its files: photoncloud-ctl volume copy ${name} NAME --node ${to}`;
-  if (!group || outdatedSuffix.test(name)) throw refusal('newer data has taken its name', `Instead, ${copy}`);
+  const copy = advise`give the service a new volume with its files: ${commandFor('copyVolume', { name, as: 'NAME', node: to })}`;
+  if (!group || outdatedSuffix.test(name)) throw refusal('newer data has taken its name', advise`Instead, ${copy}`);
   if (!tables.liveness.has(from))
     throw refusal(
       `node ${from}, which has the current copy, does not report`,
-      `If its machine is off: ${revertCommand(slotName(slot), to)}`,
+      advise`If its machine is off: ${revertCommand(slotName(slot), to)}`,
     );
   const others = movesOf(tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
   const problem = whyNotReverted(createContext(snapshot), group, to, others);
-  if (problem !== undefined) throw refusal(problem, `Fix that, or ${copy}`);
+  if (problem !== undefined) throw refusal(problem, advise`Fix that, or ${copy}`);
   const move = { ...slot, from, to, slots: [...group.slots], volumes: [...group.volumes] };
   if (!input.confirm) refuseUnconfirmed(tables, move, `the copy on ${to}`, 'use volume copy');
   return createMove(context, { ...move, trigger: 'choose' });
@@ -198,7 +198,7 @@ function ownerOfCopy(
 ): { service: string; slot: number; from: string } {
   if (!tables.nodes.get(node)?.record.marked_volumes?.includes(name))
     throw new PhotonError('not_found', `node ${node} reports no diverged or outdated copy of ${name}`, {
-      next: 'List the copies: photoncloud-ctl volume list',
+      next: advise`List the copies: ${commandFor('listVolumes')}`,
     });
   const records = recordsNamed(tables, name.replace(outdatedSuffix, ''));
   const {
@@ -236,7 +236,7 @@ function recordsNamed({ volumes }: ClusterTables, name: string): Volume[] {
     named.length > 0 ? named : all.filter(({ service, slot }) => name === service || name === `${service}/${slot}`);
   if (found.length > 0) return found;
   throw new PhotonError('not_found', `no service has data in a volume ${name}`, {
-    next: 'List the volumes: photoncloud-ctl volume list',
+    next: advise`List the volumes: ${commandFor('listVolumes')}`,
   });
 }
 
@@ -276,7 +276,7 @@ export async function cancelMove(context: OpContext, { name }: { name: string })
     if (record.switched_at === undefined) return { ...record, desired: 'cancelled' };
     throw new PhotonError('unsupported', `can't cancel its move: the data is on node ${record.to} already`, {
       where: `volume ${name}`,
-      next: `To move it back: photoncloud-ctl volume move ${slotName(record)} --to ${record.from ?? 'NODE'}`,
+      next: advise`To move it back: ${commandFor('moveVolume', { name: slotName(record), to: record.from ?? 'NODE' })}`,
     });
   });
 }
@@ -328,7 +328,7 @@ export function moveRows(context: OpContext, moves: readonly string[], until: 'e
       const isWhole = until === 'switched' || record.restore === undefined || record.problem === undefined;
       return record.phase === 'done' && isWhole
         ? { state: 'done', text }
-        : { state: 'failed', text, advice: adviceOn(reason, {}, details) };
+        : { state: 'failed', text, ...adviceFields(adviceOn(reason, {}, details)) };
     };
     return { name: service, about: service, evaluate };
   });

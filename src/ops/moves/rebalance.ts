@@ -1,4 +1,5 @@
 // Previews, starts and cancels a rebalance, and waits for its end.
+import { adviceFields, advise, commandFor } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -132,7 +133,7 @@ function progressOf(tables: ClusterTables): Progress {
     return {
       state: 'failed',
       text: textOf(undone),
-      advice: 'remove the cause, then run photoncloud-ctl rebalance again',
+      ...adviceFields(advise`remove the cause, then run ${commandFor('startRebalance')} again`),
     };
   const begun = open.filter(({ state }) => state !== undefined);
   return {

@@ -1,6 +1,7 @@
 // Starts the restore of a backup, which the controller carries out as a move.
 // Guarantees: the service returns to a revision only once all moves have switched, so a restore that fails or is
 // cancelled leaves the revision as it is. If the service can't return, no move starts.
+import { adviceIn, advise, asSentence } from '#model/core/advice.ts';
 import { restoreToTimeCommand } from '#model/core/commands.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, Service } from '#model/core/generated.ts';
@@ -133,7 +134,7 @@ async function startRestore(
       `its last dump lacks writes that its archive of WAL has, up to ${later}`,
       {
         where: `service/${name}`,
-        next: `To restore them: ${restoreToTimeCommand(name, later)} --machine-is-off. To restore a dump anyway, name its ID`,
+        next: advise`To restore them: ${restoreToTimeCommand(name, later, { isMachineOff: true })}. To restore a dump anyway, name its ID`,
       },
     );
   const revision = undo && (await checkUndo(context, tables, service, undo));
@@ -172,9 +173,10 @@ async function startRestore(
   return { service: name, moves: started, is_database: hasDumps || kindOfImage(service.run) !== undefined, revision };
 }
 
-function refusalOf(request: RestoreRequest, { advice, problem }: Obstacle): PhotonError {
+function refusalOf(request: RestoreRequest, obstacle: Obstacle): PhotonError {
+  const { problem } = obstacle;
   return new PhotonError('unsupported', `can't restore ${slotName(request)}: ${problem}`, {
-    next: advice.replace(/^./, (first) => first.toUpperCase()),
+    next: asSentence(adviceIn(obstacle)),
   });
 }
 

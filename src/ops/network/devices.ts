@@ -1,4 +1,5 @@
 // Adds users' devices to the WireGuard mesh, and deletes them. No operation sees a private key.
+import { advise, commandFor, commandName } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -39,7 +40,7 @@ export async function addDevice(
       'unsupported',
       'this cluster has no WireGuard mesh in which its nodes have their addresses, and a device needs one',
       {
-        next: 'A cluster gets one from: photoncloud-ctl install --network wireguard. To reach one service: photoncloud-ctl port-forward',
+        next: advise`A cluster gets one from: ${commandFor('install', { network: 'wireguard' })}. To reach one service: ${commandName('portForward')}`,
       },
     );
   const apis = (await readRecords(context, 'controller')).flatMap(({ api }) => api);
@@ -51,7 +52,7 @@ export async function addDevice(
     const peers = peersIn(await listKind(context, 'peer'));
     if (peers.valid.some(({ record }) => record.type === 'device' && record.name === name))
       throw new PhotonError('already_exists', `the device ${name} exists already`, {
-        next: `Choose another name, or first run: photoncloud-ctl peer delete ${name}`,
+        next: advise`Choose another name, or first run: ${commandFor('deleteDevice', { name })}`,
       });
     const via = peers.valid.find(
       ({ record }) => record.type === 'node' && hostsOfUrls(dashboards).includes(record.address),
@@ -88,7 +89,7 @@ export async function deleteDevice(
     const found = peers.find(({ record }) => record.type === 'device' && record.name === name);
     if (!found)
       throw new PhotonError('not_found', `there is no device ${name}`, {
-        next: 'See: photoncloud-ctl peer list. A node leaves the mesh with: photoncloud-ctl node leave',
+        next: advise`See: ${commandFor('listPeers')}. A node leaves the mesh with: ${commandName('leaveNode')}`,
       });
     const { address } = found.record;
     const act = { action: 'device_deleted', subject: `peer/${address}`, reason: name };

@@ -1,6 +1,7 @@
 // Leads a user's connections to an app, through the agent of its node. The caller carries the bytes.
 // Guarantees: if an instance does not accept a connection, others are tried before it fails.
 import { highestPort, type TunnelRequest } from '#api/tunnel-protocol.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { hasEveryPort } from '#model/network/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ServiceInstance } from '#model/core/generated.ts';
@@ -59,7 +60,7 @@ export async function findTunnelDestination(
     return { ...destination, same_ports: true };
   if (service && port === undefined && ports.some(({ remote }) => remote === undefined))
     throw new PhotonError('invalid_argument', `the service ${destination.service} has no port`, {
-      next: `If its app listens on one, name it: photoncloud-ctl port-forward ${destination.service} :PORT`,
+      next: advise`If its app listens on one, name it: ${commandFor('portForward', { service: destination.service, ports: [':PORT'] })}`,
     });
   const subset = service?.subsets?.[0]?.name;
   const found = { ...destination, ...(port !== undefined && { service_port: port }) };
@@ -179,7 +180,7 @@ export class Tunnels<Channel> {
     if (instance !== undefined) return new PhotonError('not_found', `${instance} does not exist any more`);
     const state = subset === undefined ? 'ready' : `ready in the subset ${subset}`;
     return new PhotonError('not_found', `no instance of ${service} is ${state}`, {
-      next: `To see why: photoncloud-ctl why ${service}`,
+      next: advise`To see why: ${commandFor('explainSubject', { subject: service })}`,
     });
   }
 }

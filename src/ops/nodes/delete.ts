@@ -1,5 +1,6 @@
 // Deletes a node and all keys that it has written, revokes its certificates, and revokes tokens and approvals for its
 // id.
+import { type Advice, advise, commandFor, commandName, warningFields, type WithActions } from '#model/core/advice.ts';
 import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -28,7 +29,7 @@ import { modRevisionOf, recordsIn, keyAndRevisionOf, recordIn } from '#plan/core
 const maxAtOnce = 100;
 
 /** The result of deleting a node. */
-export interface NodeDeleted {
+export interface NodeDeleted extends WithActions {
   kind: 'node';
   id: string;
   action: 'deleted';
@@ -78,7 +79,7 @@ export async function* leaveNode(
   const staying = await warnOfData(context, node);
   const deleted = await retryOnConflict(() => deleteOnce(context, started.id, { force: false, action: 'node_left' }));
   const warnings = [...staying, ...(deleted.warnings ?? [])];
-  return { ...deleted, ...(warnings.length > 0 && { warnings }), outcome };
+  return { ...deleted, ...(warnings.length > 0 && warningFields(warnings)), outcome };
 }
 
 /** Returns a warning that names the volumes on a drained node, or says that they are unknown. */
@@ -151,7 +152,7 @@ async function deleteOnce(
     action: 'deleted',
     revoked: revocations.length,
     ...(keys.length > 0 && { revocation: { keys } }),
-    ...(warnings.length > 0 && { warnings }),
+    ...(warnings.length > 0 && warningFields(warnings)),
   };
 }
 
@@ -227,7 +228,7 @@ function onlyController(node: string): PhotonError {
     'its machine has the only running controller, so the cluster cannot work without it',
     {
       where: `node/${node}`,
-      next: `First add other machines with photoncloud-ctl control-plane add, and remove this one from the control plane. To keep the machine only for its controller, drain it, then run: photoncloud-ctl node delete ${node} --force`,
+      next: advise`First add other machines with ${commandName('addControlPlane')}, and remove this one from the control plane. To keep the machine only for its controller, drain it, then run: ${commandFor('deleteNode', { node, force: true })}`,
     },
   );
 }
@@ -237,17 +238,17 @@ function refuseInService(node: string, found: Found<'node'>): void {
   if (record && (intentOf(record) === 'draining' || nodeStateOf(record) === 'draining')) return;
   throw new PhotonError('unsupported', 'its agent is running, and can get new instances at any time', {
     where: `node/${node}`,
-    next: `Drain and delete it: photoncloud-ctl node leave ${node}; or use --force`,
+    next: advise`Drain and delete it: ${commandFor('leaveNode', { node })}; or use --force`,
   });
 }
 
 /** Returns the warnings after a deletion. `closed`: the tokens and approvals for this id that were revoked. */
-function warningsAfter(node: string, closed: readonly string[], alive: boolean): string[] {
-  const warnings: string[] = [];
+function warningsAfter(node: string, closed: readonly string[], alive: boolean): (string | Advice)[] {
+  const warnings: (string | Advice)[] = [];
   if (closed.length > 0) warnings.push(`no machine can join as node/${node} any more with ${closed.join(', ')}`);
   if (alive)
     warnings.push(
-      'its agent is still running, but changes nothing any more. To join again, it needs a new token. To stop it, run on its machine: sudo photoncloud-ctl uninstall',
+      advise`its agent is still running, but changes nothing any more. To join again, it needs a new token. To stop it, run on its machine: sudo ${commandFor('uninstall')}`,
     );
   return warnings;
 }

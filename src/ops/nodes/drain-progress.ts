@@ -1,6 +1,7 @@
 // Decides whether a node is drained. Pure.
 // Guarantees: reports done only if a controller has reported the node empty and no instance record is left, draining
 // and invalid ones included.
+import { adviceFields } from '#model/core/advice.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { emptyText, whyStillOnNode, type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
@@ -37,7 +38,11 @@ export function drainProgress(tables: ClusterTables, nodeId: string, nodeKey: st
   if (left.length > 0) return { state: 'waiting', text: `${leftText(tables, left)}${lost}`, ...share };
   if (moves[0]) return { state: 'waiting', text: `no instance left; ${moves[0].message}`, ...share };
   if (condition.reason === 'floating_not_moved')
-    return { state: 'waiting', text: `no instance left; ${condition.message}`, advice: adviceOn(condition.reason) };
+    return {
+      state: 'waiting',
+      text: `no instance left; ${condition.message}`,
+      ...adviceFields(adviceOn(condition.reason)),
+    };
   if (condition.reason !== 'done')
     return { state: 'waiting', text: 'no instance left; waiting for the controller to confirm' };
   return { state: 'done', text: `drained: ${emptyText(tables, nodeId)}` };

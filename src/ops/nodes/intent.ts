@@ -1,5 +1,6 @@
 // Changes the intent of a node: cordoned, draining or active. Ends its suspension.
 // Each change throws `invalid_argument`, `not_found` and `invalid_record`.
+import { type Advice, advise, commandFor, warningFields, type WithActions } from '#model/core/advice.ts';
 import { machineUseOf } from '#model/apps/machine-use.ts';
 import { intentOf } from '#model/nodes/defaults.ts';
 import type { Node } from '#model/core/generated.ts';
@@ -40,7 +41,7 @@ export async function resumeNode(context: OpContext, { node }: { node: string })
 }
 
 /** The result of starting a drain, which the controller then carries out. */
-export interface DrainStarted extends Changed {
+export interface DrainStarted extends Changed, WithActions {
   warnings?: string[];
 }
 
@@ -76,18 +77,24 @@ export async function startDrain(
 ): Promise<DrainStarted> {
   const node = idOf('node', input.node);
   const nodes = await readRecords(context, 'node');
-  const refusal = massLossRefusal(`drain node/${node}`, nodes, `; or run photoncloud-ctl node drain ${node} --force`);
-  let warnings: string[] = [];
+  const refusal = massLossRefusal(
+    `drain node/${node}`,
+    nodes,
+    advise`; or run ${commandFor('drainNode', { node, force: true })}`,
+  );
+  let warnings: (string | Advice)[] = [];
   const changed = await changeRecord(context, 'node', [node], (record) => {
     if (refusal && !input.force && intentOf(record) !== draining) throw refusal;
     warnings = record.roles?.includes('ingress')
-      ? [`node/${node} still serves routes. To end that, remove its role ingress: photoncloud-ctl edit node ${node}`]
+      ? [
+          advise`node/${node} still serves routes. To end that, remove its role ingress: ${commandFor('readForEdit', { kind: 'node', id: node })}`,
+        ]
       : [];
     const { leave_data: _leaves, move_options: _options, ...rest } = record;
     return { ...withIntent(settings ? rest : record, draining), ...settings };
   });
   warnings.push(...(await warnOfBound(context, node)));
-  return { ...changed, ...(warnings.length > 0 && { warnings }) };
+  return { ...changed, ...(warnings.length > 0 && warningFields(warnings)) };
 }
 
 /** Returns a warning for each service that publishes ports on a node, or uses its Docker socket. */

@@ -1,4 +1,5 @@
 // Manages the tokens that let new machines join.
+import { type Advice, advise, commandFor, warningFields, type WithActions } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -27,7 +28,7 @@ export interface TokenOptions extends NewNodeOptions {
 }
 
 /** A new token. Only this result has its secret. */
-export interface CreatedToken {
+export interface CreatedToken extends WithActions {
   token_id: string;
   /** `ID.SECRET`. The store has only a hash of the secret. */
   token: string;
@@ -85,19 +86,19 @@ export async function createToken(context: OpContext, options: TokenOptions): Pr
     ca_fingerprint: `sha256:${caFingerprint}`,
     expires_at: record.expires_at,
     command,
-    ...(warnings.length > 0 && { warnings }),
+    ...(warnings.length > 0 && warningFields(warnings)),
   };
 }
 
 /** Returns warnings if the id is in use. That is no error, because the token may be for later. */
-async function warningsAbout(context: OpContext, node: string, replace: boolean): Promise<string[]> {
+async function warningsAbout(context: OpContext, node: string, replace: boolean): Promise<(string | Advice)[]> {
   const { alive, certified } = await readClaimedNode(context, node);
-  const warnings: string[] = [];
+  const warnings: (string | Advice)[] = [];
   if (alive && (certified || !replace))
     warnings.push(`the agent of node/${node} is running: no other machine can join under this id until it has stopped`);
   if (certified && !replace)
     warnings.push(
-      `a machine has joined as node/${node}: another one can replace it only with --replace, or after photoncloud-ctl node delete ${node}`,
+      advise`a machine has joined as node/${node}: another one can replace it only with --replace, or after ${commandFor('deleteNode', { node })}`,
     );
   return warnings;
 }

@@ -1,4 +1,5 @@
 // Lists, approves and rejects machines that ask to join without a token.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { WaitingMachine } from '#model/core/generated.ts';
@@ -61,7 +62,7 @@ export async function approveMachine(
     if (input.key !== undefined && input.key.replace(/^sha256:/, '') !== record.key_sha256)
       throw new PhotonError('conflict', 'it has another key than the one that you have compared; nothing was written', {
         where: `waiting-machine/${machineId}`,
-        next: 'Compare its present key: photoncloud-ctl node list --pending',
+        next: advise`Compare its present key: ${commandFor('listPendingMachines')}`,
       });
     const nodeId = requested ?? record.node_id ?? nodeIdOf(record.hostname) ?? machineId;
     const nodeKey = keyOf(clusterId, 'node', nodeId);
@@ -120,17 +121,21 @@ async function readUndecided(context: OpContext, machineId: string): ReturnType<
   if (!use) return entry;
   throw new PhotonError('already_exists', `has already joined as node/${use.node_id}`, {
     where: `waiting-machine/${machineId}`,
-    next: `To remove it: photoncloud-ctl node leave ${use.node_id}`,
+    next: advise`To remove it: ${commandFor('leaveNode', { node: use.node_id })}`,
   });
 }
 
 function takenIdError(refusal: JoinRefusal, nodeId: string, machineId: string): PhotonError {
-  const again = `photoncloud-ctl node approve ${machineId}`;
+  const approve = (options: { node: string; replace?: true }) =>
+    commandFor('approveMachine', { machine: machineId, ...options });
   const [message, next] =
     refusal === 'node_alive'
-      ? ['its agent is running', `Choose another id: ${again} --node ID`]
+      ? ['its agent is running', advise`Choose another id: ${approve({ node: 'ID' })}`]
       : refusal === 'node_joined_before'
-        ? ['a machine has joined with it', `If the new machine replaces it: ${again} --node ${nodeId} --replace`]
-        : ['its record exists already', `If the record is for this machine: ${again} --node ${nodeId}`];
+        ? [
+            'a machine has joined with it',
+            advise`If the new machine replaces it: ${approve({ node: nodeId, replace: true })}`,
+          ]
+        : ['its record exists already', advise`If the record is for this machine: ${approve({ node: nodeId })}`];
   return new PhotonError('identity_taken', `this id is taken: ${message}`, { where: `node/${nodeId}`, next });
 }

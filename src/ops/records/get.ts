@@ -1,4 +1,5 @@
 // Lists the records of a kind, valid or not.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { idFields } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
@@ -109,7 +110,7 @@ export async function findNamed(
     const found = (await listKind(context, kind)).filter((entry) => recordIn(entry)?.sources.includes(text));
     if (found.length > 0) return { found, one: found.length === 1 };
     throw new PhotonError(thrown.code, thrown.message, {
-      next: `For a volume without a record: photoncloud-ctl volume show ${text}`,
+      next: advise`For a volume without a record: ${commandFor('showVolume', { name: text })}`,
     });
   }
 }

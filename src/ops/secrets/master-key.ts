@@ -1,4 +1,5 @@
 // Rotates, seals and unseals the master key. Controllers do the work, and finish it even if the caller ends.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readValid } from '#ops/store/change.ts';
@@ -47,7 +48,7 @@ export async function* rotateKey(
     const { record } = await readValid(context, 'master-keys', []);
     if ((record.next ?? record.current) !== id)
       throw new PhotonError('conflict', `another rotation has replaced the key ${id}`, {
-        next: 'See: photoncloud-ctl audit list',
+        next: advise`See: ${commandFor('listAudit')}`,
       });
     const step = rotationStep(record, id, await readRecords(context, 'controller'));
     if (step === undefined) {
@@ -56,7 +57,7 @@ export async function* rotateKey(
     }
     if (clock.monotonic() > untilMs)
       throw new PhotonError('timeout', `timed out while ${step}; the rotation continues`, {
-        next: `See: photoncloud-ctl status${isStolen ? ". Then run the command again: the cluster's own keys are not replaced yet" : ''}`,
+        next: advise`See: ${commandFor('clusterStatus')}${isStolen ? ". Then run the command again: the cluster's own keys are not replaced yet" : ''}`,
       });
     if (step !== last) yield { step };
     last = step;

@@ -1,5 +1,6 @@
 // Creates, changes, lists, reads and deletes secrets. Values are in base64.
 // Each operation throws `invalid_argument` for an invalid name; those that need a controller also throw as `Secrets`.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Secret, Service } from '#model/core/generated.ts';
@@ -46,7 +47,7 @@ export async function setSecret(context: SecretsContext, input: SetInput): Promi
   if (input.isNew && (await hasSecret(context, id)))
     throw new PhotonError('already_exists', 'exists already', {
       where: secretTitle(id),
-      next: `To change it: ${secretCommand('set', id)}`,
+      next: advise`To change it: ${secretCommand('set', id)}`,
     });
   return withSecrets(context, async (secrets) => {
     const plan = await planSecrets(context, secrets, [{ ...id, value: Buffer.from(input.value, 'base64') }]);
@@ -124,7 +125,7 @@ export async function secretHistory(context: OpContext, input: SecretName): Prom
   if (!(await hasSecret(context, id)))
     throw new PhotonError('not_found', 'does not exist', {
       where: secretTitle(id),
-      next: 'List the secrets: photoncloud-ctl secret list',
+      next: advise`List the secrets: ${commandFor('listSecrets')}`,
     });
   const [{ record }, servicesOf] = await Promise.all([
     readValid(context, 'secret', [id.scope, id.name]),

@@ -2,6 +2,7 @@
 // Guarantees: the kept content of a deployment has the build arguments of its images, unless it is a rollback or has
 // `keepImages`. So that content is the only record of them. No message has the value of an argument.
 import type { ImageBuild } from '#compose/build.ts';
+import { type Advice, advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -25,11 +26,11 @@ async function buildsOf(
   return (await parse(context, 'compose', bundle, { stack, clusterVariables: variables })).builds;
 }
 
-function commandToBuild({ source, stack }: Stack): string {
-  const fromFiles = `photoncloud-ctl stack deploy ${stack} --build`;
-  if (!source?.git) return `${fromFiles}, on the machine with the source files`;
-  const fromGit = `photoncloud-ctl stack resume ${stack}`;
-  return source.git.paused ? `${fromGit}, or from your own files: ${fromFiles}` : fromGit;
+function commandToBuild({ source, stack }: Stack): Advice {
+  const fromFiles = commandFor('deployFiles', { stack, build: true });
+  if (!source?.git) return advise`${fromFiles}, on the machine with the source files`;
+  const fromGit = commandFor('resumeStack', { stack });
+  return source.git.paused ? advise`${fromGit}, or from your own files: ${fromFiles}` : fromGit;
 }
 
 /** Throws `build_needed` if a deployment would keep an image whose build arguments have changed. */
@@ -65,7 +66,7 @@ export async function refuseOutdatedBuilds(
     `the build arguments of ${listed(outdated)} have changed; nothing was written`,
     {
       where: `stack ${stack}`,
-      next: `${first}To build and deploy: ${commandToBuild(record)}`,
+      next: advise`${first}To build and deploy: ${commandToBuild(record)}`,
     },
   );
 }
@@ -89,8 +90,8 @@ export async function* setBuildVariables(
 
   const images = listed(outdated);
   if (dryRun) {
-    const how = isFollowing ? 'The cluster would build the latest commit' : `It needs: ${commandToBuild(read)}`;
-    yield { type: 'warning', message: `This changes the build arguments of ${images}. ${how}` };
+    const how = isFollowing ? 'The cluster would build the latest commit' : advise`It needs: ${commandToBuild(read)}`;
+    yield { type: 'warning', ...messageFields(advise`This changes the build arguments of ${images}. ${how}`) };
     return true;
   }
 
@@ -114,7 +115,7 @@ export async function* setBuildVariables(
       }
     : {
         type: 'warning',
-        message: `The change is stored, but not deployed: ${images} must be built with it. Run: ${commandToBuild(read)}`,
+        message: advise`The change is stored, but not deployed: ${images} must be built with it. Run: ${commandToBuild(read)}`,
       };
   return true;
 }

@@ -2,6 +2,7 @@
 // Guarantees: a stack has the same builder while that node runs and is able, so its caches are used. Each answer is
 // limited in time.
 import { maxContent } from '#api/git-protocol.ts';
+import { advise } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -32,7 +33,7 @@ export async function findBuilders(context: AgentsContext, stack = ''): Promise<
     .map((node) => node.node_id);
   if (builders.length === 0)
     throw new PhotonError('unsupported', `no node has the role ${builderRole} and a policy that allows git`, {
-      next: `An operator adds ${builderRole} to the roles of a node: ${editCommand('node', nodes[0]?.node_id ?? 'NODE')}`,
+      next: advise`An operator adds ${builderRole} to the roles of a node: ${editCommand('node', nodes[0]?.node_id ?? 'NODE')}`,
     });
   const running = builders.filter((id) => sessions.some(({ key }) => key.endsWith(`/${id}`)));
   running.sort((a, b) => (sha256Hex(`${stack} ${a}`) < sha256Hex(`${stack} ${b}`) ? -1 : 1));

@@ -1,6 +1,7 @@
 // The steps in which the controller carries out a deployment. `nextStep` in src/plan chooses them (ADR 55).
 // Guarantees: a step can be repeated at any point, and returns the next status, which its caller stores. It writes
 // records only with the roles of the deployment's author, and only while no later step has begun.
+import { adviceFields, adviceIn, advise, commandFor, replaceAdvice } from '#model/core/advice.ts';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { rollbackAdvice } from '#model/core/commands.ts';
 import { age } from '#model/core/duration.ts';
@@ -119,7 +120,7 @@ function awaitsGrant({ stack, status }: KeptDeployment, { requests }: GrantNeede
     // The rollback has deleted the services that the deployment had created.
     ...(createdIn(status?.baseline?.services).length > 0 && { partial: true }),
     message: `it is not rolled back, because the previous version of ${services} needs a grant now`,
-    advice: `as an operator, roll back: photoncloud-ctl stack rollback ${stack} --allow-host-access`,
+    ...adviceFields(advise`as an operator, roll back: ${commandFor('rollbackWithHostAccess', { stack })}`),
   };
 }
 
@@ -292,12 +293,11 @@ async function stateUnlessReady(work: Work, leaving: readonly string[]): Promise
 
   const { advice, ...cause } = failure;
   const decision = await checkRollback(work);
-  if ('blockedBy' in decision)
-    return { failure: cause, ...(advice !== undefined && { advice }), ...staysFailed(deployment, decision) };
+  if ('blockedBy' in decision) return { failure: cause, ...adviceFields(advice), ...staysFailed(deployment, decision) };
 
   // The user need not roll back any more.
-  const remaining = advice?.replace(rollbackAdvice(deployment.stack), 'deploy a fix');
-  return { state: 'rolling_back', message: 'rolling back', failure: cause, ...(remaining && { advice: remaining }) };
+  const remaining = advice && replaceAdvice(advice, rollbackAdvice(deployment.stack), 'deploy a fix');
+  return { state: 'rolling_back', message: 'rolling back', failure: cause, ...adviceFields(remaining) };
 }
 
 /**
@@ -329,7 +329,7 @@ async function awaitServices(
   if (outcome === 'done') return { held };
 
   const message = outcome === 'failed' ? problem : `not ready after ${age(limitMs)}: ${problem}`;
-  return { failure: { message, advice: pending?.advice, ...(service !== undefined && { service }) } };
+  return { failure: { message, advice: adviceIn(pending), ...(service !== undefined && { service }) } };
 }
 
 /** Waits, without a deadline, until a user has promoted the canaries or resumed the rollout. */
@@ -361,9 +361,9 @@ async function checkRollback({ context, desired, status }: Work) {
 }
 
 function staysFailed({ stack }: KeptDeployment, decision: { blockedBy: string; isForData?: true }): StatusChange {
-  const advice = `deploy a fix. If the previous version can read the data, roll back: photoncloud-ctl stack rollback ${stack}`;
+  const advice = advise`deploy a fix. If the previous version can read the data, roll back: ${commandFor('rollbackStack', { stack })}`;
   const message = `it is not rolled back, because ${decision.blockedBy}`;
-  return { state: 'failed', message, ...(decision.isForData && { advice }) };
+  return { state: 'failed', message, ...(decision.isForData && adviceFields(advice)) };
 }
 
 /** Ends a deployment that has failed before its first write: the stack points at its previous one again. */

@@ -1,6 +1,7 @@
 // Changes the environment variables, domains and databases of one service where the change lasts: in the record of its
 // stack, which each deployment adds to the compose files, or else in its own record.
 // Guarantees: no message has the value of an environment variable.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import type { Deployment, Service, ServiceOverrides, Stack } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { serviceVariable } from '#model/stacks/rules.ts';
@@ -185,11 +186,11 @@ async function* changeInStack(
 }
 
 /** Says how to change what a service has from the source of its stack. */
-function whereToChange({ source, stack }: Stack): string {
+function whereToChange({ source, stack }: Stack): Advice {
   if (source?.git)
-    return `Change it in the repository, or with: photoncloud-ctl stack deploy ${stack} --from ${source.git.url} --host HOST`;
-  const edit = `Change it in the compose files: photoncloud-ctl stack edit ${stack}`;
+    return advise`Change it in the repository, or with: ${commandFor('connectStack', { stack, url: source.git.url, routes: ['HOST'] })}`;
+  const edit = advise`Change it in the compose files: ${commandFor('editStackFile', { stack })}`;
   return source?.template
-    ? `${edit}. To change the host name of the app: photoncloud-ctl app update ${stack} --host HOST`
+    ? advise`${edit}. To change the host name of the app: ${commandFor('deployApp', { stack, hosts: ['HOST'] })}`
     : edit;
 }

@@ -1,6 +1,7 @@
 // Stops, starts and restarts the services of a stack, and its cron jobs. Other jobs stay as they are.
 // Guarantees: checks all services before the first write. Each operation throws `not_found` for an unknown stack or
 // service.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
@@ -72,7 +73,7 @@ async function* selectPermanent(context: OpContext, part: StackPart): AsyncGener
 function notPermanent(other: Service): PhotonError {
   return new PhotonError('invalid_argument', other.run ? 'is a job' : 'has no run', {
     where: `service/${other.name}`,
-    ...(other.run && { next: `To run it: photoncloud-ctl job run ${other.name}` }),
+    ...(other.run && { next: advise`To run it: ${commandFor('runJob', { job: other.name })}` }),
   });
 }
 

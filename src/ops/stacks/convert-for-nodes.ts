@@ -133,9 +133,9 @@ async function* findPlaces(
 
 /** `known`: the deployed services, whose warnings are not repeated. */
 function warnAboutDowntime(services: readonly Service[], known: readonly Service[]): MessageEvent[] {
-  const warned = new Set(known.map(downtimeWarning));
+  const warned = new Set(known.map((service) => downtimeWarning(service)?.text));
   const messages = services.flatMap((service) => downtimeWarning(service) ?? []);
-  return messages.filter((message) => !warned.has(message)).map(warning);
+  return messages.filter((message) => !warned.has(message.text)).map(warning);
 }
 
 /** Returns the services with the images and host names of the containers that they replace, now or earlier. */

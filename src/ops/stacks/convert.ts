@@ -3,6 +3,7 @@ import type { ComposeBundle } from '#compose/bundle.ts';
 import type { ComposeInput, Conversion } from '#compose/convert.ts';
 import { groupFindings } from '#compose/file/findings.ts';
 import type { ImageVolumes } from '#compose/implied-volumes.ts';
+import { advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
@@ -136,7 +137,7 @@ export async function* convertBundle(
   for (const { name, path = '-' } of secrets)
     yield {
       type: 'warning',
-      message: `  ${secretCommand('create', { scope: secretScopeOf(input.stack), name })} --from-file ${path}`,
+      ...messageFields(advise`  ${commandFor('createSecret', { name, stack: input.stack, file: path })}`),
     };
   if (input.stack === undefined && services.length > 1)
     yield {

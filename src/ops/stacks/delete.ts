@@ -1,5 +1,6 @@
 // Deletes the services, jobs and policies of a stack. Its data and the secrets of users stay.
 // Guarantees: data that stays keeps its passwords: the history, the variables, and the secrets of the deployments.
+import { type Advice, advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { releaseVolumeCommand } from '#model/core/commands.ts';
 import { count } from '#model/core/count.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -92,14 +93,16 @@ export async function* deleteStack(
   if (failure && purge) records.push(failure);
   yield { type: 'deleted', records };
   if ('openAgents' in context && isOfGit(record, deployments)) yield* forgetBuilds(context, stack);
-  const stays = `Its history and variables stay with its data. To delete them after the data: ${purgeCommand(stack)}`;
+  const stays = advise`Its history and variables stay with its data. To delete them after the data: ${purgeCommand(stack)}`;
   if (failure && !purge)
     yield {
       type: 'warning',
-      message: `could not delete ${history}: ${failure.error?.message}. To retry: ${purgeCommand(stack)}`,
+      ...messageFields(
+        advise`could not delete ${history}: ${failure.error?.message}. To retry: ${purgeCommand(stack)}`,
+      ),
     };
   if (record && isComplete(records) && !failure)
-    yield { type: 'note', message: hasData ? stays : `Deleted ${history}` };
+    yield { type: 'note', ...messageFields(hasData ? stays : `Deleted ${history}`) };
   if (record?.overrides && hasData)
     yield {
       type: 'note',
@@ -113,7 +116,8 @@ export async function* deleteStack(
     };
   const volumes = await readRecords(context, 'volume');
   const kept = volumes.filter(({ service }) => names.includes(service));
-  if (kept.length > 0) for (const message of describeData(kept, recordsIn(services))) yield { type: 'note', message };
+  if (kept.length > 0)
+    for (const message of describeData(kept, recordsIn(services))) yield { type: 'note', ...messageFields(message) };
   const built = [...builtImagesOf(recordsIn(services)).keys()];
   if (built.length > 0 && !isOfGit(record, deployments))
     yield { type: 'note', message: `To deploy the stack again, add --build if its files build ${built.join(', ')}` };
@@ -140,28 +144,30 @@ function withoutDeployments(record: Stack, [latest]: readonly KeptDeployment[]) 
 
 const isOfRecord = (stack: string) => (name: string) =>
   [variablesSecret, deploymentsSecret].some((of) => of(stack).name === name);
-const purgeCommand = (stack: string): string => `photoncloud-ctl stack delete ${stack} --yes --purge`;
+const purgeCommand = (stack: string): Advice => commandFor('deleteStack', { stack, confirm: true, purge: true });
 
 /** Says for each service and slot with data how to delete it. */
-function describeKept(stack: string, { services, slots }: KeptData): string[] {
+function describeKept(stack: string, { services, slots }: KeptData): (string | Advice)[] {
   const ofSlots = slots.map(({ service, slot, sources = [] }) => {
     const own = sources.filter((source) => stackInName(source) === stack);
-    const commands = own.map((name) => `photoncloud-ctl volume delete ${name} --yes`);
+    const commands = own.map((name) => commandFor('deleteVolume', { name, confirm: true }));
     // The cluster deletes no directory of a machine, and other volumes may have other users.
     if (own.length === 0 || own.length < sources.length)
       commands.push(
-        `delete its files on the node yourself; as an operator: ${releaseVolumeCommand(`${service}/${slot}`)}`,
+        advise`delete its files on the node yourself; as an operator: ${releaseVolumeCommand(`${service}/${slot}`)}`,
       );
     return `For ${service}/${slot} (${sources.join(', ') || 'invalid'}): ${commands.join('; ')}`;
   });
   return [
-    ...(services.length > 0 ? [`For ${services.join(', ')}: photoncloud-ctl stack delete ${stack} --yes`] : []),
+    ...(services.length > 0
+      ? [advise`For ${services.join(', ')}: ${commandFor('deleteStack', { stack, confirm: true })}`]
+      : []),
     ...ofSlots,
   ];
 }
 
 /** Says for each database that the stack has or may have on a shared server how to delete it. */
-async function describeDatabases(context: SecretsContext, stack: string): Promise<string[]> {
+async function describeDatabases(context: SecretsContext, stack: string): Promise<(string | Advice)[]> {
   const all = await readRecords(context, 'service');
   const seen = all
     .flatMap((server) => (server.stack === stack ? [] : databasesOn(server, all)))
@@ -171,11 +177,11 @@ async function describeDatabases(context: SecretsContext, stack: string): Promis
     const [, server] = /^database\.([^.]+)\.[^.]+\.url$/.exec(name) ?? [];
     if (server === undefined || all.some((service) => service.name === server)) return [];
     const command = secretCommand('delete', { scope: stack, name });
-    return `It may have a database on ${server}, which is deleted or hidden from your role. If that database no longer exists: ${command}`;
+    return advise`It may have a database on ${server}, which is deleted or hidden from your role. If that database no longer exists: ${command}`;
   });
   const ofSeen = seen.map(
     (database) =>
-      `For the database ${sqlNameOf(database)}: drop it in photoncloud-ctl db shell ${database.server}; photoncloud-ctl delete service ${jobNameOf(database)}`,
+      advise`For the database ${sqlNameOf(database)}: drop it in ${commandFor('databaseShell', { server: database.server })}; ${commandFor('deleteRecords', { kind: 'service', ids: [jobNameOf(database)] })}`,
   );
   return [...ofSeen, ...hidden];
 }
@@ -219,7 +225,7 @@ function sharedWithOthers(kept: readonly Volume[], all: readonly Volume[]): stri
   });
 }
 
-function describeData(volumes: readonly Volume[], services: readonly Service[]): string[] {
+function describeData(volumes: readonly Volume[], services: readonly Service[]): (string | Advice)[] {
   const places = volumes.map(
     ({ node_id: node, service, slot, sources }) => `  ${service}/${slot} on ${node}: ${sources.join(', ')}`,
   );
@@ -233,6 +239,6 @@ function describeData(volumes: readonly Volume[], services: readonly Service[]):
     'Its data stays, and is used if you deploy the stack again:',
     ...places,
     ...(names.length > 0 ? ['To delete volumes with their data, when their services have ended:'] : []),
-    ...names.map((name) => `  photoncloud-ctl volume delete ${name} --yes`),
+    ...names.map((name) => advise`  ${commandFor('deleteVolume', { name, confirm: true })}`),
   ];
 }

@@ -5,6 +5,7 @@ import PQueue from 'p-queue';
 import { archiveRoot, singleFile, type VolumeArchive } from '#api/agent-protocol.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
+import { type Advice, advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { ownField } from '#model/core/json.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -246,14 +247,14 @@ function remarkUnchanged(
 ): MessageEvent {
   const problem = `${name} keeps its content: it was mounted without :ro, so the app may have written to it`;
   const next = 'To replace that content, add :ro to its mounts';
-  const ofApp = `${next}: photoncloud-ctl stack edit ${stack}`;
-  const refusal = (advice: string) =>
+  const ofApp = advise`${next}: ${commandFor('editStackFile', { stack })}`;
+  const refusal = (advice: string | Advice) =>
     new PhotonError('invalid_argument', `${problem}; nothing was written`, { next: advice });
   if (basis.type === 'commit')
     throw refusal(`${next}. To keep it, restore its files in the repository, or remove them`);
   if (basis.type === 'edit' && basis.changed.some((changedPath) => isWithin(changedPath, path)))
-    throw refusal(`${ofApp}. To keep it in an update of the app, add --prefer own`);
-  return { type: 'warning', message: `${problem}. ${ofApp}` };
+    throw refusal(advise`${ofApp}. To keep it in an update of the app, add --prefer own`);
+  return { type: 'warning', ...messageFields(advise`${problem}. ${ofApp}`) };
 }
 
 /**
@@ -274,7 +275,7 @@ export async function readFacts(
       'invalid_record',
       `${invalid.key} is invalid, so the place of the stack's data is unknown; nothing was written`,
       {
-        next: 'Fix this record, or start without the data: photoncloud-ctl volume release SERVICE/SLOT',
+        next: advise`Fix this record, or start without the data: ${commandFor('releaseVolumes', { slots: ['SERVICE/SLOT'] })}`,
       },
     );
   return {
@@ -327,9 +328,8 @@ export async function refuseUnsent(
   throw new PhotonError('invalid_argument', `${escapeInvisible(problem)}; nothing was written`, {
     where: nameOf('service', [service]),
     next: isEdit
-      ? `Get them with photoncloud-ctl stack export ${stack}, check and change them, and run stack deploy`
-      : 'To grant them, deploy once without :ro. To send the local files instead, delete the stack and the volume first: ' +
-        `photoncloud-ctl stack delete ${stack}; photoncloud-ctl volume delete ${volume}`,
+      ? advise`Get them with ${commandFor('exportStack', { stack })}, check and change them, and run stack deploy`
+      : advise`To grant them, deploy once without :ro. To send the local files instead, delete the stack and the volume first: ${commandFor('deleteStack', { stack })}; ${commandFor('deleteVolume', { name: volume })}`,
   });
 }
 

@@ -1,6 +1,7 @@
 // Asks the nodes for data that the services of a stack already have there, as from Docker Compose.
 // Guarantees: writes no record. A user who may not grant learns only whether a node has a project with the name of the
 // stack.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
@@ -25,7 +26,11 @@ export const answerMs = 45_000;
 /** Throws `invalid_argument` if an option names a node that does not exist. */
 export function checkNamedNodes({ dataOn = [], ignoreDataOn = [], nodes }: ExistingFacts): void {
   const unknown = [...dataOn, ...ignoreDataOn].find((id) => !nodes.some((node) => node.node_id === id));
-  if (unknown !== undefined) throw refusal(`there is no node ${unknown}`, 'List the nodes: photoncloud-ctl get nodes');
+  if (unknown !== undefined)
+    throw refusal(
+      `there is no node ${unknown}`,
+      advise`List the nodes: ${commandFor('getRecords', { kind: 'nodes' })}`,
+    );
 }
 
 /**

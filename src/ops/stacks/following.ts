@@ -2,6 +2,7 @@
 // Guarantees: a source and its token are stored only after a builder has read the ref with them. A pinned host key
 // changes only if the user names the fingerprint of the new one.
 import { withRoutes } from '#compose/added-routes.ts';
+import { type Advice, advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { CommitAttempt, GitSource, Service, Stack } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -66,7 +67,7 @@ export interface ConnectInput {
 function gitOf(stack: string, record: Stack | undefined): GitSource {
   if (record?.source?.git) return record.source.git;
   throw new PhotonError('not_found', `the stack ${stack} follows no repository`, {
-    next: `To connect one: photoncloud-ctl stack deploy ${stack} --from URL`,
+    next: advise`To connect one: ${commandFor('connectStack', { stack, url: 'URL' })}`,
   });
 }
 
@@ -251,13 +252,13 @@ export async function* describeFollowing(
   if (!found?.ok || !git) return;
   const { modRevision: revision, record } = found.entry;
   const status = await readRecord(context, 'stack-status', [stack]);
-  const note = (message: string) => ({ type: 'note', message }) as const;
+  const note = (message: string | Advice) => ({ type: 'note', ...messageFields(message) }) as const;
   yield note(describeSource(stack, git, services));
   const history = await readHistory(context, record);
   yield note(describeDeployed(history, lineageOf(record, history)[0]));
   for (const { details, message, reason } of followingObstacles(stack, git, status)) {
     yield note(message);
-    yield note(`  do: ${adviceOn(reason, {}, details)}`);
+    yield note(advise`  do: ${adviceOn(reason, {}, details)}`);
   }
   if (!git.paused) {
     const { state, text } = commitProgress({ record, revision, status }, git);
@@ -353,7 +354,7 @@ export async function* approveCommit(
   if (!isWaiting || commit !== attempt.commit)
     throw new PhotonError('conflict', `${isWaiting ? `commit ${attempt.commit}` : 'no commit'} waits for a grant now`, {
       where: `stack ${stack}`,
-      next: `See: photoncloud-ctl stack status ${stack}`,
+      next: advise`See: ${commandFor('stackStatus', { stack })}`,
     });
   const remote = await remoteOf(context, stack, git);
   const variables = await readVariables(context, record);

@@ -1,6 +1,7 @@
 // Returns a stack to the containers of Docker Compose that it has replaced, and follows that or the takeover. The
 // controller carries out both.
 // Guarantees: a stack that runs is stopped only if the containers still exist.
+import { adviceFields, advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Takeover } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -33,7 +34,7 @@ export async function handBackStack(
   const takeover = recordIn(await readOne(context, 'takeover', [stack]));
   if (!takeover || (takeover.phase === 'returned' && takeover.return_problem === undefined))
     throw new PhotonError('not_found', `the stack ${stack} replaces no containers of Docker Compose`, {
-      next: 'To see all takeovers: photoncloud-ctl get takeovers',
+      next: advise`To see all takeovers: ${commandFor('getRecords', { kind: 'takeovers' })}`,
     });
   if (!isUnderWay(takeover)) await checkReturn(context, takeover, force === true);
   return requestReturn(context, stack);
@@ -53,12 +54,14 @@ async function checkReturn(context: AgentsContext, takeover: Takeover, force: bo
       network !== undefined && containers.some((container) => container.id === id && container.is_running),
   );
   const leave =
-    takeover.phase === 'running' ? `stack delete ${stack} --yes --wait` : `delete takeover ${stack} --force`;
-  const byHand = `To return by hand, run photoncloud-ctl ${leave}. Then run docker compose up --detach --force-recreate`;
+    takeover.phase === 'running'
+      ? commandFor('deleteStack', { stack, confirm: true, wait: true })
+      : commandFor('deleteRecords', { kind: 'takeover', ids: [stack], force: true });
+  const byHand = advise`To return by hand, run ${leave}. Then run docker compose up --detach --force-recreate`;
   if (missing.length > 0)
     throw refusal(
       `${node} no longer has the container ${missing.map(({ name }) => name).join(', ')}`,
-      `${byHand}, after you have named each anonymous volume in the compose file, as an external one`,
+      advise`${byHand}, after you have named each anonymous volume in the compose file, as an external one`,
     );
   if (cutOff)
     throw refusal(
@@ -139,16 +142,16 @@ function progressOfTakeover(takeover: Takeover, until: 'running' | 'returned'): 
     return until === phase
       ? {
           state: 'done',
-          text: `has replaced the containers of Docker Compose. Do not run docker compose up again; to undo it: photoncloud-ctl stack hand-back ${stack}`,
+          text: `has replaced the containers of Docker Compose. Do not run docker compose up again; to undo it: ${commandLine('handBackStack', { stack })}`,
         }
       : { state: 'failed', text: 'it was taken over again' };
   const cause = until === phase ? '' : `${problem}. `;
   if (failure !== undefined) {
-    const advice = `repair that on ${node}, and run: photoncloud-ctl stack hand-back ${stack}`;
+    const advice = advise`repair that on ${node}, and run: ${commandFor('handBackStack', { stack })}`;
     return {
       state: 'failed',
       text: `${cause}The stack is deleted, but not all old containers run: ${failure}`,
-      advice,
+      ...adviceFields(advice),
     };
   }
   return {

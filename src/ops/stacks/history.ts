@@ -3,6 +3,7 @@
 import type { ComposeBundle } from '#compose/bundle.ts';
 import type { FileChange } from '#compose/compare.ts';
 import type { ExportedProject } from '#compose/export.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Deployment } from '#model/core/generated.ts';
 import { describeStatus, durationOf, stateName } from '#model/stacks/deployments.ts';
@@ -52,7 +53,7 @@ export async function stackHistory(context: OpContext, { stack }: { stack: strin
       };
     });
   throw new PhotonError('not_found', `no stack ${stack} was deployed in cluster ${context.clusterId}`, {
-    next: 'To list all stacks: photoncloud-ctl stack list',
+    next: advise`To list all stacks: ${commandFor('listStacks')}`,
   });
 }
 

@@ -1,4 +1,5 @@
 // Shows the state of stacks.
+import { type Advice, adviceIn, advise, messageFields } from '#model/core/advice.ts';
 import type { Service } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
 import { describeStatus } from '#model/stacks/deployments.ts';
@@ -83,9 +84,10 @@ async function* describeDeployment(context: OpContext, stack: string, services: 
   const [latest] = history;
   if (!record || !latest) return;
 
-  const note = (message: string): MessageEvent => ({ type: 'note', message });
+  const note = (message: string | Advice): MessageEvent => ({ type: 'note', ...messageFields(message) });
   yield note(`deployment ${latest.number} by ${latest.created_by}: ${describeStatus(latest.status)}`);
-  if (latest.status?.failure && latest.status.advice !== undefined) yield note(`  do: ${latest.status.advice}`);
+  if (latest.status?.failure && latest.status.advice !== undefined)
+    yield note(advise`  do: ${adviceIn(latest.status)}`);
   for (const [name, drift] of await compute(context, () => driftOf(lineageOf(record, history)[0], services))) {
     const fields = driftedFields(drift);
     if (fields.length > 0) yield note(`${name} has drifted from the files of the stack: ${listed(fields)}`);

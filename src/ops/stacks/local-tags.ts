@@ -1,5 +1,6 @@
 // Restarts the services of a deployment whose image was built or loaded again on a node, under the same tag.
 // Guarantees: writes nothing. A node that does not respond causes a warning, and blocks no deployment.
+import { advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
@@ -93,7 +94,9 @@ function* warnOfJobs(changes: readonly Change[], rebuilt: readonly Candidate[]):
     if (rebuilt.some(({ service }) => service.run?.image === job.run?.image))
       yield {
         type: 'warning',
-        message: `${job.name} does not run again for the new image of ${job.run?.image}. To run it: photoncloud-ctl job run ${job.name}`,
+        ...messageFields(
+          advise`${job.name} does not run again for the new image of ${job.run?.image}. To run it: ${commandFor('runJob', { job: job.name })}`,
+        ),
       };
   }
 }

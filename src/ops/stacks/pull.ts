@@ -1,4 +1,5 @@
 // Updates the images of a stack, in a deployment that starts from the services as they run.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { grantSubject } from '#ops/write/change.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
@@ -39,7 +40,7 @@ export async function* pullStack(
   if (current && !hasOutcome(current.status) && !isRolledOut(current))
     throw new PhotonError('conflict', `deployment ${current.number} is under way; nothing was written`, {
       where: `stack ${stack}`,
-      next: `Run the command again when it has ended. To see its progress: photoncloud-ctl stack status ${stack}`,
+      next: advise`Run the command again when it has ended. To see its progress: ${commandFor('stackStatus', { stack })}`,
     });
 
   const selected = yield* selectServices(context, { stack, services });
@@ -57,7 +58,7 @@ export async function* pullStack(
     })),
     plan: (manifests) => planChanges(context, manifests, { whole: true }),
     policyOf: () => 'always',
-    otherwise: `To update only other services, name them: photoncloud-ctl stack pull ${stack} SERVICE`,
+    otherwise: advise`To update only other services, name them: ${commandFor('pullStack', { stack, services: ['SERVICE'] })}`,
   });
   const grants = await confirmedGrants(context, changes.map(grantSubject), consent);
   yield { type: 'planned', changes: plannedInStack(changes) };

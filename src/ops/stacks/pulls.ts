@@ -1,5 +1,6 @@
 // Pins the services of a stack to digests of their tags.
 // Guarantees: a service that is to be updated never stays as it is because its registry did not respond.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { type Change, grantSubject } from '#ops/write/change.ts';
@@ -23,7 +24,7 @@ export interface PullInput {
   /** Returns the digest that a service must run, whatever its tag names now. */
   digestOf?: (service: Service) => string | undefined;
   /** The next step if a registry does not respond. */
-  otherwise: string;
+  otherwise: string | Advice;
 }
 
 /**
@@ -52,7 +53,7 @@ export async function* planPulls(context: SecretsContext, input: PullInput): Asy
     if (unchecked.isFatal)
       throw new PhotonError('image_missing', `${problem}; nothing was written`, {
         where: `service/${desired.name}`,
-        next: `${unchecked.advice ?? 'Check the name of the image and its registry'}. ${otherwise}`,
+        next: advise`${unchecked.advice ?? 'Check the name of the image and its registry'}. ${otherwise}`,
       });
     yield { type: 'warning', message: `service/${desired.name}: ${problem}` };
   }
@@ -66,7 +67,7 @@ export async function* planPulls(context: SecretsContext, input: PullInput): Asy
   const withAuthorOfImage = (manifest: Manifest): Manifest => {
     const pull = pullOf(manifest);
     if (!pull || manifest.isByDeployer || !keepsDeployerDigest(pull, answers.get(pull.desired.name))) return manifest;
-    const advice = `A deployer may have chosen the image that it keeps. To update it: photoncloud-ctl stack pull ${stack} ${pull.desired.name}`;
+    const advice = advise`A deployer may have chosen the image that it keeps. To update it: ${commandFor('pullStack', { stack, services: [pull.desired.name] })}`;
     return { ...manifest, isByDeployer: true, deployerInput: advice };
   };
   const pinned = manifests.map(withPin).map(withAuthorOfImage);

@@ -3,6 +3,7 @@
 // Guarantees: content is checked when it is read, because any deployer of the stack may have written it.
 import { gunzipSync, gzipSync } from 'node:zlib';
 import type { ComposeBundle } from '#compose/bundle.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
@@ -80,7 +81,7 @@ export async function readStackState(context: OpContext, stack: string): Promise
 function conflictError(stack: string, problem: string): PhotonError {
   return new PhotonError('conflict', `${problem}; no service was changed`, {
     where: `stack ${stack}`,
-    next: `See what has changed with photoncloud-ctl stack history ${stack}, and run the command again`,
+    next: advise`See what has changed with ${commandFor('stackHistory', { stack })}, and run the command again`,
   });
 }
 
@@ -147,7 +148,7 @@ export async function readVariables(
   if (variables) return Object.fromEntries(variables);
   throw new PhotonError('invalid_record', `version ${version} is ${found ? 'no list of variables' : 'missing'}`, {
     where: secretTitle(id),
-    next: `Remove them all, and set them again: photoncloud-ctl stack unset-env ${record.stack} ${record.variables.names.join(' ')}. If its files need them, first run stack delete, which keeps the data`,
+    next: advise`Remove them all, and set them again: ${commandFor('unsetStackVariables', { stack: record.stack, names: record.variables.names })}. If its files need them, first run stack delete, which keeps the data`,
   });
 }
 
@@ -190,7 +191,7 @@ export async function readContent(
       deployment ? `the files of deployment ${deployment.number} were not kept` : `has ${which}`,
       {
         where: `stack ${stack}`,
-        next: `To list its deployments: photoncloud-ctl stack history ${stack}`,
+        next: advise`To list its deployments: ${commandFor('stackHistory', { stack })}`,
       },
     );
   }

@@ -1,4 +1,5 @@
 // The records of stacks, as the store has them.
+import { advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
@@ -47,7 +48,9 @@ export async function* readStack(context: OpContext, name: string): AsyncGenerat
     if (!service.ok && id.startsWith(`${name}-`))
       yield {
         type: 'warning',
-        message: `service/${id} is left out, because its record is invalid; to fix it: photoncloud-ctl edit service ${id}`,
+        ...messageFields(
+          advise`service/${id} is left out, because its record is invalid; to fix it: ${commandFor('readForEdit', { kind: 'service', id })}`,
+        ),
       };
   }
   const ofStack = (found: Found<'service' | 'policy'>): boolean => stackOf(found) === name;
@@ -66,7 +69,7 @@ export async function* findStack(context: OpContext, name: string): AsyncGenerat
     'not_found',
     `there is no stack ${name} in cluster ${context.clusterId}${near ? `; did you mean ${near}?` : ''}`,
     {
-      next: 'To list all stacks: photoncloud-ctl stack list',
+      next: advise`To list all stacks: ${commandFor('listStacks')}`,
     },
   );
 }

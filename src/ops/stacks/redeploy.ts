@@ -1,5 +1,6 @@
 // Deploys kept content again: with an edited file, with other variables, or as it was. None of this needs the machine
 // with the files. Each operation returns as `deployStack`, and throws as it and `readContent`.
+import { advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
@@ -85,7 +86,7 @@ function fileIn({ bundle, directories }: Content, stack: string, name: string | 
       'invalid_argument',
       `${file} is no text file of the deployment, or is in a mounted directory`,
       {
-        next: `Change it on the machine with the files, and deploy them. To get those that are kept: photoncloud-ctl stack export ${stack}`,
+        next: advise`Change it on the machine with the files, and deploy them. To get those that are kept: ${commandFor('exportStack', { stack })}`,
       },
     );
   const files = Object.entries(bundle.files).flatMap(([key, { text }]) =>
@@ -170,7 +171,7 @@ export async function* setStackVariables(
   if (names.some((name) => setVariables[name] === null && !stored.includes(name)))
     throw new PhotonError('not_found', 'that variable is not set in the cluster; nothing was written', {
       where: `stack ${stack}`,
-      next: `It has ${stored.join(', ') || 'none'}. To change those of .env: photoncloud-ctl stack edit ${stack} .env`,
+      next: advise`It has ${stored.join(', ') || 'none'}. To change those of .env: ${commandFor('editStackFile', { stack, file: '.env' })}`,
     });
   const { services } = yield* readStack(context, stack);
   const isDeployed = services.length > 0 || (lineage.length > 0 && !hasOutcome(lineage[0]?.status));
@@ -186,10 +187,10 @@ export async function* setStackVariables(
   const isNew = !read.source && !read.variables && lineage.length === 0;
   const why =
     services.length > 0 ? 'has no kept files' : `${isNew ? 'did not exist until now, and ' : ''}has no services yet`;
-  const next = `its next deployment${read.source?.git ? `. To start that: photoncloud-ctl stack resume ${stack}` : ''}`;
+  const next = advise`its next deployment${read.source?.git ? advise`. To start that: ${commandFor('resumeStack', { stack })}` : ''}`;
   yield {
     type: 'warning',
-    message: `The stack ${stack} ${why}, so the change of ${listed(names)} takes effect with ${next}`,
+    ...messageFields(advise`The stack ${stack} ${why}, so the change of ${listed(names)} takes effect with ${next}`),
   };
   return [];
 }
@@ -235,7 +236,7 @@ export async function* rollbackStack(
   const number = to ?? rollbackTarget(deployments)?.number;
   if (number === undefined)
     throw new PhotonError('not_found', `the stack ${stack} has no previous deployment that has succeeded`, {
-      next: `Choose one of photoncloud-ctl stack history ${stack} with --to, or roll back one service: photoncloud-ctl rollout undo SERVICE`,
+      next: advise`Choose one of ${commandFor('stackHistory', { stack })} with --to, or roll back one service: ${commandFor('undoRollout', { service: 'SERVICE' })}`,
     });
   const { content, deployment } = await readContent(context, record, number);
   const { bundle, source, variables } = content;
@@ -259,14 +260,14 @@ export async function* rollbackStack(
       },
     );
   const kept = differing.filter((name) => !restoreEnv.includes(name));
-  const variable = kept.length === 1 ? kept[0] : 'NAME';
-  const toRestore = `To undo the change of a variable: photoncloud-ctl stack rollback ${stack} --to ${number} --restore-env ${variable}`;
+  const variable = kept.length === 1 ? kept.join() : 'NAME';
+  const toRestore = advise`To undo the change of a variable: ${commandFor('rollbackStack', { stack, to: number, restoreEnv: [variable] })}`;
   if (to === undefined && restoreEnv.length === 0 && kept.length > 0 && onlyVariablesSince(deployments, number))
     throw new PhotonError(
       'invalid_argument',
       `the last change was that of ${listed(kept)}, which a rollback keeps; nothing was written`,
       {
-        next: `${toRestore}. For older files with the current variables, choose one of photoncloud-ctl stack history ${stack} with --to`,
+        next: advise`${toRestore}. For older files with the current variables, choose one of ${commandFor('stackHistory', { stack })} with --to`,
       },
     );
   const further = isRepeated
@@ -274,7 +275,10 @@ export async function* rollbackStack(
     : '';
   yield { type: 'note', message: `stack/${stack} rolls back to deployment ${restored}${further}` };
   if (kept.length > 0)
-    yield { type: 'warning', message: `It keeps the later change of ${listed(kept)} in the cluster. ${toRestore}` };
+    yield {
+      type: 'warning',
+      ...messageFields(advise`It keeps the later change of ${listed(kept)} in the cluster. ${toRestore}`),
+    };
   const given: DeployInput & DryRun = {
     ...input,
     bundle,

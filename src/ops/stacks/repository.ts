@@ -6,6 +6,7 @@ import { maxArchiveBytes, plainText } from '#api/agent-protocol.ts';
 import { type GitQuestion, maxContent } from '#api/git-protocol.ts';
 import type { ImageBuild } from '#compose/build.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { GitSource } from '#model/core/generated.ts';
 import { isObject, ownField } from '#model/core/json.ts';
@@ -127,7 +128,7 @@ export class Repository {
       throw new PhotonError('invalid_argument', `the repository has no file ${name}; nothing was written`, {
         next: files.includes(name)
           ? 'With --from, -f names a file in the repository. Commit and push it, or name another one'
-          : `With --from, --env-file names a file in the repository. Use --no-env-file, and store each value with: photoncloud-ctl stack set-env ${this.#source.stack} NAME`,
+          : advise`With --from, --env-file names a file in the repository. Use --no-env-file, and store each value with: ${commandFor('setStackVariable', { stack: this.#source.stack ?? 'STACK', name: 'NAME' })}`,
       });
     }
   }
@@ -151,7 +152,7 @@ export class Repository {
       env_files,
       profiles,
       variables,
-      stack: this.#source.stack,
+      stack: this.#source.stack ?? 'STACK',
     };
     const known = new Map<string, RepositoryFile | undefined>();
     for (let [round, size] = [0, 0]; round < maxRounds && size <= maxContent; round++) {

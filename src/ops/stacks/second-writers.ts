@@ -1,6 +1,7 @@
 // Keeps a deployment from starting a second writer on the data of a service that its compose files do not have.
 // Guarantees: writes nothing. `--prune` is no exception, because it deletes the previous service after the new one is
 // written.
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { Change } from '#ops/write/change.ts';
 import { readInstances } from '#ops/write/warnings.ts';
@@ -32,7 +33,7 @@ export async function refuseSecondWriters(
       throw refusal(
         `${service} has its data in ${source} on ${id}, and ${after.name} would write to it too`,
         writer
-          ? `If ${after.name} replaces it, delete it first, which keeps its data: photoncloud-ctl delete service ${service} --wait. Otherwise mount other data, or add :ro`
+          ? advise`If ${after.name} replaces it, delete it first, which keeps its data: ${commandFor('deleteRecords', { kind: 'service', ids: [service], wait: true })}. Otherwise mount other data, or add :ro`
           : 'Deploy again when its instances have stopped',
       );
     }

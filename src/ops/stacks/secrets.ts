@@ -2,6 +2,7 @@
 // Guarantees: needs a controller only for a stack that has some. Never writes or deletes a secret that a user
 // created.
 import type { Conversion } from '#compose/convert.ts';
+import { advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import {
@@ -79,7 +80,7 @@ function withController<R>(context: SecretsContext, stack: string, use: (port: S
       `could not have its variables and secrets encrypted by a controller: ${thrown.message}`,
       {
         where: `stack ${stack}`,
-        next: `No service was changed. ${thrown.next ?? (thrown.code === 'api_denied' ? 'Ask a deployer' : 'See: photoncloud-ctl status')}`,
+        next: advise`No service was changed. ${thrown.next ?? (thrown.code === 'api_denied' ? 'Ask a deployer' : advise`See: ${commandFor('clusterStatus')}`)}`,
         cause: thrown,
       },
     );
@@ -143,7 +144,8 @@ async function* deleteUnused(
     const message =
       'The passwords of the compose file stay with the data of deleted services; secret show prints them. To delete them:';
     yield { type: 'note', message };
-    for (const name of unused) yield { type: 'note', message: `  ${secretCommand('delete', { scope, name })}` };
+    for (const name of unused)
+      yield { type: 'note', ...messageFields(advise`  ${secretCommand('delete', { scope, name })}`) };
     return [];
   }
   const deleted: Written[] = [];
@@ -160,7 +162,7 @@ async function* deleteUnused(
       message: `could not delete unused secrets: ${asPhotonError(thrown).message}. To delete them:`,
     };
     for (const name of unused.slice(deleted.length))
-      yield { type: 'warning', message: `  ${secretCommand('delete', { scope, name })}` };
+      yield { type: 'warning', ...messageFields(advise`  ${secretCommand('delete', { scope, name })}`) };
   }
   return deleted;
 }

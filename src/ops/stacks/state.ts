@@ -1,4 +1,5 @@
 // The state of the services of a stack.
+import { adviceFields, type WithActions } from '#model/core/advice.ts';
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
@@ -19,7 +20,7 @@ import { entryIn, recordsIn, keyIdsOf } from '#plan/core/entries.ts';
 import type { Kind } from '#model/core/kinds.ts';
 
 /** The state of one service or job. */
-export interface ServiceState {
+export interface ServiceState extends WithActions {
   service: string;
   /** `scheduled`: nothing is known that blocks a cron job, but no run of its revision has succeeded yet. */
   state: 'ready' | 'completed' | 'succeeded' | 'scheduled' | 'stopped' | 'waiting' | 'failed';
@@ -95,7 +96,7 @@ function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
     state,
     ready: 0,
     reason: `${last.run_id}: ${text}`,
-    ...(last.state === 'failed' && { advice: failedRunAdvice(last) }),
+    ...(last.state === 'failed' && adviceFields(failedRunAdvice(last))),
   };
 }
 
@@ -167,6 +168,6 @@ function stateOfService(
     ...common,
     state,
     reason: found ? `${found.what}${found.reason}: ${found.message}` : text,
-    ...(advice && { advice }),
+    ...adviceFields(advice),
   };
 }

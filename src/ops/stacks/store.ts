@@ -1,6 +1,7 @@
 // Stores a planned change of a stack as a Deployment, and points the stack at it.
 // Guarantees: both are one transaction, which fails if the stack has had another deployment since the plan. Files
 // that can't be kept stop only a deployment that has their only copy.
+import { advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Deployment, Service, ServiceRevision, Stack } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -53,7 +54,7 @@ export async function refuseOldFormat(context: OpContext): Promise<void> {
   const { format = firstFormatWithDeployments } = (await readRecord(context, 'cluster', [])) ?? {};
   if (format >= firstFormatWithDeployments) return;
   throw new PhotonError('unsupported', 'stacks cannot change until the upgrade is finished; nothing was written', {
-    next: 'To finish it: photoncloud-ctl upgrade --finish. To return to the previous release: photoncloud-ctl upgrade --rollback',
+    next: advise`To finish it: ${commandFor('finishUpgrade')}. To return to the previous release: ${commandFor('rollBackUpgrade')}`,
   });
 }
 
@@ -70,7 +71,7 @@ export async function* storeDeployment(
   if (state.record.deployments)
     throw new PhotonError('conflict', 'no controller has converted its history yet; nothing was written', {
       where: `stack ${stack}`,
-      next: 'Run photoncloud-ctl upgrade --finish, and then this command again. If that fails too, see: photoncloud-ctl status',
+      next: advise`Run ${commandFor('finishUpgrade')}, and then this command again. If that fails too, see: ${commandFor('clusterStatus')}`,
     });
 
   // The records name the versions of these two, which count only from then on.
@@ -88,7 +89,7 @@ export async function* storeDeployment(
   if (stored.source?.git?.paused)
     yield {
       type: 'warning',
-      message: `New commits are not deployed until you run: photoncloud-ctl stack resume ${stack}`,
+      ...messageFields(advise`New commits are not deployed until you run: ${commandFor('resumeStack', { stack })}`),
     };
   const records = [resultOf(context, deployment, 'created')];
   yield { type: 'written', records };
@@ -193,12 +194,12 @@ async function* putContent(
     const value = encodeContent(content);
     return (await withSecrets(context, (secrets) => secrets.put({ ...deploymentsSecret(stack), value }))).version;
   } catch (thrown) {
-    const { code, message, next } = asPhotonError(thrown);
+    const { advice: next, code, message } = asPhotonError(thrown);
     // The others are still on a machine, in a repository, or in the history.
     if (['edit', 'variables', 'overrides', 'template'].includes(origin.type))
       throw new PhotonError(code, `could not keep the files: ${message}; no service was changed`, {
         where: `stack ${stack}`,
-        next: next ?? `To deploy from files instead, get them with: photoncloud-ctl stack export ${stack}`,
+        next: next ?? advise`To deploy from files instead, get them with: ${commandFor('exportStack', { stack })}`,
         cause: thrown,
       });
     yield { type: 'warning', message: `could not keep the files for stack rollback, edit and export: ${message}` };

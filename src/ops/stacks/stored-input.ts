@@ -3,6 +3,7 @@
 // Guarantees: a deployer who writes these gains nothing by the deployment of a user with more rights, unless that user
 // grants it.
 import type { ComposeBundle } from '#compose/bundle.ts';
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DeploymentOrigin, Service, Stack } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
@@ -100,13 +101,13 @@ export async function refuseBeyondStack(
   }
 }
 
-function adviseOnRefusal(stack: string, basis: Basis, variables: readonly string[]): string {
+function adviseOnRefusal(stack: string, basis: Basis, variables: readonly string[]): string | Advice {
   if (basis.type === 'template')
     return 'An app of a catalog gets only what a deployer of its stack may use. Choose another --host or --as, or deploy a compose file that you have checked';
   if (isKept(basis))
-    return `Any deployer of the stack may have written its kept files. Get them with photoncloud-ctl stack export ${stack}, check them, and run stack deploy`;
+    return advise`Any deployer of the stack may have written its kept files. Get them with ${commandFor('exportStack', { stack })}, check them, and run stack deploy`;
   if (variables.length > 0)
-    return `A deployer may have set ${listed(variables)}. Set each yourself with photoncloud-ctl stack set-env ${stack} NAME, and run stack deploy`;
+    return advise`A deployer may have set ${listed(variables)}. Set each yourself with ${commandFor('setStackVariable', { stack, name: 'NAME' })}, and run stack deploy`;
   return 'A deployer may have given the stack a domain or a database. Remove it with domain remove or db detach, and run stack deploy';
 }
 

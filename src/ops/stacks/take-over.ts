@@ -3,6 +3,7 @@
 // names.
 import type { Conversion } from '#compose/convert.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -47,7 +48,7 @@ export async function readLastTakeover(context: OpContext, stack: string): Promi
       'conflict',
       `the takeover of the stack ${stack} has not ended: ${record.message ?? record.phase}; nothing was written`,
       {
-        next: `It continues by itself: photoncloud-ctl get takeovers. To cancel it: photoncloud-ctl stack hand-back ${stack}`,
+        next: advise`It continues by itself: ${commandFor('getRecords', { kind: 'takeovers' })}. To cancel it: ${commandFor('handBackStack', { stack })}`,
       },
     );
   return { record, modRevision: modRevisionOf(found) };
@@ -69,7 +70,7 @@ export async function* findOldProject(
     if (last.record?.phase !== 'running')
       throw refusal(
         `the stack ${stack} exists already`,
-        `Delete it first, which keeps its data: photoncloud-ctl stack delete ${stack} --wait`,
+        advise`Delete it first, which keeps its data: ${commandFor('deleteStack', { stack, wait: true })}`,
       );
     yield { type: 'note', message: `The stack ${stack} has taken over its containers before, so this is an update` };
   }

@@ -1,5 +1,6 @@
 // Waits for the services of a stack, for the controller's verdict, and follows a deployment to its outcome, for the CLI
 // and the dashboard. Changes nothing.
+import { type Advice, adviceFields, adviceIn, textOf } from '#model/core/advice.ts';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { DeploymentStatus } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -77,7 +78,7 @@ function progressOfDeployment(status: DeploymentStatus | undefined): Progress {
     return { state: 'waiting', text: status.message === undefined ? 'failed' : `failed; ${status.message}` };
   if (status?.pulled) return { state: 'waiting', text, share: status.pulled.bytes / status.pulled.total_bytes };
   if (!hasOutcome(status)) return { state: 'waiting', text };
-  return { state: 'failed', text, ...(status?.advice !== undefined && { advice: status.advice }) };
+  return { state: 'failed', text, ...adviceFields(adviceIn(status)) };
 }
 
 /** Returns the row of a service that leaves the verdict to its deployment, unless that has succeeded. */
@@ -167,7 +168,7 @@ export async function* waitStack(
     evaluate(mirror) {
       const progress = row.evaluate(mirror);
       const held = holdOf(context.clusterId, mirror, row.service ?? '');
-      latest.set(row, { ...progress, held });
+      latest.set(row, { ...progress, held: held?.text });
       return held === undefined ? progress : { ...progress, state: 'done' };
     },
   });
@@ -186,14 +187,14 @@ export function waitResumed(context: OpContext, services: readonly string[]): Wa
     name,
     evaluate(mirror: Mirror): Progress {
       const held = holdOf(context.clusterId, mirror, name);
-      return held === undefined ? { state: 'done', text: 'continues' } : { state: 'waiting', text: held };
+      return held === undefined ? { state: 'done', text: 'continues' } : { state: 'waiting', text: textOf(held) };
     },
   }));
   return waitRows(context, { rows, watched: routePrefixes(context.clusterId) }, forEverMs);
 }
 
 /** Returns what a user must do so that the rollout of a service continues; undefined if it waits for no user. */
-function holdOf(clusterId: string, mirror: Mirror, name: string): string | undefined {
+function holdOf(clusterId: string, mirror: Mirror, name: string): Advice | undefined {
   const service = name === '' ? undefined : mirroredEntry(clusterId, mirror, 'service', name);
   const status = service && mirroredEntry(clusterId, mirror, 'service-status', name)?.record;
   if (!service || !status || status.observed_mod_revision < service.modRevision) return undefined;

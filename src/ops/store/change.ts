@@ -1,6 +1,7 @@
 // Changes one record for operations such as `rollout pause` and `node drain`.
 // Guarantees: writes only if the record has not changed since the read, keeps all other fields, and never writes an
 // invalid record.
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
@@ -47,7 +48,7 @@ export function validOf<K extends Kind>(found: Found<K>, kind: K, ids: readonly 
   const [problem] = found.invalid.problems;
   throw new PhotonError('invalid_record', `is invalid: ${problem?.path ?? '$'} ${problem?.message ?? ''}`, {
     where: nameOf(kind, ids),
-    next: `Fix it first: photoncloud-ctl edit ${kind} ${ids.join('/')}`,
+    next: advise`Fix it first: ${commandFor('readForEdit', { kind, id: ids.join('/') })}`,
   });
 }
 

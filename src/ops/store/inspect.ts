@@ -1,4 +1,5 @@
 // Asks the store about itself, if the caller of an operation can.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { isKnown, type Known } from '#plan/core/finding.ts';
 import type { OpContext, StoreInspector } from '#ops/core/context.ts';
 import { known } from './known.ts';
@@ -11,7 +12,7 @@ export async function inspectStore<T>(
   if (inspector) return known(() => ask(inspector));
   return {
     unknown: 'this connection reads only records',
-    next: 'run photoncloud-ctl doctor store with direct access to the store',
+    next: advise`run ${commandFor('diagnoseHere', { topics: ['store'] })} with direct access to the store`,
   };
 }
 

@@ -1,4 +1,5 @@
 // Parses kinds and ids as operators write them on the command line and in manifests.
+import { type Advice, advise, commandFor, commandName, textOf } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { idFields } from '#model/core/keys.ts';
 import { type Kind, kinds } from '#model/core/kinds.ts';
@@ -51,20 +52,21 @@ export function isOperatorKind(kind: Kind): boolean {
 }
 
 /** Returns the program that writes records of a kind, for messages. */
-export function writerOf(kind: Kind): string {
+export function writerOf(kind: Kind): string | Advice {
   if (
     ['liveness', 'node-report', 'instance-report', 'job-output', 'calls', 'tls-report', 'order-report'].includes(kind)
   )
     return 'the agent';
-  if (kind === 'backup-target') return 'photoncloud-ctl backup target add';
-  if (kind === 'backup-request') return 'photoncloud-ctl backup run';
-  if (kind === 'rebalance') return 'photoncloud-ctl rebalance';
-  if (kind === 'reboot') return 'photoncloud-ctl node reboot';
-  if (kind === 'database-change') return 'photoncloud-ctl db upgrade, db rotate and db restore';
-  if (kind === 'takeover') return 'photoncloud-ctl stack deploy --take-over';
-  if (kind === 'deployment') return 'photoncloud-ctl stack deploy';
-  if (kind === 'catalog') return 'photoncloud-ctl catalog add';
-  if (kind === 'alert-channel') return 'photoncloud-ctl alert add';
+  if (kind === 'backup-target') return commandName('addBackupTarget');
+  if (kind === 'backup-request') return commandName('runBackup');
+  if (kind === 'rebalance') return commandFor('startRebalance');
+  if (kind === 'reboot') return commandFor('reboot');
+  if (kind === 'database-change')
+    return advise`${commandName('startDatabaseUpgrade')}, ${commandName('startDatabaseRotation')} and ${commandName('startDatabaseRestore')}`;
+  if (kind === 'takeover') return commandFor('deployFiles', { stack: 'STACK', takeOver: true });
+  if (kind === 'deployment') return commandName('deployFiles');
+  if (kind === 'catalog') return commandName('addCatalog');
+  if (kind === 'alert-channel') return commandName('addAlertChannel');
   return kind === 'event' ? 'controllers and agents' : 'the controller';
 }
 
@@ -79,13 +81,13 @@ export function refuseSecrets(kind: Kind): void {
       'users, tokens, sessions and passkeys have their own commands; nothing was changed',
       {
         where: kind,
-        next: kind === 'user' ? 'See: photoncloud-ctl user list' : 'See: photoncloud-ctl token list',
+        next: kind === 'user' ? advise`See: ${commandFor('listUsers')}` : advise`See: ${commandFor('listApiTokens')}`,
       },
     );
   if (kind !== 'secret' && kind !== 'secret-value') return;
   throw new PhotonError('unsupported', 'secrets have their own commands; nothing was changed', {
     where: kind,
-    next: 'To change one: photoncloud-ctl secret set NAME. To delete one: photoncloud-ctl secret delete NAME',
+    next: advise`To change one: ${commandFor('setSecret', { name: 'NAME' })}. To delete one: ${commandFor('deleteSecret', { name: 'NAME' })}`,
   });
 }
 
@@ -96,7 +98,7 @@ export function writableKind(name: string, force: boolean | undefined, verb: 'wr
   const kind = kindOf(name);
   refuseSecrets(kind);
   if (isOperatorKind(kind) || force === true) return kind;
-  throw new PhotonError('unsupported', `${kinds[kind].title} is written by ${writerOf(kind)}`, {
+  throw new PhotonError('unsupported', `${kinds[kind].title} is written by ${textOf(writerOf(kind))}`, {
     where: kind,
     next: `To ${verb} it anyway, use --force`,
   });

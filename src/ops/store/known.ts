@@ -1,4 +1,5 @@
 // Collects facts for doctor, or the reason why this user can't read them.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { Known, Unknown } from '#plan/core/finding.ts';
 
@@ -18,11 +19,11 @@ function unknownFrom(thrown: unknown): Unknown {
   const error = asPhotonError(thrown);
   if ((error.cause as NodeJS.ErrnoException | undefined)?.code === 'EACCES') return unknownFrom(error.cause);
   if (error.code === 'internal' && code === '') throw thrown;
-  const { expected, message, next, where } = error;
+  const { advice: next, expected, message, where } = error;
   if (error.code === 'store_denied')
     return {
       unknown: `no access: ${message}`,
-      next: 'run the command with the credentials of an operator; to create them: photoncloud-ctl store credentials',
+      next: advise`run the command with the credentials of an operator; to create them: ${commandFor('storeCredentials')}`,
     };
   const place = where === undefined || message.includes(where) ? '' : `${where}: `;
   return {

@@ -1,4 +1,5 @@
 // Reads records from the store, and turns them into documents.
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { Entry, InvalidRecord, ParsedEntry } from '#model/store/entry.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -26,7 +27,7 @@ export async function checkExists({ store, clusterId }: OpContext): Promise<void
   const known = [...ids].filter((id) => keys.has(keyOf(id, 'cluster')));
   throw new PhotonError('invalid_argument', `cluster ${clusterId} has no meta record, so no controller manages it`, {
     ...(known.length > 0 && { expected: `one of ${known.join(', ')}` }),
-    next: 'Check --cluster, or create the cluster: photoncloud-ctl init --environment ENV',
+    next: advise`Check --cluster, or create the cluster: ${commandFor('init', { environment: 'ENV' })}`,
   });
 }
 
@@ -150,7 +151,7 @@ export async function findRecords<K extends Kind>(
     throw new PhotonError(
       'not_found',
       `${last} has no ${kind}s`,
-      kind === 'instance' ? { next: `To see why: photoncloud-ctl why ${last}` } : {},
+      kind === 'instance' ? { next: advise`To see why: ${commandFor('explainSubject', { subject: last })}` } : {},
     );
   throw notFound(context, kind, ids, all);
 }

@@ -1,6 +1,7 @@
 // Waits until the records of a cluster show that a change is complete.
 // Guarantees: evaluates only after all watched records are listed. Reports an unreachable store and waits for it. In a
 // controller, an evaluation has a deadline, and the changes that arrive before its turn share it.
+import { adviceFields, adviceIn, advise, commandFor, type WithActions } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { sameJson } from '#model/core/json.ts';
 import { leaderKey } from '#model/core/keys.ts';
@@ -33,7 +34,7 @@ export type WaitEvent = { type: 'progress'; rows: (Progress & { name: string })[
 export interface WaitResult {
   outcome: 'done' | 'failed' | 'timed_out' | 'interrupted';
   /** The first row that failed, else the first that is blocked, else the first that still waits. */
-  pending?: { about?: string; advice?: string };
+  pending?: { about?: string; advice?: string } & WithActions;
   /** The services that failed or are blocked; after a timeout, all that are not done. */
   unfinished?: string[];
   /** Why nothing could progress until the timeout. */
@@ -57,7 +58,7 @@ export function waitRows(context: OpContext, { rows, watched }: Rows, timeoutMs:
 function explainFailure(thrown: unknown): unknown {
   if (asPhotonError(thrown).code !== 'too_large') return thrown;
   return new PhotonError('too_large', 'could not wait: checking the progress takes too long. The change continues', {
-    next: 'Wait for fewer services at once, or check them with: photoncloud-ctl status',
+    next: advise`Wait for fewer services at once, or check them with: ${commandFor('clusterStatus')}`,
   });
 }
 
@@ -121,7 +122,7 @@ async function evaluateRows(
     ...(first && {
       pending: {
         ...(first.about !== undefined && { about: first.about }),
-        ...(first.advice !== undefined && { advice: first.advice }),
+        ...adviceFields(adviceIn(first)),
       },
     }),
     ...(unfinished.length > 0 && { unfinished }),

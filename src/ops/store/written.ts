@@ -1,11 +1,12 @@
 // The results of operations that write or delete several records, each of which may fail by itself.
+import type { WithActions } from '#model/core/advice.ts';
 import type { ErrorCode } from '#model/core/errors.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import type { Revocation } from '#model/access/revocation.ts';
 import type { ServiceRequest } from '#plan/apps/rollouts/replaced-change.ts';
 
 /** What happened to one record. */
-export interface Written {
+export interface Written extends WithActions {
   kind: Kind;
   /** Its ids, separated by slashes; empty for the cluster's record. */
   id: string;

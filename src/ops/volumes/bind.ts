@@ -2,6 +2,7 @@
 // Guarantees: changes no file. No slot leaves a copy on which it can start, or a silent node that the operator has not
 // declared off.
 // The node's agent is asked: a volume that is missing or empty there is refused, or named in a warning.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { runOfSlot } from '#model/volumes/mounts.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -119,7 +120,7 @@ async function adopt(context: AgentsContext, slot: SlotId, binding: Binding): Pr
   )
     throw refusalOf(binding.slot)(
       `${empty.join(', ')} is missing or empty on node ${binding.node}`,
-      `See how to restore a backup, or to start empty: photoncloud-ctl why ${slot.service}`,
+      advise`See how to restore a backup, or to start empty: ${commandFor('explainSubject', { subject: slot.service })}`,
     );
   const changes = records.map(({ key, modRevision, record }) => {
     const { disks: _disks, ...rest } = withNewCopies(record, Object.keys(record.copies ?? {}));
@@ -135,7 +136,7 @@ async function adopt(context: AgentsContext, slot: SlotId, binding: Binding): Pr
   return { kind: 'volume', id: binding.slot, changed: true, mod_revision: revision, warnings };
 }
 
-function refusalOf(id: string): (why: string, next: string) => PhotonError {
+function refusalOf(id: string): (why: string, next: string | Advice) => PhotonError {
   return (why, next) =>
     new PhotonError('invalid_argument', `could not bind ${id}: ${why}; nothing was written`, { next });
 }
@@ -152,25 +153,26 @@ function recordsToAdopt(
   const refusal = refusalOf(id);
   const own = tables.volumes.get(slot.service)?.get(String(slot.slot))?.record;
   const group = own && groupOfSlot(tables, slot, own.node_id);
-  if (!own || !group) throw refusal('its record is invalid', `Correct it: photoncloud-ctl edit volume ${id}`);
+  if (!own || !group)
+    throw refusal('its record is invalid', advise`Correct it: ${commandFor('readForEdit', { kind: 'volume', id })}`);
   if (tables.meta?.record.restore?.confirmed === false)
-    throw refusal('the cluster is frozen', 'First run: photoncloud-ctl cluster confirm-restore');
+    throw refusal('the cluster is frozen', advise`First run: ${commandFor('confirmRestore')}`);
   if (group.slots.some(({ service }) => !mayAdopt(tables.services.get(service)?.record ?? {})))
     throw refusal(
       'a global or replicated service uses its data',
-      `See what to do: photoncloud-ctl why ${slot.service}`,
+      advise`See what to do: ${commandFor('explainSubject', { subject: slot.service })}`,
     );
   if (group.slots.some((slot) => activeMoveOf(tables, slot)))
     throw refusal(
       'a move or a restore of its data is under way',
-      `Wait, or cancel that: photoncloud-ctl volume move ${id} --cancel`,
+      advise`Wait, or cancel that: ${commandFor('cancelMove', { name: id })}`,
     );
   const facts = dataFactsOf(tables);
   const why = whyUnusable(facts, own);
   if (!why)
     throw refusal(
       `it is bound to node ${own.node_id} already`,
-      `To move its data: photoncloud-ctl volume move ${id} --to NODE`,
+      advise`To move its data: ${commandFor('moveVolume', { name: id, to: 'NODE' })}`,
     );
   const usable = group.records
     .map(({ record }) => record)
@@ -178,7 +180,7 @@ function recordsToAdopt(
   if (usable && node !== own.node_id)
     throw refusal(
       `${usable.service}/${usable.slot} runs with it, and may have current data on node ${own.node_id}`,
-      `To do without that data: photoncloud-ctl volume release ${usable.service}/${usable.slot}`,
+      advise`To do without that data: ${commandFor('releaseVolumes', { slots: [`${usable.service}/${usable.slot}`] })}`,
     );
   const target = facts.liveNodes.find((candidate) => candidate.node_id === node);
   const isTaken = (record: Volume): boolean =>
@@ -187,12 +189,12 @@ function recordsToAdopt(
   if (adopted.length === 0 || group.records.some(({ record }) => isTaken(record)))
     throw refusal(
       `node ${node} reports no copy of all its named volumes that is unmarked and of no other replica`,
-      'See the copies: photoncloud-ctl volume list',
+      advise`See the copies: ${commandFor('listVolumes')}`,
     );
   if (why === 'silent' && !machineIsOff)
     throw refusal(
       `node ${own.node_id}, which its record names, does not report, and its instance may still run`,
-      `Make sure that the machine is off, and confirm that: photoncloud-ctl volume bind ${id} ${node} --machine-is-off`,
+      advise`Make sure that the machine is off, and confirm that: ${commandFor('bindVolume', { slot: id, node, machineIsOff: true })}`,
     );
   return { adopted, records: group.records };
 }

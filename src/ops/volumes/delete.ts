@@ -1,6 +1,7 @@
 // Deletes a volume with its data, through the agents of its nodes.
 // Guarantees: deletes nothing while a service uses the volume, or while one of its nodes does not respond. The volume
 // records change only after the data is gone, so that a repeated command completes an interrupted one.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Volume } from '#model/core/generated.ts';
@@ -58,7 +59,7 @@ async function deleteThrough(
   const problem = found.problems.get(node ?? '');
   if (rows.length === 0 && problem !== undefined)
     throw new PhotonError('api_unreachable', `could not ask ${node} for the volume ${name}: ${problem}`, {
-      next: `To see the cause: photoncloud-ctl why node/${node}`,
+      next: advise`To see the cause: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
     });
   if (rows.length === 0) throw new PhotonError('not_found', `there is no volume ${name} on ${node}`);
   // Several agents may use the engine of one machine.
@@ -68,7 +69,7 @@ async function deleteThrough(
     stopAt(
       outdated,
       'a service uses the current copy',
-      `To delete only this one: photoncloud-ctl volume delete ${name} --node ${outdated.node_id}`,
+      advise`To delete only this one: ${commandFor('deleteVolume', { name, node: outdated.node_id })}`,
     );
   for (const row of named) if (machines.has(machineOf(found.tables, row.node_id))) refuseUsed(row, found);
   for (const row of rows) refuse(row, found);
@@ -76,13 +77,12 @@ async function deleteThrough(
     const what = rows
       .map((row) => `${row.size_bytes === undefined ? 'its data' : bytesText(row.size_bytes)} on ${row.node_id}`)
       .join(', ');
-    const only = node === undefined ? '' : ` --node ${node}`;
     const unique = rows.some(({ mark }) => mark === 'diverged')
       ? ', with writes that no other copy or backup may have'
       : '';
     throw new PhotonError('unconfirmed', `this deletes ${what} permanently${unique}`, {
       where: `volume ${name}`,
-      next: `To confirm: photoncloud-ctl volume delete ${name}${only} --yes`,
+      next: advise`To confirm: ${commandFor('deleteVolume', { name, node, confirm: true })}`,
     });
   }
   for (const row of rows) {
@@ -92,7 +92,7 @@ async function deleteThrough(
   return rows.map((row) => ({ volume: name, node_id: row.node_id, action: 'deleted' }));
 }
 
-function stopAt({ node_id: node, volume }: VolumeRow, problem: string, next: string): never {
+function stopAt({ node_id: node, volume }: VolumeRow, problem: string, next: string | Advice): never {
   throw new PhotonError('unsupported', problem, { where: `volume ${volume} on ${node}`, next });
 }
 
@@ -107,7 +107,7 @@ function refuseUsed(row: VolumeRow, { tables }: Volumes): void {
     stopAt(
       row,
       `${services.join(', ')} ${services.length === 1 ? 'uses' : 'use'} it`,
-      `Delete the service first: photoncloud-ctl delete service ${first} --wait; or remove the volume from its record`,
+      advise`Delete the service first: ${commandFor('deleteRecords', { kind: 'service', ids: [first], wait: true })}; or remove the volume from its record`,
     );
   }
   const invalid = [...tables.invalid.values()].find(({ kind }) => kind === 'service' || kind === 'assignment');
@@ -127,8 +127,8 @@ function refuse(row: VolumeRow, { problems, tables }: Volumes): void {
       row,
       `nothing was deleted, because the node can't be asked: ${problem}`,
       tables.nodes.has(node)
-        ? `Run the command again when that is fixed. To see the cause: photoncloud-ctl why node/${node}`
-        : `If the node is deleted, release its data: ${releaseVolumeCommand(...row.data_of)}`,
+        ? advise`Run the command again when that is fixed. To see the cause: ${commandFor('explainSubject', { subject: `node/${node}` })}`
+        : advise`If the node is deleted, release its data: ${releaseVolumeCommand(...row.data_of)}`,
     );
   if (isOwn === false && !(row.mark && volume.startsWith('/')))
     stopAt(

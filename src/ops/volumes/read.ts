@@ -1,5 +1,6 @@
 // Reads the volumes of the cluster: from the records, and their sizes from the agents.
 // Guarantees: a node that does not respond delays the others by a few seconds at most.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { type ClusterTables, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
 import { previousCopiesOf, type VolumeRow, volumeRows } from '#plan/explain/usage/volume-rows.ts';
@@ -107,10 +108,10 @@ export function rowsNamed({ problems, rows }: Pick<Volumes, 'problems' | 'rows'>
       'api_unreachable',
       `could not ask ${[...problems.keys()].join(', ')} for the volume ${name}: ${problem}`,
       {
-        next: `No other node has it. To see the cause: photoncloud-ctl why node/${node}`,
+        next: advise`No other node has it. To see the cause: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
       },
     );
   throw new PhotonError('not_found', `there is no volume ${name}`, {
-    next: 'To see all volumes: photoncloud-ctl volume list',
+    next: advise`To see all volumes: ${commandFor('listVolumes')}`,
   });
 }

@@ -1,6 +1,7 @@
 // Releases slots of services from the nodes that have their data.
 // Guarantees: deletes only the records that bind the slots; the files stay on the nodes. A service that replicates its
 // data and is not stopped keeps a copy, and that of its primary.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Volume } from '#model/core/generated.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -49,7 +50,7 @@ async function checkMember(
 ): Promise<string | undefined> {
   const record = recordIn(await readOne(context, 'service', [service]));
   if (!replicatedVolumeOf(record?.run) || record?.stopped || record?.replicas === 0) return undefined;
-  const refusal = (why: string, next: string): PhotonError =>
+  const refusal = (why: string, next: string | Advice): PhotonError =>
     new PhotonError('invalid_argument', `could not release it: ${why}; nothing was released`, {
       where: `volume/${service}/${slot}`,
       next,
@@ -67,7 +68,7 @@ async function checkMember(
   if (isPrimary && (await readOne(context, 'liveness', [node])))
     throw refusal(
       'its member is the primary',
-      `Let another member take over first: photoncloud-ctl rollout restart ${service} --wait`,
+      advise`Let another member take over first: ${commandFor('restartService', { service, wait: true })}`,
     );
   return `its member stops once the others are ready, and the next one clones the primary; the previous files stay on ${node}`;
 }

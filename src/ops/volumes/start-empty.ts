@@ -1,5 +1,6 @@
 // Lets a service start although its node lacks its data, on a new database, or without some of its databases.
 // Guarantees: changes no file, and abandons only the copies that an instance or `install --restore` reports as missing.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -58,7 +59,7 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
       'invalid_argument',
       `no instance of ${slots} reports missing data or a new database; nothing was written`,
       {
-        next: `See what it waits for: photoncloud-ctl why ${service}`,
+        next: advise`See what it waits for: ${commandFor('explainSubject', { subject: service })}`,
       },
     );
   if (waiting.some((instance) => instance.slot !== first.slot))

@@ -1,4 +1,5 @@
 // Lets a database start even if its trial shows no database (ADR 51).
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { slotsNamed } from '#ops/backups/backups.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -18,7 +19,7 @@ export async function startUnchecked(context: OpContext, { slots }: { slots: str
   const selected = volumes.filter((volume) => volume.databases && (slot === undefined || volume.slot === slot));
   if (selected.length === 0)
     throw new PhotonError('invalid_argument', `no node has seen a database of ${slots}; nothing was written`, {
-      next: `See what it waits for: photoncloud-ctl why ${service}`,
+      next: advise`See what it waits for: ${commandFor('explainSubject', { subject: service })}`,
     });
 
   for (const volume of selected) await changeRecord(context, 'volume', [service, volume.slot], startingUnchecked);

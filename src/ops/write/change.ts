@@ -1,4 +1,5 @@
 // A record that an operation is about to write, compared with the store.
+import { type Advice, noteFields } from '#model/core/advice.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import type { Difference } from '#ops/store/differences.ts';
@@ -25,7 +26,7 @@ export interface Change {
   verdict: Verdict;
   differences: Difference[];
   /** Notes for the operator, such as fields of the document that are ignored. */
-  notes: string[];
+  notes: (string | Advice)[];
   facts: WriteFacts & { author: Author };
   /** Replaces the whole record, including the fields of controllers and agents. */
   whole: boolean;
@@ -67,7 +68,7 @@ export function plannedOf(change: Change): PlannedChange {
     key,
     action: verdict,
     differences,
-    ...(notes.length > 0 && { notes }),
+    ...noteFields(notes),
     ...inPlainWords(change),
   };
 }

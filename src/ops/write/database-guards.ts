@@ -1,5 +1,6 @@
 // Refuses changes that would leave an app with an empty database or none, or warns of them.
 // Guarantees: writes nothing. Each refusal is an `invalid_argument`.
+import { type Advice, advise } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
@@ -64,8 +65,8 @@ export async function refuseRenames(
   context: OpContext,
   stored: readonly Service[],
   desired: readonly Service[],
-): Promise<string[]> {
+): Promise<(string | Advice)[]> {
   const { refusals, warnings } = await compute(context, () => checkRenames(stored, desired));
   if (refusals[0]) throw errorOf(refusals[0], 'written');
-  return warnings.map(({ message, next, service }) => `service/${service} ${message}. ${next}`);
+  return warnings.map(({ message, next, service }) => advise`service/${service} ${message}. ${next}`);
 }

@@ -1,5 +1,6 @@
 // Deletes records, unless the cluster still needs them.
 // Guarantees: deletes a record only if it has not changed since the read.
+import { type Advice, advise, commandFor, commandLine, textOf } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { idFields } from '#model/core/keys.ts';
@@ -41,7 +42,7 @@ export async function deleteRecords(
   if (kind === 'volume')
     throw new PhotonError('unsupported', 'there are two commands for volumes; nothing was deleted', {
       where: 'delete volume',
-      next: 'To keep the data and let the next instance start on another node: photoncloud-ctl volume release SERVICE/SLOT. To destroy the data: photoncloud-ctl volume delete NAME',
+      next: advise`To keep the data and let the next instance start on another node: ${commandFor('releaseVolumes', { slots: ['SERVICE/SLOT'] })}. To destroy the data: ${commandFor('deleteVolume', { name: 'NAME' })}`,
     });
   if (kind === 'stack')
     throw new PhotonError(
@@ -49,13 +50,13 @@ export async function deleteRecords(
       'this record has the history and the variables of a stack, but not its services; nothing was deleted',
       {
         where: 'delete stack',
-        next: `To delete the stack: photoncloud-ctl stack delete ${args[0] ?? 'STACK'}`,
+        next: advise`To delete the stack: ${commandFor('deleteStack', { stack: args[0] ?? 'STACK' })}`,
       },
     );
   if (!isOperatorKind(kind) && force !== true) {
     throw new PhotonError(
       'unsupported',
-      `${kinds[kind].title} is written by ${writerOf(kind)}, which may need it or write it again`,
+      `${kinds[kind].title} is written by ${textOf(writerOf(kind))}, which may need it or write it again`,
       {
         where: kind,
         next: 'Delete the record that it results from, or use --force',
@@ -65,7 +66,7 @@ export async function deleteRecords(
   const single = idFields(kind).length === 0;
   if (args.length === 0 && !single)
     throw new PhotonError('invalid_argument', `the id of the ${kind} is missing`, {
-      expected: `photoncloud-ctl delete ${kind} ${idsFormat(kind)}, with one or more ids`,
+      expected: `${commandLine('deleteRecords', { kind, ids: [idsFormat(kind)] })}, with one or more ids`,
     });
   const named = args.length === 0 ? [[]] : [...new Set(args)].map((argument) => parseWholeIds(kind, argument));
   const deletions: [Found, string | undefined][] = [];
@@ -79,9 +80,9 @@ export async function deleteRecords(
 }
 
 /** Describes the data that remains of a service; undefined if it has none. */
-async function describeData(context: OpContext, service: string): Promise<string | undefined> {
+async function describeData(context: OpContext, service: string): Promise<string | Advice | undefined> {
   const places = await dataOf(context, service);
-  return places && `its data is kept, and used if the service is applied again: ${places}; ${toStartWithout}`;
+  return places && advise`its data is kept, and used if the service is applied again: ${places}; ${toStartWithout}`;
 }
 
 /**
@@ -98,7 +99,7 @@ async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[]
   if (kind === 'grant') {
     throw new PhotonError('unsupported', 'without this record, the instances that use it stop', {
       where: nameOf(kind, ids),
-      next: `To see them and revoke it: photoncloud-ctl grant revoke ${ids[0]}`,
+      next: advise`To see them and revoke it: ${commandFor('revokeGrant', { service: ids.join('/') })}`,
     });
   }
   if (found.ok && found.kind === 'peer' && found.entry.record.type === 'node') {
@@ -107,7 +108,7 @@ async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[]
       'without this record, the node is cut off from the WireGuard mesh, and may have to join again',
       {
         where: nameOf(kind, ids),
-        next: `To remove the node from the cluster: photoncloud-ctl node leave ${found.entry.record.name}`,
+        next: advise`To remove the node from the cluster: ${commandFor('leaveNode', { node: found.entry.record.name })}`,
       },
     );
   }
@@ -128,7 +129,7 @@ function commitDeletions(context: OpContext, all: readonly Found[]): Promise<Out
  * Deletes a record; a service together with its grant, if this user may write grants. Adds to `notes` what became of
  * the grant.
  */
-async function deleteWithGrant(context: OpContext, found: Found, notes: string[]): Promise<Outcome> {
+async function deleteWithGrant(context: OpContext, found: Found, notes: (string | Advice)[]): Promise<Outcome> {
   const ids = keyIdsOf(found);
   const grant = entryKindOf(found) === 'service' ? await readOne(context, 'grant', ids) : undefined;
   const isOperator = grant !== undefined && (await new GrantRecords(context).mayGrant());
@@ -141,7 +142,7 @@ async function deleteWithGrant(context: OpContext, found: Found, notes: string[]
     notes.push(
       isOperator
         ? 'its grant is deleted too'
-        : `its grant stays until an operator runs: photoncloud-ctl grant revoke ${ids[0]}`,
+        : advise`its grant stays until an operator runs: ${commandFor('revokeGrant', { service: ids.join('/') })}`,
     );
   return outcome;
 }

@@ -1,6 +1,7 @@
 // Plans the grants that go with changes of services, registered instances and runs of jobs.
 // Guarantees: a grant is written in the transaction of the change that needs it, and has exactly the terms that the
 // operator confirmed.
+import { type Advice, advise, commandLine, commandName } from '#model/core/advice.ts';
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Grant, Service } from '#model/core/generated.ts';
@@ -43,7 +44,7 @@ export interface Subject extends Pending {
   /** As in `Manifest`. */
   supplied?: readonly SecretVersionId[];
   isStored?: boolean;
-  deployerInput?: string | undefined;
+  deployerInput?: string | Advice | undefined;
 }
 
 /** The write of a grant. */
@@ -155,7 +156,7 @@ async function checkOthers(
     'invalid_argument',
     `a grant would reserve what other services use: ${uses.join('; ')}; nothing was written`,
     {
-      next: 'Apply them in the same file, or name them all in photoncloud-ctl grant add; or remove the volume, alias or join from them',
+      next: advise`Apply them in the same file, or name them all in ${commandName('addGrant')}; or remove the volume, alias or join from them`,
     },
   );
 }
@@ -337,5 +338,6 @@ export async function checkGranted(context: OpContext, service: Service): Promis
     before: service,
   } as const;
   const { mayGrant, requests } = await planGrants(context, [subject], {});
-  if (requests.length > 0) throw new GrantNeeded(requests, mayGrant, `photoncloud-ctl grant add ${service.name}`);
+  if (requests.length > 0)
+    throw new GrantNeeded(requests, mayGrant, commandLine('addGrant', { services: [service.name] }));
 }

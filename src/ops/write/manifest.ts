@@ -2,6 +2,7 @@
 // Guarantees: returns manifests only if all documents are valid. The error lists the problems of all documents, each
 // with file, line, JSON path, the value found and the allowed values.
 import { type Document, isCollection, isNode, LineCounter, parseAllDocuments } from 'yaml';
+import { type Advice, commandLine, textOf } from '#model/core/advice.ts';
 import { idsOf } from '#model/store/entry.ts';
 import { idProblems } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -45,7 +46,7 @@ export interface Manifest {
   /** A deployer, a commit or a template has decided the record, even if an operator writes it. */
   isByDeployer?: boolean;
   /** Why an operator's own document has `isByDeployer`, and how to change that. */
-  deployerInput?: string | undefined;
+  deployerInput?: string | Advice | undefined;
   /**
    * `planDatabases` has made it. A marker in the record would not do: a deployer could hide its own records with it.
    */
@@ -277,7 +278,7 @@ function kindIn(
   const chosen = expected?.kind ?? kind;
   if (!options.anyKind && !isOperatorKind(chosen)) {
     return refuse(
-      `$.kind ${named} is written by ${writerOf(chosen)}, not by an operator; to write it anyway: photoncloud-ctl put ${chosen} --force`,
+      `$.kind ${named} is written by ${textOf(writerOf(chosen))}, not by an operator; to write it anyway: ${commandLine('put', { kind: chosen, force: true })}`,
     );
   }
   return chosen;

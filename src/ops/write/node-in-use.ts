@@ -1,4 +1,5 @@
 // Checks that the cluster no longer needs a node.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -23,7 +24,7 @@ export async function refuseNodeInUse(context: OpContext, id: string, found: Fou
       `the node has the data of ${data.join(', ')}${waits ? ', and the service would wait for it' : ''}`,
       {
         where: nameOf('node', [id]),
-        next: `Release the data: ${releaseVolumeCommand(...data)}; or use --force`,
+        next: advise`Release the data: ${releaseVolumeCommand(...data)}; or use --force`,
       },
     );
   if (left === 0) return;
@@ -31,8 +32,8 @@ export async function refuseNodeInUse(context: OpContext, id: string, found: Fou
   // A drain needs the agent.
   const next =
     node?.state === 'failed' || !tables.liveness.has(id)
-      ? `The node does not respond. If the machine is lost permanently, first recover its data, as photoncloud-ctl problems says. Then delete it; services with data on its disk keep waiting: photoncloud-ctl node delete ${id} --force`
-      : `Drain it first: photoncloud-ctl node drain ${id} --wait; or use --force`;
+      ? advise`The node does not respond. If the machine is lost permanently, first recover its data, as ${commandFor('listProblems')} says. Then delete it; services with data on its disk keep waiting: ${commandFor('deleteNode', { node: id, force: true })}`
+      : advise`Drain it first: ${commandFor('drainNode', { node: id, wait: true })}; or use --force`;
   throw new PhotonError('unsupported', `the node has ${count(left, 'instance')}`, {
     where: nameOf('node', [id]),
     next,

@@ -1,5 +1,6 @@
 // The manifest of a secret: `{kind: Secret, name, stack, encrypted}`.
 // Guarantees: no problem repeats the content of a field, which may be a plaintext.
+import { commandLine } from '#model/core/advice.ts';
 import { isServiceSecret, secretScopeOf, type SecretContent } from '#model/secrets/secrets.ts';
 
 const fieldNames = ['kind', 'name', 'stack', 'encrypted'];
@@ -10,7 +11,7 @@ export function parseSecretDocument(fields: Readonly<Record<string, unknown>>): 
   const { encrypted, name, stack } = fields;
   const [, base64] = (typeof encrypted === 'string' && armored.exec(encrypted)) || [];
   if (base64 === undefined)
-    return '$.encrypted must be a text of age --armor; create the document with photoncloud-ctl secret encrypt NAME';
+    return `$.encrypted must be a text of age --armor; create the document with ${commandLine('encryptSecret', { name: 'NAME' })}`;
   if (Object.keys(fields).some((field) => !fieldNames.includes(field)))
     return `$ must have no other fields than ${fieldNames.join(', ')}`;
   const id = typeof name === 'string' &&

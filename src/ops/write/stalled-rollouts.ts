@@ -1,4 +1,5 @@
 // Adds notes to the output of apply about rollouts that do not continue by themselves: paused, failed or rolled back.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import type { Change } from './change.ts';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Service } from '#model/core/generated.ts';
@@ -14,7 +15,7 @@ export async function noteStalledRollouts(context: OpContext, changes: readonly 
   const isPaused = ({ record }: Change): boolean => updateSettingsOf(record as Service).paused;
   for (const change of services) {
     if (change.verdict === 'update' && isPaused(change))
-      change.notes.push(`its rollout is paused; to resume it: ${resume(change)}`);
+      change.notes.push(advise`its rollout is paused; to resume it: ${resume(change)}`);
   }
   const unchanged = services.filter(({ verdict }) => verdict === 'unchanged');
   if (unchanged.length === 0) return;
@@ -28,12 +29,12 @@ export async function noteStalledRollouts(context: OpContext, changes: readonly 
       continue;
     const update = failedUpdateOf(status);
     if (update) {
-      change.notes.push(`nothing changes, and its update failed; ${adviceOn(update.type, {}, update.details)}`);
+      change.notes.push(advise`nothing changes, and its update failed; ${adviceOn(update.type, {}, update.details)}`);
       continue;
     }
-    const how = isPaused(change) ? resume(change) : `photoncloud-ctl rollout restart ${nameOf(change)}`;
+    const how = isPaused(change) ? resume(change) : commandFor('restartService', { service: nameOf(change) });
     change.notes.push(
-      `nothing changes, and its rollout ${state === 'failed' ? 'failed' : 'was rolled back'}; to retry: ${how}`,
+      advise`nothing changes, and its rollout ${state === 'failed' ? 'failed' : 'was rolled back'}; to retry: ${how}`,
     );
   }
 }
@@ -47,12 +48,12 @@ export async function noteFailedBases(context: OpContext, changes: readonly Chan
     const status = await readRecord(context, 'service-status', change.manifest.ids);
     const { from_revision: previous, state } = status?.rollout ?? {};
     if (previous === undefined || failedUpdateOf(status) || (state !== 'failed' && state !== 'rolled_back')) continue;
-    const undo = `photoncloud-ctl rollout undo ${nameOf(change)}`;
+    const undo = commandFor('undoRollout', { service: nameOf(change) });
     change.notes.push(
-      `its last rollout has failed, and this change builds on that revision; to remove what has failed: ${undo}`,
+      advise`its last rollout has failed, and this change builds on that revision; to remove what has failed: ${undo}`,
     );
   }
 }
 
 const nameOf = ({ manifest }: Change): string => manifest.ids.join('/');
-const resume = (change: Change): string => adviceOn('rollout_paused', { service: nameOf(change) });
+const resume = (change: Change): Advice => adviceOn('rollout_paused', { service: nameOf(change) });

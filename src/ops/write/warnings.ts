@@ -2,6 +2,7 @@
 // services, and policies without effect, or with more effect than expected.
 // Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the
 // store only if a document needs the check. No note takes a service for absent that a role for stacks may hide.
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { Change } from './change.ts';
 import { changingFilesAdvice } from '#model/backups/words.ts';
 import { targetSpecOf } from '#model/network/call-target.ts';
@@ -237,7 +238,7 @@ async function remarkClosing(
   const some = calls.slice(0, 10).join(', ');
   if (count > 0)
     notes.push(
-      `$.mesh_access: deny refuses calls that were seen in the last day: ${some}${count > 10 ? `, and ${count - 10} more` : ''}; to allow them: photoncloud-ctl policy suggest`,
+      advise`$.mesh_access: deny refuses calls that were seen in the last day: ${some}${count > 10 ? `, and ${count - 10} more` : ''}; to allow them: ${commandFor('suggestMissingPolicies')}`,
     );
   const incomplete = describeIncomplete(found);
   if (incomplete !== undefined) notes.push(`$.mesh_access: ${incomplete}`);
@@ -300,7 +301,7 @@ async function remarkRoutes(
     const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', {
       edit: editCommand('service', conflict.claim.service),
     });
-    change?.notes.push(`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
+    change?.notes.push(advise`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
   }
   await remarkStreams(context, all, services);
   await remarkLocalNames(context, services);
@@ -317,8 +318,8 @@ async function remarkLocalNames(context: OpContext, services: readonly Change[])
   const nodes = await readRecords(context, 'node');
   for (const { at, change, host } of local) {
     const reserved = reservedLocalName(host, nodes);
-    const note = reserved ? `${reserved.message}; ${adviceOn('local_name_reserved')}` : wildcardNote(host);
-    if (note !== undefined) change.notes.push(`$.routes[${at}]: ${note}`);
+    const note = reserved ? advise`${reserved.message}; ${adviceOn('local_name_reserved')}` : wildcardNote(host);
+    if (note !== undefined) change.notes.push(advise`$.routes[${at}]: ${note}`);
   }
 }
 
@@ -337,7 +338,7 @@ async function remarkStreams(
     const advice = adviceOn('route_conflict', { edit: editCommand('service', stream.service) });
     services
       .find(({ manifest }) => manifest.key === key)
-      ?.notes.push(`$.routes[${at}]: ${conflict.message}; ${advice}`);
+      ?.notes.push(advise`$.routes[${at}]: ${conflict.message}; ${advice}`);
   }
 }
 
@@ -402,7 +403,7 @@ async function remarkData(context: OpContext, { base, notes, record }: Change): 
   if (had.length === 0 && !hadImageVolumes && (before || has.length === 0)) return;
   const places = await dataOf(context, after.name);
   if (places === undefined) return;
-  if (!before) notes.push(`it gets its previous data: ${places}; ${toStartWithout}`);
+  if (!before) notes.push(advise`it gets its previous data: ${places}; ${toStartWithout}`);
   const left = hadImageVolumes
     ? leftByUpdate(
         { before, after },
@@ -464,7 +465,7 @@ async function remarkShared(
 }
 
 /** The advice after a list of `dataOf`. */
-export const toStartWithout = 'to start without it, an operator deletes its volumes: see photoncloud-ctl volume list';
+export const toStartWithout = advise`to start without it, an operator deletes its volumes: see ${commandFor('listVolumes')}`;
 
 /** Locations of a service's data, such as `db/0 on node-1`; undefined if it has none. */
 export async function dataOf(context: OpContext, service: string): Promise<string | undefined> {

@@ -2,6 +2,7 @@
 // Guarantees: writes a record only if its mod_revision has not changed since the read. Reports a concurrent change to
 // the operator's fields as a conflict, keeps the fields of controllers and agents, and does not write unchanged
 // records.
+import { type Advice, advise, noteFields } from '#model/core/advice.ts';
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -67,7 +68,7 @@ export async function planChanges(
   const withAuthorOfSecrets = (manifest: Manifest): Manifest => {
     const secret = manifest.kind === 'service' ? findDeployerSecret(manifest.record as Service) : undefined;
     if (!secret || manifest.isByDeployer) return manifest;
-    const advice = `A deployer has set ${secretTitle(secret)}. To set it yourself: ${secretCommand('set', secret)}`;
+    const advice = advise`A deployer has set ${secretTitle(secret)}. To set it yourself: ${secretCommand('set', secret)}`;
     return { ...manifest, isByDeployer: true, deployerInput: advice };
   };
   const manifests = await compute(context, () => given.map(withVersions).map(withAuthorOfSecrets));
@@ -79,7 +80,7 @@ export async function planChanges(
   }
   for (const { manifest, notes, record } of writer === 'reviewer' ? changes : []) {
     if (manifest.deployerInput !== undefined && (record as Service).run?.by_deployer)
-      notes.push(`counts as the service of a deployer. ${manifest.deployerInput}`);
+      notes.push(advise`counts as the service of a deployer. ${manifest.deployerInput}`);
   }
   if (!whole) {
     for (const { manifest, notes } of changes)
@@ -134,7 +135,7 @@ function decide(
   const desired = whole
     ? { record: manifest.record, notes: [] }
     : desiredRecord(manifest.kind, manifest.record, base?.record, facts);
-  const notes: string[] = desired.notes;
+  const notes: (string | Advice)[] = desired.notes;
   const stored = base?.valid ? base.record : undefined;
   const record =
     manifest.kind === 'service'
@@ -366,7 +367,7 @@ function resultOf(
   { manifest: { kind, ids, key }, notes }: Change,
   result: Pick<Written, 'action' | 'mod_revision' | 'error'>,
 ): Written {
-  return { kind, id: ids.join('/'), key, ...result, ...(notes.length > 0 && { notes }) };
+  return { kind, id: ids.join('/'), key, ...result, ...noteFields(notes) };
 }
 
 function done(change: Change, modRevision: number): Written {

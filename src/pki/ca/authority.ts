@@ -7,6 +7,7 @@
 import { type KeyObject, X509Certificate } from 'node:crypto';
 import { chown, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import { makeDirectory } from '#platform/system/files.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
@@ -265,8 +266,7 @@ export function clusterOf(certificate: X509Certificate): string | undefined {
 }
 
 const passphraseAdvice = 'Provide the passphrase of the CA: in a file, in the environment or as a systemd credential';
-const createAdvice =
-  'Use the machine of a controller, and name its CA directory with --ca-dir. If the cluster has no CA yet: photoncloud-ctl cert init';
+const createAdvice = `Use the machine of a controller, and name its CA directory with --ca-dir. If the cluster has no CA yet: ${commandLine('createCa')}`;
 const restoreAdvice = 'Restore the CA directory from its backup, or copy it from another controller';
 
 function refused(where: string, message: string, next = restoreAdvice): PhotonError {

@@ -83,7 +83,7 @@ export function describeRequest(
 Its private key ${isRepeated ? 'is still that of the earlier request' : 'stays on this machine'}: ${key}
 
 Have your PKI sign it as a subordinate CA: CA:TRUE, keyCertSign, valid for years. Then, with the certificate and its chain up to the root:
-  photoncloud-ctl ${command} --signed-ca FILE...
+  ${command} --signed-ca FILE...
 `;
 }
 

@@ -1,5 +1,6 @@
 // What controllers keep of the recovery key, in their CA directory. Neither part decrypts a backup.
 import { join } from 'node:path';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { diskFiles } from '#platform/system/files.ts';
 
@@ -21,7 +22,7 @@ export function parseBackupKeys(text: string, where: string): BackupKeys {
   if (recipient !== undefined && macKey !== undefined) return { recipient, macKey };
   throw new PhotonError('invalid_config', 'the file is damaged', {
     where,
-    next: 'Create a new key: photoncloud-ctl cluster recovery-key',
+    next: advise`Create a new key: ${commandFor('replaceRecoveryKey')}`,
   });
 }
 

@@ -1,4 +1,5 @@
 // Decides what a user may do with a secret. Pure.
+import { commandName } from '#model/core/advice.ts';
 import { isTargetSecret, repositoryPathIn } from '#model/backups/backups.ts';
 import {
   clusterScope,
@@ -15,7 +16,7 @@ export function secretRefusal(role: UserRole, { name, scope }: SecretId, isChang
   if (isOidcSecret({ name, scope }))
     return role === 'admin'
       ? undefined
-      : `the client secret for OIDC needs the role admin, and you have ${role}. Log in as an admin with photoncloud-ctl login`;
+      : `the client secret for OIDC needs the role admin, and you have ${role}. Log in as an admin with ${commandName('login').text}`;
   if (isAlertSecret({ name, scope }) || isLogReceiverSecret({ name, scope })) {
     const what = isAlertSecret({ name, scope }) ? 'an alert channel' : 'the receiver of logs';
     if (!isChange) return `the URL of ${what} is only for controllers`;

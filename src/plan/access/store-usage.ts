@@ -2,6 +2,7 @@
 // Guarantees: a deletion, and a change that needs no further block, is never refused. So that such changes cannot fill
 // the store either, a service counts with the revisions that it can get, a scheduled job with its runs, and a run with
 // the tasks that it can get.
+import { advise } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
 import { parseJsonObject } from '#model/core/json.ts';
@@ -116,7 +117,7 @@ export class StoreUsage {
       if (this.#usesAtMost(stack, share)) continue;
       const exceeded = { pool: 'record_bytes', share, stack };
       return new PhotonError('too_large', `the change would exceed ${describeShare(exceeded)} in the store`, {
-        next: `Delete services, policies or runs, lower job.keep or job.parallelism, or move large files into an image or a volume; or ${adviceOnQuota(exceeded.pool, stack)}`,
+        next: advise`Delete services, policies or runs, lower job.keep or job.parallelism, or move large files into an image or a volume; or ${adviceOnQuota(exceeded.pool, stack)}`,
       });
     }
     return undefined;

@@ -1,4 +1,5 @@
 // Backs up the data of a service before `update.follow` replaces its image.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { BackUpBeforeUpdate } from '#plan/apps/replicas/managed-service.ts';
 import { requestBackup } from './requests.ts';
@@ -22,6 +23,6 @@ export const backUpBeforeUpdate: BackUpBeforeUpdate = (context, service, revisio
   if (results.length > 0 && !failed) return { at };
   return {
     problem: `${backup} failed: ${failed?.problem}`,
-    advice: `fix that, and test it: photoncloud-ctl backup run ${name}`,
+    advice: advise`fix that, and test it: ${commandFor('runBackup', { slots: name })}`,
   };
 };

@@ -1,6 +1,7 @@
 // Plans the requests for an immediate backup or verification, and records their results. Pure.
 // Guarantees: a request is answered only by an attempt that started after it, and ends when each of its slots has a
 // result.
+import { commandLine } from '#model/core/advice.ts';
 import type { BackupRequest, Volume } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, remove, replace, writtenKeys } from '#plan/core/cluster/context.ts';
@@ -99,8 +100,7 @@ export function endRequests(context: PlanContext, slots: readonly Slot[]): void 
         if (++ended > kept.requests || isStale)
           planAction(context, 'backup_request', key, 'it is old', [remove(entry)]);
       } else if (!slotsByService.get(service)?.some(({ slot }) => lacksResult(record, slot)) && !written.has(key)) {
-        const problem =
-          'it has no data in a volume that is backed up. To add a bind mount: photoncloud-ctl backup include PATH';
+        const problem = `it has no data in a volume that is backed up. To add a bind mount: ${commandLine('includeInBackups', { name: 'PATH' })}`;
         const results = record.results ?? [{ problem }];
         planAction(context, 'backup_request', key, 'it has ended', [
           replace(entry, { ...record, results, ended_at: timestamp(nowMs) }),

@@ -1,6 +1,7 @@
 // Decides when the data of each slot is backed up, and when a backup is verified (ADR 22). Pure.
 // Guarantees: a slot has one attempt at a time, and none during a move. However many times of a schedule were missed,
 // one backup follows. No record of backups is ever deleted here.
+import { commandName } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Backup, BackupRequest, BackupTarget, VolumeOrder } from '#model/core/generated.ts';
@@ -298,7 +299,7 @@ function startOf(
   if (!target) {
     const name = snapshot?.target ?? settings.targetName;
     return {
-      problem: `there is no backup target${name === undefined ? '' : ` ${name}`}; add it with photoncloud-ctl backup target add`,
+      problem: `there is no backup target${name === undefined ? '' : ` ${name}`}; add it with ${commandName('addBackupTarget').text}`,
     };
   }
   const approach = approachOf(context, subject, asked.task);

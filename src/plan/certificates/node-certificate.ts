@@ -1,5 +1,6 @@
 // Renews the node's own certificate in time, and explains how to fix a missing or invalid one. Pure.
 // Guarantees: the node keeps its certificate until it has a new one; without a certificate, running apps continue.
+import { commandLine } from '#model/core/advice.ts';
 import type { Steps } from '#plan/core/node/local-instance.ts';
 import { timestamp } from '#model/core/time.ts';
 import { nodeDeleted } from './revocation.ts';
@@ -37,7 +38,7 @@ export function identityProblem(
   const message = `${describeCertificateProblem(certificate)}${certificate ? '; running apps continue' : ''}`;
   const otherwise =
     barred?.reason === nodeDeleted ? 'Stop photoncloud-agent on this machine, or join it again: run' : 'Run';
-  const next = `${otherwise} photoncloud-ctl node token create --node ${nodeId} --replace, then on this machine, with the printed token: ${joinLine}`;
+  const next = `${otherwise} ${commandLine('createToken', { node: nodeId, replace: true })}, then on this machine, with the printed token: ${joinLine}`;
   return { message, next };
 }
 

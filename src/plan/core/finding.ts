@@ -1,8 +1,9 @@
 // The result of a check of a machine or the cluster, and facts that may be unknown.
+import type { Advice, WithActions } from '#model/core/advice.ts';
 import type { Reason } from '#model/explain/reasons.ts';
 
 /** One line of `doctor`. */
-export interface Finding {
+export interface Finding extends WithActions {
   /** Code of the check, in snake_case. */
   check: string;
   result: 'pass' | 'warn' | 'fail';
@@ -18,7 +19,7 @@ export type Trouble = Omit<Finding, 'check' | 'result'> & { result: 'warn' | 'fa
 export interface Unknown {
   unknown: string;
   /** How to find out. */
-  next: string;
+  next: string | Advice;
   /** The store does not respond, which is a fault of its own. */
   isOutage?: boolean;
 }

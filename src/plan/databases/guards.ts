@@ -1,5 +1,6 @@
 // Finds the changes after which an app would get an empty database, or none. Pure.
 // Guarantees: no refusal prevents a repair, or names a stack that the user cannot read.
+import { type Advice, advise, commandFor, commandName } from '#model/core/advice.ts';
 import { dataVolumes, replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
 import type { Backup, Service, Volume } from '#model/core/generated.ts';
 import { commandOf, runsDatabase } from '#plan/volumes/database-detection.ts';
@@ -12,7 +13,7 @@ import { memberCounts } from './replicas.ts';
 export interface Objection {
   service: string;
   message: string;
-  next: string;
+  next: string | Advice;
 }
 
 /** Checks whether a service is a database server. A job is none, although the job of a `run` inherits the marker. */
@@ -68,7 +69,7 @@ export function returnRefusal(server: Service, left: readonly Volume[]): Objecti
   return {
     service: server.name,
     message: 'could not create the database server: a deleted server of this name had more members',
-    next: `Choose another name, or continue with its data: photoncloud-ctl db create, with --replicas ${memberCounts.find((count) => count > last)}`,
+    next: advise`Choose another name, or continue with its data: ${commandName('createDatabaseServer')}, with --replicas ${memberCounts.find((count) => count > last)}`,
   };
 }
 
@@ -85,7 +86,7 @@ export function scaleRefusal(server: Service, services: readonly Service[]): Obj
   return {
     service: server.name,
     message: `could not scale the database server: each further instance would be an empty database under the same name${reached}`,
-    next: `Keep one instance and raise its resources; or, for the failover of PostgreSQL: photoncloud-ctl db create ${server.run?.image} ${shortNameOf(server)}${server.stack === undefined ? '' : ` --stack ${server.stack}`} --replicas 3`,
+    next: advise`Keep one instance and raise its resources; or, for the failover of PostgreSQL: ${commandFor('createDatabaseServer', { image: server.run?.image ?? 'IMAGE', name: shortNameOf(server), stack: server.stack, replicas: 3 })}`,
   };
 }
 
@@ -110,7 +111,7 @@ export function deletionRefusal(
     return {
       service: server.name,
       message: `could not delete the database server: ${why}`,
-      next: `${next}. To delete it anyway: photoncloud-ctl delete service ${server.name} --force`,
+      next: advise`${next}. To delete it anyway: ${commandFor('deleteRecords', { kind: 'service', ids: [server.name], force: true })}`,
     };
   }
   return undefined;

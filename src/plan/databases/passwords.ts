@@ -1,4 +1,5 @@
 // Warns of a change of a password that a database image reads only when it creates its data. Pure.
+import { type Advice, advise, commandFor, commandLine } from '#model/core/advice.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { secretPathOf } from '#model/secrets/secrets.ts';
@@ -7,20 +8,20 @@ import { holdsDatabase } from '#plan/volumes/database-detection.ts';
 import { isOfDatabase } from './records.ts';
 
 const sql = (client: string, accounts: string) => (service: string) =>
-  `photoncloud-ctl exec ${service} ${client} -u root -p, with root's old password, and there: ALTER USER ${accounts}`;
+  `${commandLine('exec', { service, command: [] })} ${client} -u root -p, with root's old password, and there: ALTER USER ${accounts}`;
 const ofRoot = "IF EXISTS root@'%' IDENTIFIED BY 'NEW', root@localhost IDENTIFIED BY 'NEW';";
 const ofUser = "NAME IDENTIFIED BY 'NEW';";
 
 /** How to change each password in the database. The images of MariaDB also read the variables of MySQL. */
 const steps: Readonly<Record<string, (service: string) => string>> = {
   POSTGRES_PASSWORD: (service) =>
-    `photoncloud-ctl exec ${service} sh -c 'psql -U "\${POSTGRES_USER:-postgres}" -c "\\password" postgres'`,
+    `${commandLine('exec', { service, command: [] })} sh -c 'psql -U "\${POSTGRES_USER:-postgres}" -c "\\password" postgres'`,
   MARIADB_ROOT_PASSWORD: sql('mariadb', ofRoot),
   MARIADB_PASSWORD: sql('mariadb', ofUser),
   MYSQL_ROOT_PASSWORD: sql('mysql', ofRoot),
   MYSQL_PASSWORD: sql('mysql', ofUser),
   MONGO_INITDB_ROOT_PASSWORD: (service) =>
-    `photoncloud-ctl exec ${service} mongosh -u NAME admin, with the old password, and there: db.changeUserPassword("NAME", passwordPrompt())`,
+    `${commandLine('exec', { service, command: [] })} mongosh -u NAME admin, with the old password, and there: db.changeUserPassword("NAME", passwordPrompt())`,
 };
 
 /**
@@ -41,7 +42,7 @@ function fingerprintOf({ env = {}, secrets = [] }: Run, name: string): string | 
 }
 
 /** Returns a warning for each password that the change gives a database server whose data keeps the old one. */
-export function passwordWarnings(before: Service | undefined, after: Service): string[] {
+export function passwordWarnings(before: Service | undefined, after: Service): (string | Advice)[] {
   const had = before?.run;
   const has = after.run;
   if (!had || !has || !holdsDatabase(after) || isOfDatabase(after)) return [];
@@ -53,6 +54,6 @@ export function passwordWarnings(before: Service | undefined, after: Service): s
     const command = /mariadb/.test(has.image ?? '')
       ? step(after.name).replace(' mysql -u', ' mariadb -u')
       : step(after.name);
-    return `a database with data ignores a new ${name}, so the old password stays valid. Unless you have done so, change it in the database too: ${command} (all steps: photoncloud-ctl explain database-password)`;
+    return advise`a database with data ignores a new ${name}, so the old password stays valid. Unless you have done so, change it in the database too: ${command} (all steps: ${commandFor('explainTopic', { topic: 'database-password' })})`;
   });
 }

@@ -2,6 +2,7 @@
 // database. Pure.
 // Guarantees: a new server starts only with its data. A restore has succeeded only once the server is ready, with each
 // member that has a node, and accepts the present passwords of its apps.
+import { commandLine } from '#model/core/advice.ts';
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -131,7 +132,9 @@ function setPasswords(context: PlanContext, { change, entry, restore }: Restorin
   const { tables } = context.snapshot;
   const jobs = databasesOn(entry.record, recordsIn(tables.services)).map(jobNameOf).sort();
   const advice =
-    jobs.length > 0 ? `. Its apps may be unable to log in until: photoncloud-ctl db rotate ${change.service}` : '';
+    jobs.length > 0
+      ? `. Its apps may be unable to log in until: ${commandLine('startDatabaseRotation', { server: change.service })}`
+      : '';
   const runOf = (job: string) =>
     [...(tables.jobRuns.get(job)?.values() ?? [])].find(({ createRevision }) => createRevision > restoredAt);
   const due = jobs.filter((job) => !runOf(job));

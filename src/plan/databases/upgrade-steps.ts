@@ -2,6 +2,7 @@
 // Guarantees: the server has stopped before the dump, so no acknowledged write is lost. If a job fails, the server
 // returns to the previous image and volume. It returns only after the node has stopped the new version, and never if
 // clients may have reached that.
+import { commandLine } from '#model/core/advice.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, DatabaseChange, JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { withAuthor } from '#plan/grants/authors.ts';
@@ -39,7 +40,7 @@ export function nextOfUpgrade(context: PlanContext, at: Upgrading): Step {
   if (begun && mayHaveTakenWrites(context, change, begun)) return finish(context, at, begun, false);
   if (begun) return change.problem === undefined ? followJobs(context, at, begun) : stopAll(context, at, begun);
   if (change.phase === undefined || change.phase === 'stopping') return stopServer(context, at);
-  const why = `the server no longer waits for its jobs. See: photoncloud-ctl why ${change.service}`;
+  const why = `the server no longer waits for its jobs. See: ${commandLine('explainSubject', { subject: change.service })}`;
   // The runs of a deleted job are stopped, and the server waits for their instances.
   return { ...ending(change, problemOf(at, why)), writes: jobsOfUpgrades(context, change).map(remove) };
 }
@@ -219,9 +220,9 @@ function stopAll(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
 /** Deletes the jobs, and gives the server its final record. */
 function finish(context: PlanContext, { change, entry, upgrade }: Upgrading, begun: Upgrade, hasFailed: boolean): Step {
   const { image, volumes = [] } = begun.dump.run ?? {};
-  const [previous = '', next] = volumes.map(({ source }) => source);
+  const [previous = '', next = 'NAME'] = volumes.map(({ source }) => source);
   const { output: _output, problem, ...succeeded } = change;
-  const back = `The server rolls back to ${image}, with all its data. To delete the incomplete copy: photoncloud-ctl volume delete ${next}`;
+  const back = `The server rolls back to ${image}, with all its data. To delete the incomplete copy: ${commandLine('deleteVolume', { name: next })}`;
   const result = hasFailed
     ? { ...change, problem: `${problem?.slice(0, 600)}. ${back}` }
     : { ...succeeded, upgrade: { ...upgrade, previous_volume: previous } };

@@ -1,5 +1,6 @@
 // Says where the floating address is, from what the nodes report. keepalived decides that (ADR 35). Pure.
 // Guarantees: a node counts only while its agent lives. A node whose agent is absent may still hold the address.
+import { adviceFields, commandFor, type WithActions } from '#model/core/advice.ts';
 import type { ClusterMeta, Node } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -91,7 +92,7 @@ export function describeFloating({ address, holders, standbys }: FloatingState):
 export function floatingProgressOf(
   { liveness, meta, nodes }: ClusterTables,
   nowMs: number,
-): { state: 'waiting' | 'done' | 'failed'; text: string; advice?: string } {
+): { state: 'waiting' | 'done' | 'failed'; text: string; advice?: string } & WithActions {
   const all = [...nodes.values()].map(({ record }) => record);
   const state = floatingStateOf(meta?.record, all, liveness, nowMs);
   if (!state) return { state: 'failed', text: "the cluster's record no longer has it" };
@@ -107,10 +108,11 @@ export function floatingProgressOf(
   // Each node begins as a standby.
   const isElecting = problem?.code === 'floating_unheld' && standbys.length > 0;
   if (problem && !isElecting && (open.length === 0 || problem.code === 'floating_of_node'))
-    return { state: 'failed', text: sentenceOf(problem), advice: adviceOn(problem.code) };
+    return { state: 'failed', text: sentenceOf(problem), ...adviceFields(adviceOn(problem.code)) };
   for (const { conditions = [], node_id: node } of open) {
     const fault = conditions.find(({ reason, type }) => type.startsWith('floating_') || routeProblems.has(reason));
-    if (fault) return { state: 'waiting', text: `${node}: ${fault.message}`, advice: adviceOn(fault.reason, { node }) };
+    if (fault)
+      return { state: 'waiting', text: `${node}: ${fault.message}`, ...adviceFields(adviceOn(fault.reason, { node })) };
   }
   if (open.length === 0 && holders.length === 1) return { state: 'done', text: describeFloating(state) };
   const holding = idsOf(
@@ -120,10 +122,14 @@ export function floatingProgressOf(
     return {
       state: 'waiting',
       text: `waiting until only one of ${holding.join(', ')} holds it`,
-      advice: adviceOn('floating_split'),
+      ...adviceFields(adviceOn('floating_split')),
     };
   const text = `waiting for ${idsOf(open).join(', ') || 'a holder'}`;
-  return { state: 'waiting', text, advice: `photoncloud-ctl why node/${idsOf(open)[0] ?? 'NODE'}` };
+  return {
+    state: 'waiting',
+    text,
+    ...adviceFields(commandFor('explainSubject', { subject: `node/${idsOf(open)[0] ?? 'NODE'}` })),
+  };
 }
 
 /**

@@ -1,6 +1,7 @@
 // Decides which changes of the control plane are safe, and the settings of its machines. Each runs a member of etcd and
 // a controller.
 // Guarantees: refuses a change without a quorum before and after it.
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { etcdPaths, installPaths, installPorts } from '#model/install/installation.ts';
 import { fixedEtcd, isFlawed } from '#plan/access/etcd-caveats.ts';
@@ -32,7 +33,7 @@ export function toleranceOf(members: readonly Member[]): number {
 }
 
 const refusal = (message: string, next: string): PhotonError => new PhotonError('invalid_argument', message, { next });
-const removal = (ip: string): string => `photoncloud-ctl control-plane remove ${ip}`;
+const removal = (ip: string): string => commandLine('removeControlPlane', { machine: ip });
 
 function requireQuorum(members: readonly Member[]): void {
   if (toleranceOf(members) < 0)
@@ -62,7 +63,7 @@ export function planAdd(members: readonly Member[], named: readonly string[]): s
   if (joining.length === 0 && members.some(({ isEmbedded }) => isEmbedded))
     throw refusal(
       'this cluster has the embedded store',
-      'Name two or four other machines: photoncloud-ctl control-plane add MACHINE…',
+      `Name two or four other machines: ${commandLine('addControlPlane', { machines: ['MACHINE…'] })}`,
     );
   if (joining.length > 0 && size !== 3 && size !== 5)
     throw refusal(

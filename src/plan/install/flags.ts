@@ -1,6 +1,7 @@
 // Compares the flags of a command that is run again with what its first run has set. Pure.
 // Guarantees: a flag that would have no effect is refused, with the way to change that setting. The same command can be
 // repeated.
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta, Labels, Node } from '#model/core/generated.ts';
 import { defaultServiceRange } from '#model/network/service-range.ts';
@@ -22,7 +23,8 @@ function refusal(flag: string, actual: string, change: string): PhotonError {
   });
 }
 
-const changeRoles = (nodeId: string): string => `set roles with: photoncloud-ctl edit node ${nodeId}`;
+const changeRoles = (nodeId: string): string =>
+  `set roles with: ${commandLine('readForEdit', { kind: 'node', id: nodeId })}`;
 
 /** Checks whether any flag is given that `refuseInstallFlags` compares with an installed cluster. */
 export function hasCreationFlags({ allowFrom, environment, ingress, serviceRange }: CreationFlags): boolean {
@@ -42,7 +44,7 @@ export function refuseInstallFlags(flags: CreationFlags, meta: ClusterMeta, ingr
   for (const [flag, given, field, actual] of settings) {
     if (given === undefined || given === actual) continue;
     const elsewhere = field === 'environment' ? 'in node-agent.toml of each node, and ' : '';
-    const change = `set ${field} ${elsewhere}with: photoncloud-ctl edit cluster`;
+    const change = `set ${field} ${elsewhere}with: ${commandLine('readForEdit', { kind: 'cluster' })}`;
     throw refusal(
       `${flag} ${given}`,
       `the cluster ${meta.cluster_id} exists, and its ${field} is ${actual || 'empty'}`,
@@ -68,13 +70,11 @@ export function refuseNodeFlags(
     const change = `${needsCaddy ? 'install Caddy there (docs/guides/add-machines.md#make-a-node-an-ingress-node), and ' : ''}${changeRoles(node.node_id)}`;
     throw refusal(`--roles ${roles.join()}`, `${exists}, with the roles: ${listed(node.roles) || 'none'}`, change);
   }
-  const other = Object.entries(labels).flatMap(([name, value]) =>
-    node.labels?.[name] === value ? [] : [`${name}=${value}`],
-  );
+  const other = Object.entries(labels).filter(([name, value]) => node.labels?.[name] !== value);
   if (other.length > 0)
     throw refusal(
-      `--labels ${other.join()}`,
+      `--labels ${other.map((label) => label.join('=')).join()}`,
       `${exists} without them`,
-      `run: photoncloud-ctl node label ${node.node_id} ${other.join(' ')}`,
+      `run: ${commandLine('labelNode', { node: node.node_id, set: Object.fromEntries(other) })}`,
     );
 }

@@ -1,5 +1,6 @@
 // Decides what `install` changes: on a new machine everything, later only what is missing.
 // Guarantees: never creates a cluster over the files of another one, and never replaces a file with settings.
+import { commandLine } from '#model/core/advice.ts';
 import {
   installPaths,
   installPorts,
@@ -110,12 +111,15 @@ function planRestore(
 ): Planned<ClusterChange> {
   const replace = `to replace it: systemctl stop photoncloud-chainfire; mv ${installPaths.store} ${installPaths.store}.old`;
   const { settings } = unitPrograms['photoncloud-etcd'];
-  const leave = `restore on another machine. If most members are lost permanently, continue here, with this machine's volumes: photoncloud-ctl uninstall; mv ${settings} ${settings}.old`;
+  const leave = `restore on another machine. If most members are lost permanently, continue here, with this machine's volumes: ${commandLine('uninstall')}; mv ${settings} ${settings}.old`;
   const troubles = [
     hasStore &&
       failure(`this machine has a store: ${installPaths.store}`, `to continue with it, omit --restore; ${replace}`),
     hasUnfinishedStore &&
-      failure('an install was interrupted on this machine', 'delete its files: photoncloud-ctl uninstall --purge'),
+      failure(
+        'an install was interrupted on this machine',
+        `delete its files: ${commandLine('uninstall', { purge: true })}`,
+      ),
     configured.includes('photoncloud-etcd') && failure('this machine is a member of etcd', leave),
   ];
   return {
@@ -129,7 +133,7 @@ function planRestore(
  * the loss.
  */
 function checkFiles({ configured }: MachineFacts, { hasCa, hasStore }: ClusterFiles): Trouble[] {
-  const advice = `restore its backup: photoncloud-ctl install --restore FILE (see ${installPaths.controller}/backups). To delete the cluster instead: photoncloud-ctl uninstall --purge`;
+  const advice = `restore its backup: ${commandLine('install', { restore: 'FILE' })} (see ${installPaths.controller}/backups). To delete the cluster instead: ${commandLine('uninstall', { purge: true })}`;
   if (hasStore && !hasCa) return [failure(`the CA of this cluster is missing: ${installPaths.ca}`, advice)];
   if (!hasStore && (configured.length === 0 || configured.includes('photoncloud-chainfire')))
     return [

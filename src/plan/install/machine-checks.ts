@@ -1,6 +1,7 @@
 // Decides whether a machine can become a node, and what must change on it first.
 // Guarantees: keeps every setting of the machine's owner. Only ufw gets rules, and only for public ports: the agent
 // opens the others (ufw.ts). For other firewalls the operator gets the list of ports.
+import { commandLine } from '#model/core/advice.ts';
 import { portRangeOf } from '#model/nodes/defaults.ts';
 import { installPaths, installPorts, routePorts, type UnitProgram } from '#model/install/installation.ts';
 import { parseJsonObject } from '#model/core/json.ts';
@@ -229,7 +230,7 @@ function checkVersions({ caddyVersion, docker, podman }: MachineFacts, { isIngre
     const message = `${program} ${version} is outside the tested range, ${oldest} to ${newest}`;
     return warning(
       message,
-      'it may work: check the machine with photoncloud-ctl doctor. See docs/getting-started/install.md#what-was-tested',
+      `it may work: check the machine with ${commandLine('diagnoseCluster')}. See docs/getting-started/install.md#what-was-tested`,
     );
   });
 }
@@ -313,7 +314,7 @@ function planFirewall(
       `the TCP ports ${closed.join(', ')} only from the cluster's nodes and your own networks`,
       ...(ports.length > 0 ? [`${ports.join(', ')} from everywhere`] : []),
       ...(isInMesh ? [`the UDP port ${wireguardPort}`, `packets that ${wireguardInterface} forwards`] : []),
-      `and everything from the containers, only on the interfaces br-*: ${pool}, and this node's row of photoncloud-ctl get ranges`,
+      `and everything from the containers, only on the interfaces br-*: ${pool}, and this node's row of ${commandLine('getRecords', { kind: 'ranges' })}`,
     ].join('; ')}`;
     return {
       troubles: [

@@ -1,4 +1,5 @@
 // Decides how `node add` treats a machine, from what the machine says about itself. The machine may lie.
+import { commandLine } from '#model/core/advice.ts';
 import { dockerSnapUnit } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
@@ -122,7 +123,7 @@ export function refuseOtherInstallation({ installed }: RemoteMachine, nodeId: st
       'invalid_argument',
       `--release would have no effect: it is a node already, with the release ${installed.releaseId}`,
       {
-        next: 'Name the package of that release. To change the release: photoncloud-ctl upgrade',
+        next: `Name the package of that release. To change the release: ${commandLine('upgrade')}`,
       },
     );
 }

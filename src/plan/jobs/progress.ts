@@ -1,4 +1,5 @@
 // The progress and the output of a job's run, and whether a cron job can start its next one. Pure.
+import { type Advice, adviceFields, advise, commandFor } from '#model/core/advice.ts';
 import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -34,7 +35,7 @@ export function runProgress(run: JobRun | undefined): Progress {
 }
 
 /** Returns what to do after a failed run. */
-export function failedRunAdvice({ run_id: id, service, tasks = [] }: JobRun): string {
+export function failedRunAdvice({ run_id: id, service, tasks = [] }: JobRun): Advice {
   return adviceOn('run_failed', { service, run: `${service}/${id}` }, { started: tasks.length });
 }
 
@@ -67,10 +68,11 @@ export function scheduleProgress(
   return {
     state: failures.has(reason) ? 'failed' : 'waiting',
     text: `${what}${reason}: ${message}`,
-    advice:
+    ...adviceFields(
       outdated === undefined
         ? adviceOn(reason, about, details)
-        : `stop the run of the previous revision: photoncloud-ctl job stop ${outdated}`,
+        : advise`stop the run of the previous revision: ${commandFor('stopRun', { run: outdated })}`,
+    ),
   };
 }
 

@@ -1,6 +1,7 @@
 // Starts the moves of a draining node. Pure.
 // Guarantees: a drain never repeats a move that an operator has cancelled, and stops a service at most three times
 // without success.
+import { commandLine } from '#model/core/advice.ts';
 import type { Move } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -50,9 +51,13 @@ function startMove(
   const options = tables.nodes.get(node)?.record.move_options;
   const obstacle = obstacleOf(tables, group, options?.with_paths);
   // Commands without that option drain too, such as `node leave`.
-  const drainWithPaths = { advice: `to move it too: photoncloud-ctl node drain ${node} --with-paths` };
+  const drainWithPaths = `to move it too: ${commandLine('drainNode', { node, withPaths: true })}`;
   if (obstacle)
-    return explain('move_refused', { volume, ...obstacle, ...(obstacle.advice === addWithPaths && drainWithPaths) });
+    return explain('move_refused', {
+      volume,
+      problem: obstacle.problem,
+      advice: obstacle.advice === addWithPaths ? drainWithPaths : obstacle.advice,
+    });
   const failed = ended.filter(({ phase }) => phase === 'failed');
   const final = ended.find(({ desired, phase }) => desired === 'cancelled' && phase !== 'done');
   const last = final ?? failed.at(-1);

@@ -1,6 +1,7 @@
 // Finds the group that moves with a slot's data: its volumes, the slots that share one of them on its node, and their
 // joiners. Pure.
 // Guarantees: the group is closed: nothing outside it uses one of its volumes on that node.
+import { adviceFields, advise, commandFor, type WithActions } from '#model/core/advice.ts';
 import { isMachineFile, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -107,7 +108,7 @@ export function groupOfSlot(tables: ClusterTables, { service, slot }: SlotId, no
 }
 
 /** Why data does not move, and what the operator can do. */
-export interface Obstacle {
+export interface Obstacle extends WithActions {
   problem: string;
   advice: string;
 }
@@ -141,7 +142,7 @@ export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean)
     const name = `${pinned.service}/${pinned.instance_id}`;
     return {
       problem: `${name} uses it, and was placed by hand`,
-      advice: `delete the instance: photoncloud-ctl delete instance ${name}`,
+      ...adviceFields(advise`delete the instance: ${commandFor('deleteRecords', { kind: 'instance', ids: [name] })}`),
     };
   }
   const external = [...services, ...assignments].flatMap(({ run }) =>

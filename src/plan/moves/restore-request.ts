@@ -1,6 +1,7 @@
 // Turns the request for a restore into a move, or says why there is none. Pure.
 // Guarantees: data leaves a lost node only with `is_source_off`, and only together with all volumes that its services
 // use there. A restore into a new volume takes no name that the cluster knows.
+import { adviceFields, advise, commandFor } from '#model/core/advice.ts';
 import { dataVolumes, isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
 import type { Backup, Move, Service, Volume } from '#model/core/generated.ts';
 import { restoreCommand } from '#model/core/commands.ts';
@@ -121,7 +122,7 @@ export function requestRestore(
   if (rival)
     return {
       problem: `the move ${rival.move_id} of the same data is under way`,
-      advice: `wait for it, or cancel it: photoncloud-ctl volume move ${slotName(rival)} --cancel`,
+      ...adviceFields(advise`wait for it, or cancel it: ${commandFor('cancelMove', { name: slotName(rival) })}`),
     };
   const isAlive = from !== undefined && context.nodes.get(from).livenessRevision !== 0;
   const preferred = request.to ?? (isAlive ? from : undefined);
@@ -130,7 +131,9 @@ export function requestRestore(
   if (silent !== undefined && !request.is_source_off)
     return {
       problem: `node ${silent}, which has the data, does not report, and its instance may still run`,
-      advice: `make sure that the machine is off, and confirm that: ${restoreCommand(slotName(request))} --machine-is-off`,
+      ...adviceFields(
+        advise`make sure that the machine is off, and confirm that: ${restoreCommand(slotName(request), { isMachineOff: true })}`,
+      ),
     };
   const isLost = as === undefined && group.records.some(({ record }) => record.is_lost);
   const records = group.records.map(({ record }) => record);
@@ -142,7 +145,7 @@ export function requestRestore(
   if (path !== undefined)
     return {
       problem: `${path} belongs to the machine`,
-      advice: `restore it yourself: ${restoreCommand(slotName(request))} --machine-is-off`,
+      ...adviceFields(advise`restore it yourself: ${restoreCommand(slotName(request), { isMachineOff: true })}`),
     };
   const nested = as === undefined ? whyNested(tables, request, group, sources) : undefined;
   if (nested) return nested;
@@ -253,7 +256,9 @@ function whyNested(
       if (outer !== undefined)
         return {
           problem: `${outer} contains ${inner}, the data of ${slotName(id)}, which a restore would replace too`,
-          advice: `restore into a new volume, and copy the files that you need: ${restoreCommand(slotName(request))} --as NAME`,
+          ...adviceFields(
+            advise`restore into a new volume, and copy the files that you need: ${restoreCommand(slotName(request), { as: 'NAME' })}`,
+          ),
         };
     }
   }
@@ -308,7 +313,9 @@ function restorePartsOf(
     if (isOwn && all.length > 0 && !all.some(isSaved))
       return {
         problem: `${all[0]} is not backed up`,
-        advice: `if an earlier backup has it, first run: photoncloud-ctl backup include ${id.service}`,
+        ...adviceFields(
+          advise`if an earlier backup has it, first run: ${commandFor('includeInBackups', { name: id.service })}`,
+        ),
       };
     if (isOwn && sources.length === 0)
       return { problem: 'it has no volume with data', advice: 'give the service the volumes that it had' };
@@ -327,9 +334,11 @@ function restorePartsOf(
         problem: isOwn
           ? 'it has no target for backups'
           : `${slotName(id)} runs with it, and has no backup of ${sources[0]}`,
-        advice: isOwn
-          ? 'add the target that has its backups'
-          : `to do without that data: photoncloud-ctl volume release ${slotName(id)}`,
+        ...adviceFields(
+          isOwn
+            ? 'add the target that has its backups'
+            : advise`to do without that data: ${commandFor('releaseVolumes', { slots: [slotName(id)] })}`,
+        ),
       };
     // The age of this snapshot is what allowed the recovery.
     const chosen = request.trigger === 'recover' ? known?.id : snapshot;

@@ -146,7 +146,7 @@ test('the data of a failed node is restored only after a confirmation; its order
   const cluster = lost([withData('db'), withData('cron', {}, ['data', 'logs'])]);
   const [{ details, reason } = assert.fail()] = cluster.status('db')?.blocked ?? [];
   assert.match(blocked(cluster), /is on node n0, which is failed; its last backup is from 2025-12-01/);
-  assert.match(adviceOn(reason, {}, details), /backup restore \w+\/0 --machine-is-off$/);
+  assert.match(adviceOn(reason, {}, details).text, /backup restore \w+\/0 --machine-is-off$/);
   assert.match(cluster.restore()?.problem ?? '', /may still run/);
   cluster.restore({ is_source_off: true, to: 'n1' });
   cluster.settle();

@@ -1,4 +1,5 @@
 // Refuses operations that are harmful while many nodes are lost. Pure.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Condition } from '#model/core/generated.ts';
 
@@ -9,11 +10,11 @@ import type { Condition } from '#model/core/generated.ts';
 export function massLossRefusal(
   what: string,
   records: readonly { conditions?: readonly Condition[] }[],
-  otherwise = '',
+  otherwise: string | Advice = '',
 ): PhotonError | undefined {
   const loss = records.flatMap(({ conditions = [] }) => conditions).find(({ type }) => type === 'mass_loss');
   if (!loss) return undefined;
-  const next = `First repair or delete the lost nodes, which photoncloud-ctl problems lists${otherwise}`;
+  const next = advise`First repair or delete the lost nodes, which ${commandFor('listProblems')} lists${otherwise}`;
   return new PhotonError(
     'conflict',
     `could not ${what}, because that stops instances that still work: ${loss.message}`,

@@ -113,7 +113,7 @@ test("an operator's instance on Podman gets no backup command of a deployer, and
   }
 
   const { reason = '', details } = cluster.status('web')?.blocked[0] ?? {};
-  assert.match(adviceOn(reason, {}, details), /add its stack .* to policy\.deployers/);
+  assert.match(adviceOn(reason, {}, details).text, /add its stack .* to policy\.deployers/);
 
   cluster.put('service', serviceOf('web', { run: own, backup }));
   cluster.settle();

@@ -1,4 +1,5 @@
 // What the reboot of a node interrupts, and what forbids it. Pure.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { desiredOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node, ServiceInstance } from '#model/core/generated.ts';
@@ -74,12 +75,20 @@ export function rebootRefusal(
   isUpdate: boolean,
 ): PhotonError | undefined {
   const { machine_id: machine, node_id: id, policy } = node;
-  const refusal = (code: 'conflict' | 'policy_refused' | 'unsupported', problem: string, next: string): PhotonError =>
+  const refusal = (
+    code: 'conflict' | 'policy_refused' | 'unsupported',
+    problem: string,
+    next: string | Advice,
+  ): PhotonError =>
     new PhotonError(code, `could not ${isUpdate ? 'update' : 'reboot'} node/${id}: ${problem}`, { next });
   if (policy?.reboot === false)
     return refusal('policy_refused', forbidsReboot, 'Reboot it by hand, or change its node-agent.toml');
   if (!liveness.has(id))
-    return refusal('conflict', 'it has no running agent', `For the reason: photoncloud-ctl why node/${id}`);
+    return refusal(
+      'conflict',
+      'it has no running agent',
+      advise`For the reason: ${commandFor('explainSubject', { subject: `node/${id}` })}`,
+    );
   if (isUpdate && !node.os_update)
     return refusal(
       'policy_refused',

@@ -2,6 +2,7 @@
 // Guarantees: one node at a time. No reboot is ordered while an instance can still leave, or if it stops a service that
 // the operator has not accepted. A step is done only when its services have as many ready instances as before, and the
 // agent has reported its update as done. A node is drained for an update only if it has something to install.
+import { type Advice, adviceFields, advise, commandFor, type WithActions } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import type { Node, OsUpdate } from '#model/core/generated.ts';
@@ -22,7 +23,7 @@ import {
 import { faultAfterReboot, isRebooting, type Reboot } from './record.ts';
 
 /** `act`: what the controller must do now. `check` has the node's boot id. */
-export interface RebootProgress {
+export interface RebootProgress extends WithActions {
   state: 'waiting' | 'done' | 'failed' | 'cancelled';
   text: string;
   advice?: string;
@@ -34,10 +35,10 @@ export interface RebootProgress {
     | { cancel: true };
 }
 
-const waiting = (text: string, advice?: string): RebootProgress => ({
+const waiting = (text: string, advice?: string | Advice): RebootProgress => ({
   state: 'waiting',
   text,
-  ...(advice !== undefined && { advice }),
+  ...adviceFields(advice),
 });
 const done: RebootProgress = { state: 'done', text: 'rebooted' };
 export const cancelled: RebootProgress = {
@@ -70,7 +71,7 @@ export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: 
     return {
       state: 'failed',
       text: update.message ?? 'its update has failed',
-      advice: adviceOn('os_update_running'),
+      ...adviceFields(adviceOn('os_update_running')),
       act: { cancel: true },
     };
   if (reboot?.phase === 'returned' && update) return afterUpdate(tables, node, reboot, update);
@@ -84,7 +85,10 @@ export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: 
     if (bootId !== step.boot_id && step.update === undefined) return done;
   }
   if (other !== undefined)
-    return waiting(`waiting for the reboot of ${other}`, `to cancel that: photoncloud-ctl node uncordon ${other}`);
+    return waiting(
+      `waiting for the reboot of ${other}`,
+      advise`to cancel that: ${commandFor('uncordonNode', { node: other })}`,
+    );
   if (update && reboot?.phase === 'checking') return whileChecking(tables, node, reboot, update);
   if (update && reboot?.phase === 'updating' && update.state !== 'needs_reboot')
     return whileUpdating(tables, node, update);
@@ -175,7 +179,12 @@ function afterOrder(node: Node, { requested_at: at }: Reboot): RebootProgress {
     ({ details, type }) => type === 'reboot_refused' && details?.['requested_at'] === at,
   );
   if (refusal)
-    return { state: 'failed', text: refusal.message, advice: adviceOn('reboot_refused'), act: { cancel: true } };
+    return {
+      state: 'failed',
+      text: refusal.message,
+      ...adviceFields(adviceOn('reboot_refused')),
+      act: { cancel: true },
+    };
   return waiting('rebooting', adviceOn('reboot_ordered', { node: node.node_id }));
 }
 
@@ -195,5 +204,8 @@ function afterReturn(tables: ClusterTables, node: Node, { intent, ready = {} }: 
   });
   return missing.length === 0
     ? done
-    : waiting(`returned; waiting for ${missing.join(', ')}`, `photoncloud-ctl why ${missing[0]}`);
+    : waiting(
+        `returned; waiting for ${missing.join(', ')}`,
+        commandFor('explainSubject', { subject: missing[0] ?? 'SERVICE' }),
+      );
 }

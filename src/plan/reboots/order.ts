@@ -1,6 +1,7 @@
 // Decides which machines `node reboot` reboots or `node update-os` updates, in which order, and what the operator must
 // accept. Pure.
 // Guarantees: refuses before the first machine changes. A run that has stopped continues, and reboots no machine twice.
+import { type Advice, advise, commandFor, type WithActions } from '#model/core/advice.ts';
 import { isGlobal } from '#model/apps/defaults.ts';
 import { machineUseOf } from '#model/apps/machine-use.ts';
 import { intentOf } from '#model/nodes/defaults.ts';
@@ -32,7 +33,7 @@ import {
 import { isRebooting } from './record.ts';
 import { sendersFor } from '#plan/images/sources.ts';
 
-export interface RebootPlan {
+export interface RebootPlan extends WithActions {
   steps: RebootStep[];
   /** Sentences about nodes that are skipped, or were begun before. */
   notes: string[];
@@ -115,7 +116,9 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
     ];
     const step = { ...own, down: downWithout(tables, staying).sort(), stops_store: stopsStore(voters, node) };
     warnings.push(
-      ...consequencesOf(node, step, isOwn(node)).map((text) => `${isUpdate ? 'if' : 'while'} ${id} reboots, ${text}`),
+      ...consequencesOf(node, step, isOwn(node)).map(
+        (text) => advise`${isUpdate ? 'if' : 'while'} ${id} reboots, ${text}`,
+      ),
     );
     return step;
   });
@@ -159,11 +162,10 @@ export function refuseOtherReboot(
   );
   if (!other) return;
   const kind = other.update === undefined ? 'reboot' : 'update';
-  const cancelRun =
-    other.update === undefined ? 'photoncloud-ctl node reboot --cancel' : 'photoncloud-ctl node update-os --cancel';
-  const cancel = open.length > 0 ? cancelRun : `photoncloud-ctl node uncordon ${other.node_id}`;
+  const cancelRun = other.update === undefined ? commandFor('cancelReboot') : commandFor('cancelOsUpdate');
+  const cancel = open.length > 0 ? cancelRun : commandFor('uncordonNode', { node: other.node_id });
   throw new PhotonError('conflict', `the ${kind} of node/${other.node_id} has not ended`, {
-    next: `${isSameKind(other) ? 'Name that node too' : 'Finish it first'}, or cancel its ${kind}: ${cancel}`,
+    next: advise`${isSameKind(other) ? 'Name that node too' : 'Finish it first'}, or cancel its ${kind}: ${cancel}`,
   });
 }
 
@@ -220,14 +222,13 @@ function consequencesOf(
   { ip, roles }: Node,
   { down, stops_store: stops, update }: RebootStep,
   isOwn: boolean,
-): string[] {
-  const follow =
-    update === undefined ? 'photoncloud-ctl node reboot --follow' : 'photoncloud-ctl node update-os --follow';
+): (string | Advice)[] {
+  const follow = update === undefined ? commandFor('followReboot') : commandFor('followOsUpdate');
   return [
     down.length > 0 && `these services are down, because their instances can't move: ${down.join(', ')}`,
     roles?.includes(ingressRole) === true && `its routes do not respond at ${ip}`,
     stops && 'the store has no quorum: apps on other machines continue, but nothing can be changed or replaced',
-    isOwn && `this command ends, because it runs there. The controller continues; for the result: ${follow}`,
+    isOwn && advise`this command ends, because it runs there. The controller continues; for the result: ${follow}`,
   ].filter((text) => text !== false);
 }
 

@@ -1,4 +1,5 @@
 // Decides how much of the store secrets may use. Pure.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Quota, Secret } from '#model/core/generated.ts';
@@ -46,7 +47,7 @@ export function spaceRefusal({ large, values }: SecretSpace, next: Secret, quota
       `would have more than ${maxVersions} versions that may be in use; it was not changed`,
       {
         where,
-        next: 'Update the services that use previous versions, and fix the invalid records that photoncloud-ctl status names',
+        next: advise`Update the services that use previous versions, and fix the invalid records that ${commandFor('clusterStatus')} names`,
       },
     );
   const sizes = new Map(
@@ -63,22 +64,22 @@ export function spaceRefusal({ large, values }: SecretSpace, next: Secret, quota
   if (added > 0 && isHistory(next) && usedBy(isHistory) + added > maxMiB.history * blocksPerMiB)
     return new PhotonError('too_large', `the histories of all stacks would use more than ${maxMiB.history} MiB`, {
       where,
-      next: 'Deploy from files, or delete a stack that is no longer needed and its data, and then its history: photoncloud-ctl stack delete STACK --purge',
+      next: advise`Deploy from files, or delete a stack that is no longer needed and its data, and then its history: ${commandFor('deleteStack', { stack: 'STACK', purge: true })}`,
     });
   if (added <= 0) return undefined;
 
   const stack = stackOfScope(next.scope);
   const share = storeShareOf('secret_bytes', quota);
-  const refusal = (what: string, advice = ''): PhotonError =>
+  const refusal = (what: string, advice: string | Advice = ''): PhotonError =>
     new PhotonError('too_large', `${what} with their versions; it was not stored`, {
       where,
-      next: `Delete secrets that no service uses. To find them: photoncloud-ctl secret list${advice}`,
+      next: advise`Delete secrets that no service uses. To find them: ${commandFor('listSecrets')}${advice}`,
     });
   const usedByScope = usedBy(({ scope }) => scope === next.scope);
   if ((usedByScope + added) * blockBytes > share) {
     if (stack === undefined) return refusal(`the secrets without a stack would use more than ${bytesText(share)}`);
     const exceeded = { pool: 'secret_bytes', share, stack };
-    return refusal(`it would exceed ${describeShare(exceeded)}`, `. Or ${adviceOnQuota(exceeded.pool, stack)}`);
+    return refusal(`it would exceed ${describeShare(exceeded)}`, advise`. Or ${adviceOnQuota(exceeded.pool, stack)}`);
   }
   if (usedBy(() => true) + added > maxMiB.cluster * blocksPerMiB)
     return refusal(`the secrets of the cluster would use more than ${maxMiB.cluster} MiB`);

@@ -1,5 +1,6 @@
 // Decides whether the image of a database server can open the data that its service has. Pure.
 // Guarantees: refuses only if the version of the data and that of the image are both known.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { dependenciesOf } from '#model/apps/defaults.ts';
 import type { KnownDatabase, Run, Service, ServiceInstance, ServiceRevision, Volume } from '#model/core/generated.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
@@ -107,8 +108,8 @@ const describe = ({ product, version }: Release): string => `${product} ${versio
 function adviseOnDump(service: string, image: string, data: Release, server: Release): string {
   return [
     `Keep ${describe(data)} for this service, and add a second one with ${image} and a new volume.`,
-    `Dump the data: photoncloud-ctl exec -T ${service} ${clients[data.product].dump} >dump.`,
-    `Import it: photoncloud-ctl exec -T NEW_SERVICE ${clients[server.product].load} <dump.`,
+    advise`Dump the data: ${commandFor('exec', { noTerminal: true, service, command: [clients[data.product].dump, '>dump'] })}.`,
+    advise`Import it: ${commandFor('exec', { noTerminal: true, service: 'NEW_SERVICE', command: [clients[server.product].load] })} <dump.`,
     'Then point your app at the new service. See docs/guides/database-upgrade.md',
   ].join(' ');
 }

@@ -1,5 +1,6 @@
 // Decides what `stack deploy` does besides writing records: which records are left over, and which jobs must run.
 // Guarantees: pure. Nothing of another stack is changed, and a service that stays as it is keeps its policies.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import { revisionOf } from '#model/apps/revision.ts';
@@ -89,10 +90,10 @@ export function currentRun(job: Service, runs: readonly JobRun[]): JobRun | unde
 /**
  * Returns a warning if the routes of a service are down during each update, because its only instance must stop first.
  */
-export function downtimeWarning({ mode, name, replicas = 1, routes = [], run }: Service): string | undefined {
+export function downtimeWarning({ mode, name, replicas = 1, routes = [], run }: Service): Advice | undefined {
   if (routes.length === 0 || replicas !== 1 || mode === 'global') return undefined;
   const hasData = dataVolumes(run).length > 0 || run?.volume_paths !== undefined;
   if (!hasData && machinePortsOf(run).length === 0) return undefined;
   const why = hasData ? 'write to its volume' : 'publish its port';
-  return `${name} has a short downtime at each update, because only one instance can ${why}. See: photoncloud-ctl explain zero-downtime`;
+  return advise`${name} has a short downtime at each update, because only one instance can ${why}. See: ${commandFor('explainTopic', { topic: 'zero-downtime' })}`;
 }

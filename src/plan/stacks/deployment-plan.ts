@@ -1,6 +1,7 @@
 // Plans a deployment: which drift it keeps, what it deletes, which jobs it needs, and what it says about that. Pure.
 // Guarantees: changes no record that belongs to another stack, or to none. An edit keeps what users have changed in the
 // services; any other deployment of files replaces that, and names it.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Deployment, JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
@@ -209,7 +210,7 @@ function refuseForeign(stack: string, changes: readonly RecordChange[]): void {
     const { name } = change.manifest;
     throw new PhotonError('invalid_argument', `${name} exists already and ${reason}; nothing was written`, {
       where: `stack ${stack}`,
-      next: `If the stack replaces it, delete it first: photoncloud-ctl delete ${name}. Otherwise rename the service in the compose file`,
+      next: advise`If the stack replaces it, delete it first: ${commandFor('deleteRecords', { kind: name })}. Otherwise rename the service in the compose file`,
     });
   }
 }

@@ -1,5 +1,6 @@
 // A request to deploy compose files: who may have written its input, and what its user should know about it. Pure.
 // Guarantees: input that a deployer may have written never counts as the user's own.
+import { type Advice, advise, commandFor, messageFields, type WithActions } from '#model/core/advice.ts';
 import type { DeploymentOrigin, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { listed } from '#model/core/phrases.ts';
@@ -43,13 +44,13 @@ export interface FileFacts extends StackFacts {
   };
 }
 
-export interface Message {
+export interface Message extends WithActions {
   type: 'warning' | 'note';
   message: string;
 }
 
-export const warning = (message: string): Message => ({ type: 'warning', message });
-export const note = (message: string): Message => ({ type: 'note', message });
+export const warning = (message: string | Advice): Message => ({ type: 'warning', ...messageFields(message) });
+export const note = (message: string | Advice): Message => ({ type: 'note', ...messageFields(message) });
 
 /** Checks whether the files are those that the history keeps. */
 export const isKept = ({ type }: DeploymentRequest['basis']): boolean => type === 'edit' || type === 'rollback';
@@ -126,7 +127,7 @@ export function describeStoredInput(request: DeploymentRequest, facts: FileFacts
   for (const name of unused)
     messages.push(
       warning(
-        `No compose file uses ${name}. To pass it to a service, add ${name} to its environment: photoncloud-ctl stack edit ${stack}`,
+        advise`No compose file uses ${name}. To pass it to a service, add ${name} to its environment: ${commandFor('editStackFile', { stack })}`,
       ),
     );
 
@@ -134,7 +135,7 @@ export function describeStoredInput(request: DeploymentRequest, facts: FileFacts
   if (type === 'files' && last?.origin.type === 'edit')
     messages.push(
       warning(
-        `These files replace the edit of ${last.created_by} in deployment ${last.number}. To see what they change in it: photoncloud-ctl stack diff ${stack} ${last.number}`,
+        advise`These files replace the edit of ${last.created_by} in deployment ${last.number}. To see what they change in it: ${commandFor('compareDeployments', { stack, from: last.number })}`,
       ),
     );
   return messages;

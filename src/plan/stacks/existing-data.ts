@@ -2,6 +2,7 @@
 // Guarantees: an answer attracts a service only to the machine of the command, or to a node that the operator names.
 // Nothing is guessed if data is on several machines, or if a node gives no response. Later deployments keep the result,
 // and ask only about new mounts.
+import { type Advice, asAdvice, commandFor, textOf } from '#model/core/advice.ts';
 import { nodeIdLabel } from '#model/placement/constraints.ts';
 import { replicasOf } from '#model/apps/defaults.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
@@ -95,9 +96,9 @@ const originOf = ({ service, source, target }: Mount): string =>
   `${service.stack}:${source ?? `${service.name}:${target}`}`;
 
 /** Returns the error for a deployment that would endanger or miss data. */
-export function refusal(problem: string, next: string): PhotonError {
+export function refusal(problem: string, next: string | Advice): PhotonError {
   return new PhotonError('invalid_argument', escapeInvisible(`${problem}; nothing was written`), {
-    next: escapeInvisible(next),
+    next: { ...asAdvice(next), text: escapeInvisible(textOf(next)) },
   });
 }
 
@@ -215,7 +216,7 @@ function refuseUnused(mounts: readonly Mount[], taken: Taken, facts: ExistingFac
       .flatMap((service) => recordsOf(service, facts))
       .map((volume) => `${volume.service}/${volume.slot}`);
     const commands = [
-      `photoncloud-ctl stack delete ${facts.stack} --wait`,
+      commandFor('deleteStack', { stack: facts.stack, wait: true }),
       ...(slots.length > 0 ? [releaseVolumeCommand(...slots)] : []),
     ];
     throw refusal(

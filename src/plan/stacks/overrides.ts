@@ -1,4 +1,5 @@
 // Checks what the cluster adds to the services of a stack. Any deployer of the stack may have written it. Pure.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceOverrides, Stack } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
@@ -91,7 +92,7 @@ interface Services {
 export function overrideWarnings(
   { isRollback, overrides, variables }: { isRollback: boolean; overrides: Overrides; variables: readonly string[] },
   { desired, inactive, present }: Services,
-): string[] {
+): (string | Advice)[] {
   const isIn = (services: readonly Service[], name: string): boolean =>
     services.some((service) => service.name === name);
   const isMissing = (name: string): boolean => !isIn(desired, name) && !inactive.includes(name);
@@ -100,17 +101,17 @@ export function overrideWarnings(
     if (!isMissing(name)) return [];
     const hosts = routes.map(({ host }) => host);
     const [database] = databases;
-    const detach = database && `photoncloud-ctl db detach ${name} --env ${database.env}`;
+    const detach = database && commandFor('detachDatabase', { service: name, env: database.env });
     if (database && added && isIn(present, name) && !isRollback)
       throw new PhotonError(
         'invalid_argument',
         `the files no longer have ${name}, and ${added.name} would start without its database; nothing was written`,
         {
-          next: `Keep the name of the service. Or detach the database, and attach it to the new service under the same name: ${detach}`,
+          next: advise`Keep the name of the service. Or detach the database, and attach it to the new service under the same name: ${detach}`,
         },
       );
     const message = `The files do not have ${name}, so no service gets its ${[...hosts, ...databases.map(({ env }) => env)].join(', ')}`;
-    return `${message}. To remove that: ${detach ?? `photoncloud-ctl domain remove ${name} ${hosts[0]}`}`;
+    return advise`${message}. To remove that: ${detach ?? commandFor('removeDomain', { service: name, host: hosts[0] ?? 'HOST' })}`;
   });
   const unused = variables.filter((variable) => isServiceVariable(variable) && isMissing(variable.replace(/:.*/, '')));
   return [

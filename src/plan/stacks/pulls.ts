@@ -1,6 +1,7 @@
 // Decides which image of its tag a service of a stack runs after a deployment. Pure.
 // Guarantees: a service that keeps its image keeps it even if its other settings change. If the image stays, this adds
 // no revision. No grant gets a digest that a deployer may have written.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Grant, Service, ServiceRevision } from '#model/core/generated.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
@@ -30,7 +31,7 @@ export interface PullFacts {
 /** The result of `decidePull`. */
 export interface Pull {
   service: Service;
-  note?: string;
+  note?: string | Advice;
   /** The registry gave no digest, so the service may run an old image. `isFatal`: the deployment was to update it. */
   unchecked?: { problem: string; advice: string | undefined; isFatal: boolean };
 }
@@ -102,10 +103,10 @@ export function decidePull(facts: PullFacts, answer: ImageAnswer | undefined): P
   // Without a digest or a grant, nothing holds the image of a new revision.
   if (why === undefined || (current.digest === undefined && !facts.needsGrant && !isSameRevision(facts)))
     return { service: running(facts, digest), note: `${run?.image} changes from ${before} to ${shortOf(digest)}` };
-  const command = `photoncloud-ctl stack pull ${stack} ${name}`;
+  const command = commandFor('pullStack', { stack, services: [name] });
   return {
     service: kept,
-    note: `keeps ${before}, because ${why}; ${run?.image} is now ${shortOf(digest)}. To update it: ${command}`,
+    note: advise`keeps ${before}, because ${why}; ${run?.image} is now ${shortOf(digest)}. To update it: ${command}`,
   };
 }
 

@@ -1,5 +1,6 @@
 // Decides what a change of environment variables, domains and databases makes of one service. Pure.
 // Guarantees: no message has the value of an environment variable.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
@@ -32,7 +33,7 @@ export function chosenJobs(service: Service, { databases }: AllChanges): string[
 }
 
 /** Returns the error for a change that can't be made. */
-export function refusal({ name }: Pick<Service, 'name'>, problem: string, next?: string): PhotonError {
+export function refusal({ name }: Pick<Service, 'name'>, problem: string, next?: string | Advice): PhotonError {
   return new PhotonError('invalid_argument', `${problem}; nothing was written`, { where: `service/${name}`, next });
 }
 
@@ -60,7 +61,7 @@ export function checkChanges(service: Service, { databases, domains, variables }
       throw refusal(
         service,
         `${env} has the database ${present} on ${server}, which the app would lose`,
-        `Choose another environment variable, or first detach it: photoncloud-ctl db detach ${name} --env ${env}`,
+        advise`Choose another environment variable, or first detach it: ${commandFor('detachDatabase', { service: name, env })}`,
       );
   }
   for (const [host, domain] of Object.entries(domains)) {

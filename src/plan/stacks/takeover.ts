@@ -1,6 +1,7 @@
 // Decides which containers of Docker Compose a stack replaces, and what its services keep of them. Pure.
 // Guarantees: each service gets the image and ports of its container, and all data to which that can write. Otherwise
 // it is refused.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { inDependencyOrder } from '#plan/apps/services/dependencies.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Node, Service, Takeover, Volume } from '#model/core/generated.ts';
@@ -76,7 +77,7 @@ export function checkProject(
   if (rival)
     throw refusal(
       `the stack ${rival.stack} has taken over these containers`,
-      `To undo that: photoncloud-ctl stack hand-back ${rival.stack}`,
+      advise`To undo that: ${commandFor('handBackStack', { stack: rival.stack })}`,
     );
   if (!first?.is_here && !facts.dataOn?.includes(id))
     throw refusal(
@@ -93,7 +94,7 @@ export function checkProject(
   if (homeless)
     throw refusal(
       `${homeless.name} may not run on ${id}, which has the containers`,
-      'Change deploy.placement, or release the data that the service has on another node: photoncloud-ctl volume list',
+      advise`Change deploy.placement, or release the data that the service has on another node: ${commandFor('listVolumes')}`,
     );
 }
 

@@ -151,7 +151,7 @@ describe('which store is trusted', () => {
       assert.equal(trust.trusted ? 'trusted' : trust.refusal.code, expected);
       if (trust.trusted || typeof view.meta === 'string') return;
       // The advice is to raise the epoch if, and only if, that helps.
-      const advice = adviceOn(trust.refusal.code, {}, { ...trust.refusal.details });
+      const advice = adviceOn(trust.refusal.code, {}, { ...trust.refusal.details }).text;
       const helps = trustStore(trust.memory, { ...view, meta: { ...view.meta, epoch: 9 } }).trusted;
       assert.equal(advice.includes('raise epoch above 1'), helps, advice);
     });

@@ -165,5 +165,5 @@ export function laterMemory(a: StoreMemory | undefined, b: StoreMemory | undefin
 
 /** Returns the log line of a program that does not trust its store. */
 export function refusalText(refusal: StoreRefusal): string {
-  return `the store is not trusted: ${sentenceOf(refusal)}. Nothing is stopped or removed. ${nextStep(refusal.code, {}, refusal.details)}`;
+  return `the store is not trusted: ${sentenceOf(refusal)}. Nothing is stopped or removed. ${nextStep(refusal.code, {}, refusal.details).text}`;
 }

@@ -3,6 +3,7 @@
 // Guarantees: the transaction that creates the first instance with data also writes the volume record; for volumes of
 // an image, the one that copies the report of their data. The record outlives instances and services. If the operator
 // releases the slot, or deletes the node before an app has run there, the slot starts on another node without the data.
+import { commandLine } from '#model/core/advice.ts';
 import { dataVolumes, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Service, Assignment, ServiceInstance, Volume } from '#model/core/generated.ts';
@@ -151,8 +152,7 @@ export function whyNoNodeForData(home: SharedHome | { node: string } | undefined
   if (home && 'apart' in home) return explain('data_apart', { volumes: home.apart });
   if (home && 'unrecorded' in home) return home.unrecorded;
   if (!home || !('unreadable' in home)) return undefined;
-  const problem =
-    'is invalid, so the node with the data is unknown (to start without the data: photoncloud-ctl volume release SERVICE/SLOT)';
+  const problem = `is invalid, so the node with the data is unknown (to start without the data: ${commandLine('releaseVolumes', { slots: ['SERVICE/SLOT'] })})`;
   return explain('invalid_record', { key: home.unreadable, problem });
 }
 

@@ -16,6 +16,7 @@ import {
   GRPCUnauthenticatedError,
   GRPCUnknownError,
 } from 'etcd3';
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
 
@@ -26,7 +27,7 @@ interface Rule {
   code: ErrorCode;
   message: string;
   expected?: string;
-  next?: string;
+  next?: string | Advice;
 }
 
 const accessAdvice =
@@ -39,7 +40,7 @@ const rules: readonly Rule[] = [
     text: /used up its share/,
     code: 'store_full',
     message: 'the store refuses more data of this node',
-    next: 'Run photoncloud-ctl doctor store',
+    next: advise`Run ${commandFor('diagnoseCluster', { topics: ['store'] })}`,
   },
   {
     kind: GRPCResourceExhastedError,
@@ -120,7 +121,7 @@ const rules: readonly Rule[] = [
 ];
 
 /** Advice for failed connections. The first match counts. */
-const connectionAdvice: readonly [text: RegExp, next: string][] = [
+const connectionAdvice: readonly [text: RegExp, next: string | Advice][] = [
   [
     /altname|does not match certificate/i,
     "Use a name or address from etcd's certificate, or issue a certificate for this one",
@@ -178,7 +179,7 @@ export function storeError(thrown: unknown, what: string, where: string, endpoin
     cause: thrown,
     next:
       next ??
-      'Check that the store runs there (etcd, or photoncloud-ctl dev), and that host, port and scheme (http or https) are right',
+      advise`Check that the store runs there (etcd, or ${commandFor('dev')}), and that host, port and scheme (http or https) are right`,
   });
 }
 

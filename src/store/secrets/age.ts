@@ -1,6 +1,7 @@
 // Values that users encrypt with `age` to the cluster's public key, so that a repository can have them.
 // Guarantees: a value is decrypted only as the secret that the first line of its plaintext names. All failures have the
 // same error.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { type SecretContent, type SecretId, secretTitle } from '#model/secrets/secrets.ts';
 import type { Vault } from './vault.ts';
@@ -43,7 +44,7 @@ export async function decryptContent(vault: Vault, { isEncrypted, ...content }: 
     'its encrypted value is damaged or empty, or is for another name, stack or cluster',
     {
       where: secretTitle(content),
-      next: 'Encrypt it again: photoncloud-ctl secret encrypt NAME',
+      next: advise`Encrypt it again: ${commandFor('encryptSecret', { name: 'NAME' })}`,
     },
   );
 }

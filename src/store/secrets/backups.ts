@@ -1,4 +1,5 @@
 // Gives a controller the keys of a repository of backups.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { type TargetKeys, targetSecret } from '#model/backups/backups.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository } from '#model/core/generated.ts';
@@ -20,7 +21,7 @@ export async function targetKeysOf(vault: Vault, target: string): Promise<Target
   if (version === undefined)
     throw new PhotonError('not_found', 'has no keys', {
       where: `backup-target/${target}`,
-      next: `Add it again: photoncloud-ctl backup target add ${target}`,
+      next: advise`Add it again: ${commandFor('addBackupTarget', { name: target, location: 'LOCATION' })}`,
     });
   return JSON.parse(String(await vault.value({ ...id, version }))) as TargetKeys;
 }

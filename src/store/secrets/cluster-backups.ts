@@ -3,6 +3,7 @@
 // it. For the same reason, all clusters of a target share one repository at a fixed path; a tag names the cluster of
 // each snapshot, and a restored cluster has a tag of its own.
 import { readFile } from 'node:fs/promises';
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { TargetKeys } from '#model/backups/backups.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -50,7 +51,7 @@ export async function sendClusterBackup(
     if (parsed?.ok) return parsed.entry.record;
     throw new PhotonError('not_found', 'is missing or invalid', {
       where: key,
-      next: 'See: photoncloud-ctl backup target list',
+      next: advise`See: ${commandFor('listBackupTargets')}`,
     });
   };
   const meta = (await read(keyOf(clusterId, 'cluster'))) as ClusterMeta;

@@ -1,4 +1,5 @@
 // Decrypts a registry login, for a controller.
+import { advise } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { loginCommand } from '#model/core/commands.ts';
 import { secretTitle } from '#model/secrets/secrets.ts';
@@ -32,7 +33,7 @@ export async function openLogin(
   const value = await vault.value(secret).catch((thrown: unknown) => {
     const login = loginIn(secret);
     if (!login || !(thrown instanceof PhotonError) || thrown.next !== setAgain) throw thrown;
-    const next = `Log in again: ${loginCommand(login.registry, login.stack)}`;
+    const next = advise`Log in again: ${loginCommand(login.registry, login.stack)}`;
     throw new PhotonError(thrown.code, thrown.message, { where: secretTitle(secret), next });
   });
   // The controller that stored it has checked its form.

@@ -1,6 +1,7 @@
 // The part of a rotation of the master key that is in the store.
 // Guarantees: a value is replaced only if it has not changed meanwhile, so any number of controllers may work at once,
 // and stop anywhere.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -25,7 +26,7 @@ export async function readMasterKeys(
   if (!parsed || (parsed.ok && parsed.kind === 'master-keys')) return parsed?.entry;
   throw new PhotonError('invalid_record', 'the record is invalid', {
     where: key,
-    next: 'Fix it: photoncloud-ctl edit master-keys',
+    next: advise`Fix it: ${commandFor('readForEdit', { kind: 'master-keys' })}`,
   });
 }
 

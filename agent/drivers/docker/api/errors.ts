@@ -1,6 +1,7 @@
 // Converts errors of the Docker engine to PhotonErrors that include the engine's message. That of a pull is only
 // classed.
 import { STATUS_CODES } from 'node:http';
+import { commandLine } from '#model/core/advice.ts';
 import { type ErrorFacts, PhotonError, type ErrorCode } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
 
@@ -133,7 +134,7 @@ const askRegistry = "Run docker pull on the node, and read the registry's log; t
  * registry.
  */
 const pullProblems: readonly [pattern: RegExp, problem: string, next: string][] = [
-  [/no space left|disk quota/i, 'no space left on device', nextStep('disk_full')],
+  [/no space left|disk quota/i, 'no space left on device', nextStep('disk_full').text],
   [
     /no such host|server misbehaving|lookup \S+( on \S+)?: /i,
     'the name of the registry was not found',
@@ -165,27 +166,27 @@ const pullProblems: readonly [pattern: RegExp, problem: string, next: string][] 
   [
     /toomanyrequests|too many requests/i,
     'the registry limits the rate of pulls',
-    'Wait, the agent retries the pull; or raise the limit with a login: photoncloud-ctl registry login HOST',
+    `Wait, the agent retries the pull; or raise the limit with a login: ${commandLine('loginRegistry', { registry: 'HOST' })}`,
   ],
   [
     /pull access denied/i,
     'access denied: the repository does not exist, or requires a login',
-    nextStep('image_missing'),
+    nextStep('image_missing').text,
   ],
   [
     /unauthori[sz]ed|no basic auth credentials|authentication required|denied|forbidden/i,
     'the registry denied access',
-    'Check the name of the image, or add a login: photoncloud-ctl registry login HOST',
+    `Check the name of the image, or add a login: ${commandLine('loginRegistry', { registry: 'HOST' })}`,
   ],
   [
     /no matching manifest|no match for platform|cannot be used on this platform/i,
     'the image is not built for this platform',
     'Build it for the architecture of the node, or choose other nodes: platform in a compose file, placement in a record',
   ],
-  [/manifest unknown|not found|no such image/i, 'the registry has no such image', nextStep('image_missing')],
+  [/manifest unknown|not found|no such image/i, 'the registry has no such image', nextStep('image_missing').text],
   [/invalid reference format/i, 'the name of the image is invalid', 'Correct the name of the image'],
   [/verification failed|unexpected commit digest/i, 'the content does not match its digest', askRegistry],
-  [/failed to (register|extract) layer/i, 'Docker could not unpack a layer', nextStep('engine_failed')],
+  [/failed to (register|extract) layer/i, 'Docker could not unpack a layer', nextStep('engine_failed').text],
   [/\bEOF\b|connection reset|ended early/i, 'the pull ended early', reachRegistry],
   // Docker 26 omits the status of an answer that is not JSON.
   [/(^|: )unknown: /, 'the registry refused', askRegistry],

@@ -21,7 +21,7 @@ function sizeOf(value: unknown): number {
 }
 
 function failedAnswer(thrown: unknown): ParseAnswer {
-  const { cause, code, expected, facts, message, next, where } = asPhotonError(thrown);
+  const { advice: next, cause, code, expected, facts, message, where } = asPhotonError(thrown);
   return { error: { code, message, cause, facts, where, expected, next } };
 }
 

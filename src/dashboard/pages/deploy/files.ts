@@ -1,4 +1,5 @@
 // The files of a deployment, and the bundle that they become.
+import { commandName } from '#model/core/advice.ts';
 import type { InputOf } from '#dashboard/api/types.ts';
 
 /** The first one of a list is the compose file. `path` starts at its directory. */
@@ -44,7 +45,7 @@ export async function readFile(file: File): Promise<ComposeFile> {
     if (file.size > maxBytes) throw new RangeError();
     return { path: file.name, text: new TextDecoder('utf-8', { fatal: true }).decode(await file.arrayBuffer()) };
   } catch (cause) {
-    const advice = 'To send directories and other files, use photoncloud-ctl stack deploy';
+    const advice = `To send directories and other files, use ${commandName('deployFiles').text}`;
     throw new Error(`could not add ${file.name}: it is not a text of at most 256 KiB. ${advice}`, { cause });
   }
 }

@@ -98,7 +98,7 @@ function Cause({ alike: [first, ...others] }: { alike: readonly Obstacle[] }) {
       <h2>
         <Sentence text={first.message} />
       </h2>
-      <Paragraph text={first.advice} isAdvice actsOn={first.is_reported ? undefined : 'any'} />
+      <Paragraph text={first.advice} actions={first.advice_actions} />
       {others.length > 0 && (
         <details>
           <summary>{others.length} more of this kind</summary>

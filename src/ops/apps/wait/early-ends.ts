@@ -1,5 +1,6 @@
 // Ends a wait early: if a grant is missing, if a registry requires a login, if a build or a pull fails, or if an
 // instance keeps failing to start.
+import { adviceFields } from '#model/core/advice.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import type { JobRun, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -53,7 +54,7 @@ export function missingGrant(clusterId: string, mirror: Mirror, name: string, ru
   const others = service.run ? lacked.filter((source) => isOfRecord && isIndirect(source)) : lacked;
   if (!requestGap(grant, service, workload) && accessBeyond(grant?.access ?? [], others).length === 0) return undefined;
   const { details, message, reason } = blocked;
-  return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
+  return { state: 'failed', text: `${reason}: ${message}`, ...adviceFields(adviceOn(reason, {}, details)) };
 }
 
 /** Returns the prefix that `missingLogin` reads besides the service and its status. */
@@ -72,7 +73,7 @@ export function missingLogin(clusterId: string, mirror: Mirror, name: string): P
   const { secret } = chooseLogin(registryHostOf(run?.image ?? ''), stack, currentVersion);
   const { details, message, reason } = blocked;
   if (secret?.version !== details?.['version']) return undefined;
-  return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
+  return { state: 'failed', text: `${reason}: ${message}`, ...adviceFields(adviceOn(reason, {}, details)) };
 }
 
 /** Returns the prefixes that `missingData` reads. */
@@ -124,7 +125,7 @@ export function imageChecker(clusterId: string, name: string): (mirror: Mirror) 
     if (!blocked || status?.observed_mod_revision !== mirror.get(keyOf(clusterId, 'service', name))?.modRevision)
       return undefined;
     const { details, message, reason } = blocked;
-    return { state: 'failed', text: `${reason}: ${message}`, advice: adviceOn(reason, {}, details) };
+    return { state: 'failed', text: `${reason}: ${message}`, ...adviceFields(adviceOn(reason, {}, details)) };
   };
 }
 

@@ -2,6 +2,7 @@
 // Guarantees: reports done only if at least one ingress node is alive, and every live one serves all routes of the
 // service, with their passwords and own certificates; reports failed if no node has the role ingress, because waiting
 // does not change that.
+import { adviceFields, adviceIn, type WithActions } from '#model/core/advice.ts';
 import type { IngressTable, Node } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { type RouteOptions, routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
@@ -95,23 +96,31 @@ export function routeChecker(
     if (progress.state !== 'done') return progress;
     for (const code of ['host_reserved', 'routes_too_large'] as const) {
       const found = conditions?.find(({ reason }) => reason === code);
-      if (found) return { state: 'failed', text: found.message, advice: adviceOn(code, { edit }) };
+      if (found) return { state: 'failed', text: found.message, ...adviceFields(adviceOn(code, { edit })) };
     }
     // A policy may follow its service.
     const refused = conditions?.find(({ reason }) => reason === 'auth_refused');
     if (refused)
-      return { state: 'waiting', text: `${progress.text}: ${refused.message}`, advice: adviceOn('auth_refused') };
+      return {
+        state: 'waiting',
+        text: `${progress.text}: ${refused.message}`,
+        ...adviceFields(adviceOn('auth_refused')),
+      };
     const ingress = ingressOf(clusterId, mirror);
     const serving = ingress.map(({ node }) => node);
     const streams = streamStates(own.record, serving, conditions);
     const taken = streams.refused.find(({ type }) => type === 'route_conflict');
     if (taken)
-      return { state: 'failed', text: `has no route: ${taken.message}`, advice: adviceOn(taken.type, { edit }) };
+      return {
+        state: 'failed',
+        text: `has no route: ${taken.message}`,
+        ...adviceFields(adviceOn(taken.type, { edit })),
+      };
     const ownClaims = claims.filter((claim) => claim.service === service);
     const fault = routeFault(clusterId, mirror, service);
     const failing = fault && {
       text: fault.message,
-      advice: adviceOn(fault.reason, { node: fault.node }, fault.details),
+      ...adviceFields(adviceOn(fault.reason, { node: fault.node }, fault.details)),
     };
     const missing = missingRoute(ownClaims, ingress) ?? missingStream(streams) ?? failing;
     if (!missing) return progress;
@@ -123,30 +132,33 @@ export function routeChecker(
     return {
       state: mayServe ? 'waiting' : 'failed',
       text: `${progress.text}: ${missing.text}`,
-      advice: missing.advice,
+      ...adviceFields(adviceIn(missing)),
     };
   };
 }
 
-function missingStream({ missing, refused }: StreamStates): { text: string; advice: string } | undefined {
+function missingStream({
+  missing,
+  refused,
+}: StreamStates): ({ text: string; advice: string } & WithActions) | undefined {
   const [first] = [...refused.map((reason) => ({ node: undefined, reason })), ...missing];
   if (!first) return undefined;
   const { node = 'NODE', reason } = first;
   return {
     text: reason.message,
-    advice: adviceOn(reason.reason, { node, edit: editCommand('node', node) }, reason.details),
+    ...adviceFields(adviceOn(reason.reason, { node, edit: editCommand('node', node) }, reason.details)),
   };
 }
 
 function missingRoute(
   claims: readonly Claim[],
   ingress: readonly { node: Node; table: IngressTable }[],
-): { text: string; advice: string } | undefined {
+): ({ text: string; advice: string } & WithActions) | undefined {
   const [first] = claims;
   if (ingress.length === 0 && first)
     return {
       text: explain('no_ingress', { host: first.host, path: first.path }).message,
-      advice: adviceOn('no_ingress', { edit: editCommand('node', 'NODE') }),
+      ...adviceFields(adviceOn('no_ingress', { edit: editCommand('node', 'NODE') })),
     };
   for (const { node, table } of ingress) {
     const problem = node.conditions?.find(({ reason }) => routeProblems.has(reason));
@@ -167,7 +179,7 @@ function missingRoute(
         path: claim.path,
         problem: problem?.message,
       }).message,
-      advice: adviceOn(problem?.reason ?? 'routes_pending', { node: node.node_id }, problem?.details),
+      ...adviceFields(adviceOn(problem?.reason ?? 'routes_pending', { node: node.node_id }, problem?.details)),
     };
   }
   return undefined;

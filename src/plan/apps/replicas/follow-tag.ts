@@ -3,6 +3,7 @@
 // Guarantees: no update of a service with data without a backup that has just succeeded, none beyond a grant, and none
 // to an image that has failed. A check that is due waits for the end of a rollout. An image that a user has undone
 // stays undone until the tag moves again.
+import { commandLine, commandName } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
@@ -92,7 +93,8 @@ function check(managed: ManagedService, due: string): Outcome {
   context.images.set(key, asked.question);
   const answer = memory.images?.get(key);
   if (!answer) return waits(managed);
-  if ('refusal' in answer) return skip(answer.refusal, answer.advice ?? 'add a login: photoncloud-ctl registry login');
+  if ('refusal' in answer)
+    return skip(answer.refusal, answer.advice ?? `add a login: ${commandName('loginRegistry').text}`);
   if ('problem' in answer)
     return skip(answer.problem, 'check the registry and run.image; the controller asks again on schedule');
   const { digest } = answer;
@@ -104,7 +106,7 @@ function check(managed: ManagedService, due: string): Outcome {
   )
     return skip(
       `the tag names ${digest}, but the grant holds only for the running image`,
-      `as an operator: photoncloud-ctl rollout restart ${service.name}; or apply it with --allow-host-access --later-revisions`,
+      `as an operator: ${commandLine('restartService', { service: service.name })}; or apply it with --allow-host-access --later-revisions`,
     );
   return updateTo(managed, answer, sha256Hex(`${decision.revision} ${digest} ${due}`).slice(0, 16));
 }

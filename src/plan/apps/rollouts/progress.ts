@@ -1,4 +1,5 @@
 // Decides whether a service has reached its desired state, for --wait. Pure.
+import { adviceFields, advise, commandFor, type WithActions } from '#model/core/advice.ts';
 import { desiredOf } from '#model/apps/defaults.ts';
 import type { ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -51,7 +52,7 @@ export interface Observed {
 }
 
 /** The state of one thing to wait for. */
-export interface Progress {
+export interface Progress extends WithActions {
   state: 'waiting' | 'done' | 'failed';
   /** One line without the service's name. */
   text: string;
@@ -90,7 +91,7 @@ export function progressOf(target: Target, observed: Observed): Progress {
     return {
       state: 'failed',
       text: `${counts}: rollout ${rollout.state.replace('_', ' ')}${rollout.message ? `: ${rollout.message}` : ''}${why ? `; ${why}` : ''}`,
-      ...(advice ?? { advice: adviceOn(`rollout_${rollout.state}`, { service: target.service }) }),
+      ...(advice ?? adviceFields(adviceOn(`rollout_${rollout.state}`, { service: target.service }))),
       ...(update && { advice: adviceOn(update.type, {}, update.details) }),
     };
   }
@@ -110,13 +111,17 @@ export function progressOf(target: Target, observed: Observed): Progress {
       instances.length === desired + canaries;
     // Only a user can continue, so a longer wait would always time out.
     if (isReady)
-      return { state: 'done', text: `${text}; next: ${adviceOn('canary_waiting', { service: target.service })}` };
+      return { state: 'done', text: `${text}; next: ${adviceOn('canary_waiting', { service: target.service }).text}` };
     return { state: 'waiting', text, ...advice };
   }
   // A global service without a node has all the instances that it needs, but its revision has not run.
   if (target.request?.revision !== undefined && observed.replicas === undefined && desired === 0) {
-    const toCheck = 'compare its placement with the roles and labels of the nodes: photoncloud-ctl node list';
-    return { state: 'waiting', text: `${counts}: ${why || 'no node can run it'}`, advice: advice?.advice ?? toCheck };
+    const toCheck = advise`compare its placement with the roles and labels of the nodes: ${commandFor('listNodes')}`;
+    return {
+      state: 'waiting',
+      text: `${counts}: ${why || 'no node can run it'}`,
+      ...adviceFields(advice?.advice ?? toCheck),
+    };
   }
   const complete =
     status.ready + completed >= desired &&
@@ -156,7 +161,9 @@ export function replaced(service: string, by: string): Progress {
   return {
     state: 'failed',
     text: `replaced by ${by}`,
-    advice: `see who has changed the service: photoncloud-ctl audit list --subject service/${service}`,
+    ...adviceFields(
+      advise`see who has changed the service: ${commandFor('listAudit', { subject: `service/${service}` })}`,
+    ),
   };
 }
 
@@ -164,7 +171,7 @@ export function replaced(service: string, by: string): Progress {
 export function failedProgressOf(instance: ServiceInstance, text: string, more: Partial<About> = {}): Progress {
   const { details, message, reason } = reasonIn(instance, instance.state);
   const about = { service: instance.service, ...aboutOf(instance), ...more };
-  return { state: 'failed', text: `${text}: ${reason}: ${message}`, advice: adviceOn(reason, about, details) };
+  return { state: 'failed', text: `${text}: ${reason}: ${message}`, ...adviceFields(adviceOn(reason, about, details)) };
 }
 
 /**

@@ -1,4 +1,5 @@
 // Compares this machine's clock with the heartbeats of live nodes, as the store has no clock.
+import { adviceFields } from '#model/core/advice.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { backdateMs } from '#plan/certificates/lifetime.ts';
@@ -42,7 +43,7 @@ export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
             ({ message }): Trouble => ({
               result: 'warn',
               message: `node/${id}: ${message}`,
-              advice: adviceOn('clock_off'),
+              ...adviceFields(adviceOn('clock_off')),
             }),
           ),
       )

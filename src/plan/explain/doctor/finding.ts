@@ -1,5 +1,6 @@
 // Findings of doctor: one for each problem and each impossible check, and one for each check without problems.
 // Guarantees: a problem has advice; what could not be checked never passes.
+import { adviceFields, adviceIn } from '#model/core/advice.ts';
 import { type Reason, sentenceOf } from '#model/explain/reasons.ts';
 import { adviceOn, severityOf } from '#model/explain/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
@@ -11,7 +12,7 @@ export function troubleOf(reason: Reason, about?: Partial<About>): Trouble {
   return {
     result,
     message: sentenceOf(reason),
-    advice: adviceOn(reason.code, about, { ...reason.details }),
+    ...adviceFields(adviceOn(reason.code, about, { ...reason.details })),
     cause: reason,
   };
 }
@@ -23,7 +24,7 @@ export function fail(reason: Reason, about?: Partial<About>): Trouble {
 
 /** Returns the warning for a check whose facts could not be read; a failure if the store does not respond. */
 export function notChecked({ isOutage, next, unknown }: Unknown): Trouble {
-  return { result: isOutage ? 'fail' : 'warn', message: `not checked: ${unknown}`, advice: next };
+  return { result: isOutage ? 'fail' : 'warn', message: `not checked: ${unknown}`, ...adviceFields(next) };
 }
 
 /**
@@ -38,7 +39,12 @@ export function checkFindings(
 ): Finding[] {
   const found = new Map(troubles.flatMap((trouble) => (trouble === undefined ? [] : [[trouble.message, trouble]])));
   if (found.size > 0)
-    return [...found.values()].map(({ result, message, advice }) => ({ check, result, message, advice }));
+    return [...found.values()].map((trouble) => ({
+      check,
+      result: trouble.result,
+      message: trouble.message,
+      ...adviceFields(adviceIn(trouble)),
+    }));
   return count === 0 ? [] : [{ check, result: 'pass', message: well }];
 }
 

@@ -1,5 +1,6 @@
 // Checks isolation, names and the way out of containers.
 // Guarantees: each of them passes only after real packets have shown it.
+import { adviceFields } from '#model/core/advice.ts';
 import type { Node } from '#model/core/generated.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -29,7 +30,7 @@ export function checkNetwork(
       .map(({ message, reason, type }) => ({
         result: reason === 'filter_failed' ? 'fail' : 'warn',
         message,
-        advice: adviceOn(type),
+        ...adviceFields(adviceOn(type)),
       }));
   // The agent knows why its rules are missing, and when they are outdated.
   const rules = reportedAs('isolation_off')[0] ?? rulesTrouble(isolation);

@@ -1,5 +1,6 @@
 // Lists what would not survive the loss of one machine. Pure.
 // Guarantees: counts only what works now. What could not be read is listed too, so an empty list is a promise.
+import { adviceFields, type WithActions } from '#model/core/advice.ts';
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import { isLoopback } from '#model/core/address.ts';
 import type { Node, Service } from '#model/core/generated.ts';
@@ -17,7 +18,7 @@ import { readyInstancesOf, type Voter } from '#plan/reboots/impact.ts';
 import { mayWrite } from '#plan/volumes/placement.ts';
 
 /** A single point of failure, or a part that could not be checked. */
-export interface SinglePoint {
+export interface SinglePoint extends WithActions {
   part: 'store' | 'controllers' | 'ingress' | 'address' | 'replicas' | 'data' | 'records';
   message: string;
   advice: string;
@@ -71,7 +72,7 @@ export function singlePointsOf(
 }
 
 function unchecked(part: SinglePoint['part'], { next, unknown }: Unknown): SinglePoint {
-  return { part, message: `not checked: ${unknown}`, advice: next };
+  return { part, message: `not checked: ${unknown}`, ...adviceFields(next) };
 }
 
 function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
@@ -180,7 +181,7 @@ function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
     return [{ part: 'address', message, advice }];
   }
   const problem = floatingProblemOf(state, nodes, tables.liveness);
-  if (problem) return [{ part: 'address', message: sentenceOf(problem), advice: adviceOn(problem.code) }];
+  if (problem) return [{ part: 'address', message: sentenceOf(problem), ...adviceFields(adviceOn(problem.code)) }];
   const ids = [...state.holders, ...state.standbys];
   const message = `${ids[0] ? `only ${ids[0]}` : 'no node'} can hold the floating address ${state.address}`;
   return isSpread(tables, ids) ? [] : [{ part: 'address', message, advice: 'photoncloud-ctl doctor ingress' }];

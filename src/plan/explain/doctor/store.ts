@@ -1,4 +1,5 @@
 // Checks the store: whether it accepts writes, whether it has access control, and the limits of that.
+import { adviceFields } from '#model/core/advice.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
@@ -52,7 +53,7 @@ function checkTrust({ controllers, format }: StoreFacts): Finding[] {
         refusal && {
           result: 'fail' as const,
           message: refusal.message,
-          advice: adviceOn(refusal.reason, {}, refusal.details),
+          ...adviceFields(adviceOn(refusal.reason, {}, refusal.details)),
         },
     ),
   );
@@ -82,7 +83,7 @@ function checkSpace(access: StoreAccessFacts, nodes: StoreFacts['nodes']): Findi
       condition && {
         result: 'fail' as const,
         message: `node ${node}: ${condition.message}`,
-        advice: adviceOn('suspended', { node }),
+        ...adviceFields(adviceOn('suspended', { node })),
       }
     );
   });

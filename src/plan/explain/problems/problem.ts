@@ -1,13 +1,14 @@
 // Builds and sorts the problems of a cluster, each with its subject, reason, advice and severity.
+import { adviceFields, type WithActions } from '#model/core/advice.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import type { ClusterMeta, ReasonDetails } from '#model/core/generated.ts';
 import { type About, severities, type Severity } from '#model/core/reason-row.ts';
-import { adviceOn, reportedMark, severityOf } from '#model/explain/advice.ts';
+import { adviceOn, severityOf } from '#model/explain/advice.ts';
 import type { StoreAccessFacts } from '#plan/explain/doctor/facts.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 
 /** Something that needs the operator's attention. */
-export interface ClusterProblem {
+export interface ClusterProblem extends WithActions {
   /** `cluster`, `store`, a key, or a record such as `service/web`, possibly with a slot. */
   subject: string;
   /** Of the service or the host name that it concerns. */
@@ -21,8 +22,6 @@ export interface ClusterProblem {
   message: string;
   /** What the operator can do. */
   advice: string;
-  /** The advice may have a command that a node has written. */
-  is_reported?: true;
 }
 
 /** The cluster at one revision of its store. */
@@ -56,8 +55,7 @@ export function clusterProblemOf(
     reason,
     ...(details && { details }),
     message,
-    advice: adviceOn(reason, about, details),
-    ...reportedMark(details),
+    ...adviceFields(adviceOn(reason, about, details)),
   };
 }
 

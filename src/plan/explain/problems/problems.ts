@@ -2,6 +2,7 @@
 // of `checks`.
 // Guarantees: pure; linear in the number of records; each problem once, the most severe first. A normal rollout is no
 // problem.
+import { type Advice, adviceFields, adviceIn } from '#model/core/advice.ts';
 import { explain, explainReason, type ReasonCode } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { describeProblem } from '#model/core/problem.ts';
@@ -106,16 +107,16 @@ export function findProblems(facts: ProblemFacts): ClusterProblem[] {
     const isCritical = isDown || criticalDespiteReplicas.has(reason);
     const severity = !status || problem.severity === 'notice' ? problem.severity : isCritical ? 'critical' : 'warning';
     const service = services.get(name);
-    const usual = service && reason === 'copy_missing' ? adviceOnMissingData(facts, name, problem) : problem.advice;
+    const usual = service && reason === 'copy_missing' ? adviceOnMissingData(facts, name, problem) : adviceIn(problem);
     const advice = service
       ? adviceAfterLoss({ meta, service, stack: stackRecords.get(stack ?? ''), data }, reason, usual)
       : usual;
-    found.set(key, { ...problem, ...(stack !== undefined && { stack }), severity, advice });
+    found.set(key, { ...problem, ...(stack !== undefined && { stack }), severity, ...adviceFields(advice) });
   }
   return [...found.values()].sort(bySeverity);
 }
 
-function adviceOnMissingData({ all }: ProblemFacts, service: string, { details, reason }: ClusterProblem): string {
+function adviceOnMissingData({ all }: ProblemFacts, service: string, { details, reason }: ClusterProblem): Advice {
   const [meta] = validRecordsOf(all, 'cluster');
   const backups = validRecordsOf(all, 'backup');
   return adviceOn(reason, { service, hasNoBackup: hasNoBackup(meta, backups, service) }, details);

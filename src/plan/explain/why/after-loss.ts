@@ -1,4 +1,5 @@
 // Corrects the advice for a service that has lost its data, files or image with a machine, for `problems` and `why`. Pure.
+import { type Advice, advise } from '#model/core/advice.ts';
 import type { ClusterMeta, Service, Stack } from '#model/core/generated.ts';
 import { rebuildCommand } from '#model/core/commands.ts';
 import type { ReasonCode } from '#model/explain/reasons.ts';
@@ -29,26 +30,26 @@ const maxNamed = 4;
  * Returns the advice for a reason: first a copy that the restored records do not know, then a lost image, else the
  * usual advice.
  */
-export function adviceAfterLoss(facts: LossFacts, reason: string, usual: string): string {
+export function adviceAfterLoss(facts: LossFacts, reason: string, usual: string | Advice): string | Advice {
   const { data, meta, service, stack } = facts;
   const isLost = ofImage.has(reason) && stack !== undefined && hasLostImage(service, data().liveNodes);
   const advice = isLost ? adviceOnLostImage(stack) : usual;
   if (reason === 'files_missing' && stack?.source?.git)
-    return `the controller sends them from the deployed commit. If this lasts, ${deployLatest(stack)}`;
+    return advise`the controller sends them from the deployed commit. If this lasts, ${deployLatest(stack)}`;
   // Without a restore, the records know each move, so another copy is one that an operator has released.
   const copies = meta?.restore && ofData.has(reason) && mayAdopt(service) ? describeCopies(data(), service.name) : [];
   if (copies.length === 0) return advice;
-  return `first check a copy that the restored cluster does not know, as it may be newer than any backup: ${copies.join('; ')}; otherwise ${advice}`;
+  return advise`first check a copy that the restored cluster does not know, as it may be newer than any backup: ${copies.join('; ')}; otherwise ${advice}`;
 }
 
-function adviceOnLostImage(stack: Stack): string {
-  if (!stack.source?.git) return `no running node has its image; build it again: ${rebuildCommand(stack)}`;
-  return `no running node has its image; the controller builds it again once no node that has it may return. If this lasts, ${deployLatest(stack)}`;
+function adviceOnLostImage(stack: Stack): string | Advice {
+  if (!stack.source?.git) return advise`no running node has its image; build it again: ${rebuildCommand(stack)}`;
+  return advise`no running node has its image; the controller builds it again once no node that has it may return. If this lasts, ${deployLatest(stack)}`;
 }
 
-function deployLatest(stack: Stack): string {
+function deployLatest(stack: Stack): Advice {
   const effect = stack.source?.git?.paused ? ', which ends the pause and undoes a rollback' : '';
-  return `deploy the latest commit${effect}: ${rebuildCommand(stack)}`;
+  return advise`deploy the latest commit${effect}: ${rebuildCommand(stack)}`;
 }
 
 function describeCopies(facts: DataFacts, name: string): string[] {

@@ -1,4 +1,5 @@
 // Explains a node.
+import { advise } from '#model/core/advice.ts';
 import { isRouteReport } from '#plan/core/route-reports.ts';
 import { emptyText, whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
 import { whyNotPlaceable } from '#plan/nodes/node-health.ts';
@@ -120,7 +121,7 @@ function blockHealth(why: Why, view: NodeView): void {
   const isInMesh = why.tables.peers.has(view.entry?.record.ip ?? '');
   const advised = (code: string) => ({
     about,
-    advice: isInMesh ? `${checkMeshPath}. Otherwise, ${adviceOn(code, about)}` : undefined,
+    advice: isInMesh ? advise`${checkMeshPath}. Otherwise, ${adviceOn(code, about)}` : undefined,
   });
   if (view.health === 'new') why.block(what, explain('no_agent', { node }), advised('no_agent'));
   else if (view.health === 'lost')

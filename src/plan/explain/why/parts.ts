@@ -1,4 +1,5 @@
 // Shared parts of explanations: their types, and common look-ups.
+import { type Advice, advise, type WithActions } from '#model/core/advice.ts';
 import type { Entry, InvalidRecord } from '#model/store/entry.ts';
 import { dependencyFieldOf, desiredOf } from '#model/apps/defaults.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
@@ -18,7 +19,7 @@ import type { EventKind } from '#plan/core/event.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { failedRunAdvice } from '#plan/jobs/progress.ts';
-import { adviceOn, hasCommand } from '#model/explain/advice.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import type { About } from '#model/core/reason-row.ts';
 import type { DeniedCall } from './denied-calls.ts';
 import type { HostCertificate } from './https.ts';
@@ -32,7 +33,7 @@ export interface WhySubject {
 }
 
 /** Something that keeps the actual state from becoming the desired one. */
-export interface Obstacle {
+export interface Obstacle extends WithActions {
   /** The record or slot that waits. */
   subject: string;
   /** Code in snake_case. */
@@ -42,8 +43,6 @@ export interface Obstacle {
   retry_at?: string;
   /** What the operator can do. */
   advice: string;
-  /** The advice may have a command that a node has written. */
-  is_reported?: true;
 }
 
 /** Something that the cluster will do by itself. */
@@ -86,7 +85,7 @@ export interface WhyInput {
 export interface ObstacleOverrides {
   since?: string | undefined;
   retryAt?: string | undefined;
-  advice?: string | undefined;
+  advice?: string | Advice | undefined;
   about?: Partial<About>;
 }
 
@@ -183,7 +182,7 @@ export function isBound(why: Why, { instance_id: id, pinned, service }: ServiceI
 }
 
 /** Returns the command that lets an instance leave its node, together with the services that share its data. */
-export function releaseCommandOf(why: Why, instance: ServiceInstance): string {
+export function releaseCommandOf(why: Why, instance: ServiceInstance): Advice {
   const ties = instance.pinned
     ? []
     : tiesOf(why.context, assignmentOfInstance(why, instance.service, instance.instance_id));
@@ -194,7 +193,7 @@ export function releaseCommandOf(why: Why, instance: ServiceInstance): string {
  * Returns the advice on replacing a faulty revision. It names `rollout undo` only if there is a revision to roll back
  * to.
  */
-export function replaceAdvice({ tables }: Why, name: string): string {
+export function replaceAdvice({ tables }: Why, name: string): string | Advice {
   const service = tables.services.get(name)?.record;
   const update = failedUpdateOf(tables.statuses.get(name)?.record);
   if (update) return adviceOn(update.type, {}, update.details);
@@ -204,7 +203,7 @@ export function replaceAdvice({ tables }: Why, name: string): string {
     serviceKindOf(service) === 'service' &&
     previousRevision(service, revisions, tables.statuses.get(name)?.record);
   if (previous && service.stack !== undefined)
-    return `${rollbackAdvice(service.stack)}. For this service alone: photoncloud-ctl rollout undo ${name}`;
+    return advise`${rollbackAdvice(service.stack)}. For this service alone: photoncloud-ctl rollout undo ${name}`;
   return `apply a fixed revision${previous ? `, or run photoncloud-ctl rollout undo ${name}` : ''}`;
 }
 
@@ -225,12 +224,12 @@ export function whenDependenciesAre({ context, tables }: Why, service: Service):
 }
 
 /** Returns the advice on dependencies that are not ready; undefined if all are. */
-export function dependencyAdvice({ context, tables }: Why, service: Service): string | undefined {
+export function dependencyAdvice({ context, tables }: Why, service: Service): string | Advice | undefined {
   const waits = awaited(context, service);
   const fieldOf = (name = ''): string => `\`${dependencyFieldOf(service, name)}\``;
   const unknown = waits.filter((name) => !tables.services.has(name) && !context.invalid.services.has(name));
   if (unknown.length > 0)
-    return `apply service ${unknown.join(' and ')}, or correct the name in ${fieldOf(unknown[0])}: ${editCommand('service', service.name)}`;
+    return advise`apply service ${unknown.join(' and ')}, or correct the name in ${fieldOf(unknown[0])}: ${editCommand('service', service.name)}`;
   const [first] = waits;
   if (first === undefined) return undefined;
   const last = lastRun(recordsOf(tables.jobRuns.get(first)));
@@ -242,9 +241,7 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
   );
   const cause = stuck && reasonIn(stuck, stuck.state ?? 'pending');
   if (!cause) return look;
-  // The message may quote an app or a commit, whose commands would pass for our advice.
-  const detail = hasCommand(cause.message) ? '' : `: ${cause.message}`;
-  return `fix ${first} first (${cause.reason}${detail}): photoncloud-ctl why service/${first}`;
+  return `fix ${first} first (${cause.reason}: ${cause.message}): photoncloud-ctl why service/${first}`;
 }
 
 /** Returns the reason for an unreadable record. `effect`: its consequence. */
@@ -260,7 +257,7 @@ export function invalidRecordReason(broken: InvalidRecord, effect?: string): Exp
 }
 
 /** Adds an unreadable record as an obstacle. `effect`: its consequence. `edit`: the command that repairs it. */
-export function blockBroken(why: Why, subject: string, broken: InvalidRecord, edit: string, effect?: string): void {
+export function blockBroken(why: Why, subject: string, broken: InvalidRecord, edit: Advice, effect?: string): void {
   why.block(subject, invalidRecordReason(broken, effect), { since: brokenSince(why, broken), about: { edit } });
 }
 

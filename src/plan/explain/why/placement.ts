@@ -1,4 +1,5 @@
 // Explains why no node fits one more instance of a service.
+import { type Advice, advise } from '#model/core/advice.ts';
 import type { Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { age } from '#model/core/duration.ts';
 import { explain, readReason } from '#model/explain/reasons.ts';
@@ -40,7 +41,8 @@ export function blockWaiting(why: Why, what: string, blocked: ServiceStatus['blo
     what,
     { ...blocked, message: `${withBackupAge(why, blocked)}${none?.text ?? ''}` },
     {
-      advice: revert === undefined ? advice : `${advice ?? adviceOn(reason, about, blocked.details)}; or ${revert}`,
+      advice:
+        revert === undefined ? advice : advise`${advice ?? adviceOn(reason, about, blocked.details)}; or ${revert}`,
       about,
     },
   );
@@ -89,7 +91,7 @@ export function whyNoNode(
   why: Why,
   service: Service,
   slot?: number,
-): { text: string; advice: string | undefined; fits: boolean } | undefined {
+): { text: string; advice: string | Advice | undefined; fits: boolean } | undefined {
   const spec = revisionSpecOf(service);
   if (!spec) return undefined;
   const fleet = why.context.fleet();
@@ -121,21 +123,24 @@ export function whyNoNode(
 }
 
 /** Returns the node that a slot is bound to, and how to start it elsewhere. */
-function tieOf(why: Why, service: Service, slot: number): { node: string; leave: string } | undefined {
+function tieOf(why: Why, service: Service, slot: number): { node: string; leave: string | Advice } | undefined {
   const without = 'start elsewhere without its data';
   const bound = boundIn(why, service.name, slot);
-  if (bound) return { node: bound.node_id, leave: `${without}: ${releaseCommandOf(why, bound)}` };
+  if (bound) return { node: bound.node_id, leave: advise`${without}: ${releaseCommandOf(why, bound)}` };
   const subject = { service: service.name, slot, run: service.run };
   const home = joinedHomeOf(why.context, subject, dataHomeOf(why.context, subject));
   if (!home || !('node' in home) || home.isOptional) return undefined;
   if ('joins' in home)
-    return { node: home.node, leave: `move ${home.joins} to another node: ${editCommand('service', home.joins)}` };
+    return {
+      node: home.node,
+      leave: advise`move ${home.joins} to another node: ${editCommand('service', home.joins)}`,
+    };
   const { node, volume } = home;
   const shared = why.context.sharedVolumes().dataAt(subject, node);
   // Other services still use the data there.
   if (shared.length > 0 && !isAbsent(why.context.nodes.get(node)))
-    return { node, leave: `${without}, by another name of its volume: ${editCommand('service', service.name)}` };
-  return { node, leave: `${without}: ${releaseVolumeCommand(...new Set([volume, ...shared]))}` };
+    return { node, leave: advise`${without}, by another name of its volume: ${editCommand('service', service.name)}` };
+  return { node, leave: advise`${without}: ${releaseVolumeCommand(...new Set([volume, ...shared]))}` };
 }
 
 /**

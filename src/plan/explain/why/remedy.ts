@@ -1,6 +1,7 @@
 // Finds what the operator can change so that an instance fits on a node: tries each node without the filter that
 // refuses it.
 // Guarantees: the named change alone makes a node fit; if no single change does, the advice says so.
+import { type Advice, advise } from '#model/core/advice.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
 import { portUser } from '#plan/placement/explain.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
@@ -26,7 +27,7 @@ import { type Why } from './parts.ts';
 /** A search for a node. */
 export interface NodeSearch extends Search {
   /** How to start the instance elsewhere, if it is bound to a node. */
-  leave: string | undefined;
+  leave: string | Advice | undefined;
 }
 
 /** Returns the filter that refuses each node, by node. */
@@ -58,7 +59,7 @@ export function remedyOf(
   why: Why,
   search: NodeSearch,
   refusals: ReadonlyMap<string, PlacementFilter | undefined>,
-): string {
+): string | Advice {
   const large: NodeUse[] = [];
   for (const filter of order) {
     const refused = new Set([...refusals].filter(([, by]) => by === filter).map(([id]) => id));
@@ -82,12 +83,17 @@ function isLargeEnough({ node: { capacity = {} } }: NodeUse, { resources: reques
   );
 }
 
-function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeUse[], search: NodeSearch): string {
+function adviceOnFilter(
+  why: Why,
+  filter: PlacementFilter,
+  nodes: readonly NodeUse[],
+  search: NodeSearch,
+): string | Advice {
   const { leave } = search;
   const [{ id }] = nodes.map(({ view }) => view) as [NodeView];
   switch (filter) {
     case 'active':
-      return `${adviceOnNodes(nodes.map(({ view }) => view))}; or ${leave ?? 'add a node that fits'}`;
+      return advise`${adviceOnNodes(nodes.map(({ view }) => view))}; or ${leave ?? 'add a node that fits'}`;
     case 'driver':
       return adviceOn('driver_off');
     case 'policy':
@@ -95,11 +101,11 @@ function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeU
     case 'bound':
       return leave ?? adviceOn('bound');
     case 'image':
-      return `send the image, from a machine whose Docker has it: ${pushCommand(search.request.run.image ?? '', id)}`;
+      return advise`send the image, from a machine whose Docker has it: ${pushCommand(search.request.run.image ?? '', id)}`;
     case 'roles':
-      return `give a node the role: ${editCommand('node', id)}; or add a node that has it, or remove it from placement.roles`;
+      return advise`give a node the role: ${editCommand('node', id)}; or add a node that has it, or remove it from placement.roles`;
     case 'constraints':
-      return `correct placement.constraints, or the labels of a node: ${editCommand('node', id)}`;
+      return advise`correct placement.constraints, or the labels of a node: ${editCommand('node', id)}`;
     case 'architecture':
       return `build the image for ${nodes[0]?.node.arch} too, and run photoncloud-ctl rollout restart ${search.request.service}; or add a node that can run it`;
     case 'affinity':
@@ -108,7 +114,7 @@ function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeU
       return adviceOnPorts(why, nodes, search);
     case 'share': {
       const share = nodes[0] && exceededShareOf(nodes[0], search.request);
-      return `add a node, or ${adviceOnShare(share ?? { pool: '' })}`;
+      return advise`add a node, or ${adviceOnShare(share ?? { pool: '' })}`;
     }
     case 'resources':
       return `free capacity on ${id}, add a node, or lower its limits of CPU and memory`;
@@ -121,22 +127,22 @@ function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeU
   }
 }
 
-function adviceOnNodes(nodes: readonly NodeView[]): string {
+function adviceOnNodes(nodes: readonly NodeView[]): string | Advice {
   const kept = nodes
     .filter((node) => isPlaceable({ ...node, intent: 'active' }))
     // A draining node is the last choice.
     .sort((a, b) => Number(a.intent === 'draining') - Number(b.intent === 'draining'))[0];
-  if (kept?.intent === 'draining') return `end the drain of ${kept.id}: ${uncordonCommand(kept.id)}`;
-  if (kept) return `let ${kept.id} take new instances: ${uncordonCommand(kept.id)}`;
+  if (kept?.intent === 'draining') return advise`end the drain of ${kept.id}: ${uncordonCommand(kept.id)}`;
+  if (kept) return advise`let ${kept.id} take new instances: ${uncordonCommand(kept.id)}`;
   const [node] = nodes as [NodeView];
   return `repair ${node.id}, which ${whyNotPlaceable(node)}: photoncloud-ctl why node/${node.id}`;
 }
 
-function adviceOnAffinity(nodes: readonly NodeUse[], { request }: NodeSearch): string {
+function adviceOnAffinity(nodes: readonly NodeUse[], { request }: NodeSearch): string | Advice {
   const [unmet] = nodes.flatMap((use) => unmetAffinity(use, request) ?? []);
   return unmet?.isNegated
     ? `add a node, or remove not beside from placement.constraints of ${request.service} or of ${unmet.service}`
-    : `run ${unmet?.service} on a node that fits, or remove beside from placement.constraints: ${editCommand('service', request.service)}`;
+    : advise`run ${unmet?.service} on a node that fits, or remove beside from placement.constraints: ${editCommand('service', request.service)}`;
 }
 
 function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }: NodeSearch): string {
@@ -152,7 +158,7 @@ function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }
   return `add ${pool} to [pools] in node-agent.toml of ${id}, or correct the pool of the volume`;
 }
 
-function adviceOnPorts(why: Why, nodes: readonly NodeUse[], { request }: NodeSearch): string {
+function adviceOnPorts(why: Why, nodes: readonly NodeUse[], { request }: NodeSearch): string | Advice {
   const { run, service } = request;
   const missing = nodes.flatMap((use) => {
     const at = missingPort(use, request);
@@ -164,9 +170,9 @@ function adviceOnPorts(why: Why, nodes: readonly NodeUse[], { request }: NodeSea
   const isOwn = run.network === 'host' && hostPortsOf(request).includes(first.port);
   const field = isOwn ? 'the port of the app' : first.port === run.host_port ? 'run.host_port' : extra;
   const isPublished = machinePortsOf(run).some(({ port }) => port === first.port);
-  const others = `add a node, or change ${isPublished ? 'the published port' : field}: ${editCommand('service', service)}`;
+  const others = advise`add a node, or change ${isPublished ? 'the published port' : field}: ${editCommand('service', service)}`;
   const { user, use, port } = missing.find((lack) => lack.user) ?? first;
-  if (!user) return `free port ${port} on a node, ${others}`;
+  if (!user) return advise`free port ${port} on a node, ${others}`;
   if (user.service === service) return `add a node, or lower replicas: ${use.view.id} already runs an instance of it`;
-  return `move service ${user.service} off ${use.view.id}, where ${user.text} uses port ${port}; ${others}`;
+  return advise`move service ${user.service} off ${use.view.id}, where ${user.text} uses port ${port}; ${others}`;
 }

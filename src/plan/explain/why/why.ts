@@ -3,6 +3,7 @@
 // events.
 // Guarantees: pure; decides nothing; every obstacle has advice for the operator.
 // The caller must: pass the plan of the same snapshot.
+import { type Advice, adviceFields } from '#model/core/advice.ts';
 import { hasNoBackup } from '#plan/backups/findings.ts';
 import { adviceAfterLoss } from './after-loss.ts';
 import { dataFactsOf } from '#plan/volumes/adoption.ts';
@@ -24,7 +25,7 @@ import { secretsOf } from '#plan/secrets/consumers.ts';
 import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
 import { explain as explainCode, explainReason } from '#model/explain/reasons.ts';
-import { adviceOn, reportedMark } from '#model/explain/advice.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { explainFloating } from './floating-address.ts';
 import { explainInstance } from './instance.ts';
@@ -97,7 +98,7 @@ function begin(input: WhyInput): Why {
     const backups = [...(tables.backups.get(service)?.values() ?? [])].map(({ record }) => record);
     return { signers, hasNoBackup: hasNoBackup(tables.meta?.record, backups, service) };
   };
-  const corrected = (name: string | undefined, reason: string, advice: string): string => {
+  const corrected = (name: string | undefined, reason: string, advice: string | Advice): string | Advice => {
     const service = tables.services.get(name ?? '')?.record;
     const meta = tables.meta?.record;
     const stack = tables.stacks.get(service?.stack ?? '')?.record;
@@ -129,12 +130,13 @@ function begin(input: WhyInput): Why {
         message,
         ...(since !== undefined && { since }),
         ...(retryAt !== undefined && { retry_at: retryAt }),
-        advice: corrected(
-          about?.service,
-          reason,
-          advice ?? adviceOn(reason, { ...aboutCluster(about?.service), ...about }, details),
+        ...adviceFields(
+          corrected(
+            about?.service,
+            reason,
+            advice ?? adviceOn(reason, { ...aboutCluster(about?.service), ...about }, details),
+          ),
         ),
-        ...reportedMark(details),
       });
     },
     follow: (action, when) => {

@@ -2,6 +2,7 @@
 // Guarantees: neither a first nor a renewed ACME certificate changes the configuration, as a reload would cancel the
 // other orders. A challenge is passed on once, only for a host with `tls: acme`, and never reaches an app. Nor does
 // plain HTTP for a host with HTTPS, unless a trusted proxy has terminated TLS.
+import { commandLine } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { IngressTable } from '#model/core/generated.ts';
 import { installPorts } from '#model/install/installation.ts';
@@ -104,7 +105,7 @@ const pendingPage = {
 <title>Waiting for a certificate</title>
 <h1>This site is waiting for its HTTPS certificate</h1>
 <p>That usually takes less than a minute. This page reloads by itself.</p>
-<p>If you run this site, <code>photoncloud-ctl problems</code> shows why it has no certificate yet.
+<p>If you run this site, <code>${commandLine('listProblems')}</code> shows why it has no certificate yet.
 To serve it over plain HTTP, or behind a proxy that terminates TLS, set <code>tls: "off"</code> on its route.</p>
 `,
 };

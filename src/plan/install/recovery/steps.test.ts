@@ -1,3 +1,5 @@
+import { textOf } from '#model/core/advice.ts';
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { timestamp } from '#model/core/time.ts';
@@ -74,7 +76,7 @@ test('a built image that no node has is to be built again, not pushed or followe
     stack: stacks.get('shop')?.record,
   };
   const advice = (reason: string): string =>
-    adviceAfterLoss({ ...facts, data: () => dataFactsOf(cluster.tables) }, reason, 'usual');
+    textOf(adviceAfterLoss({ ...facts, data: () => dataFactsOf(cluster.tables) }, reason, 'usual'));
   for (const reason of ['image_missing', 'bound', 'no_node']) assert.match(advice(reason), /stack resume shop$/);
   const git = facts.stack?.source?.git ?? assert.fail();
   facts.stack = {

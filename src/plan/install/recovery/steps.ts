@@ -1,5 +1,6 @@
 // Lists the commands that finish a restore of the cluster while other machines still run. Pure.
 // Guarantees: advises no restore of a backup for a service that a machine still runs, whose data is newer.
+import { commandLine } from '#model/core/advice.ts';
 import { rebuildCommand, restoreCommand } from '#model/core/commands.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { backupOf } from '#plan/moves/restore-request.ts';
@@ -33,7 +34,7 @@ export function restoreSteps(tables: ClusterTables, states: readonly NodeState[]
   const early = slots.filter(({ service }) => isEarly && !unbuilt.some(({ name }) => name === service));
   const restores = (list: typeof slots, flag = ''): string[] =>
     list.map(
-      (slot) => `${restoreCommand(slotName(slot))} ${isReplaced ? `--to ${lostId}` : '--machine-is-off'}${flag}`,
+      (slot) => `${restoreCommand(slotName(slot)).text} ${isReplaced ? `--to ${lostId}` : '--machine-is-off'}${flag}`,
     );
   const assignments = entriesOf(tables.assignments).map(({ record }) => record);
   const unknown = states.flatMap((state) =>
@@ -43,26 +44,26 @@ export function restoreSteps(tables: ClusterTables, states: readonly NodeState[]
   const steps: RestoreStep[] = [
     {
       text: `Deploy again what you changed after the backup and want to keep (${[...new Set(unknown)].join(', ')})`,
-      commands: unknown.length > 0 ? ['photoncloud-ctl stack deploy STACK --detach'] : [],
+      commands: unknown.length > 0 ? [commandLine('deployFiles', { stack: 'STACK', detach: true })] : [],
     },
     { text: restoreText, commands: restores(early, ' --detach') },
     {
       text: 'Let the cluster continue. It stops the instances that it does not know; all volumes stay',
-      commands: confirmed ? [] : ['photoncloud-ctl cluster confirm-restore'],
+      commands: confirmed ? [] : [commandLine('confirmRestore')],
     },
     {
       text: 'After a minute, see what is missing. If a node has a newer copy of a volume, take it with volume bind, and restore no backup of it',
-      commands: ['photoncloud-ctl problems'],
+      commands: [commandLine('listProblems')],
     },
     {
       // A wait for the deployment would not end before the next step.
       text: `If images were lost with node/${lostId}, the controller builds those of commits. If problems shows rebuild_failed, or a stack has no repository, build them yourself. Continue once stack status shows that the build has ended`,
-      commands: stacks.map(rebuildCommand),
+      commands: stacks.map((stack) => rebuildCommand(stack).text),
     },
     { text: restoreText, commands: restores(slots.filter((slot) => !early.includes(slot))) },
     {
       text: 'Remove the lost node',
-      commands: lost && !isReplaced ? [`photoncloud-ctl node delete ${lostId} --force`] : [],
+      commands: lost && !isReplaced ? [commandLine('deleteNode', { node: lostId, force: true })] : [],
     },
   ];
   return steps.filter(({ commands }) => commands.length > 0);

@@ -1,6 +1,7 @@
 // Decides how a restored cluster continues on one new machine after all previous ones are lost. Pure.
 // Guarantees: no slot starts before its data is restored, and no app beside a missing bind mount. Each step can be
 // repeated.
+import { commandLine, commandName } from '#model/core/advice.ts';
 import { nodeIdLabel, parseConstraint } from '#model/placement/constraints.ts';
 import { isGlobal } from '#model/apps/defaults.ts';
 import { isMachineFile, shareableVolumes } from '#model/volumes/mounts.ts';
@@ -245,14 +246,14 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
     const name = slotName(slot);
     const { problem: failure = 'its restore has not started' } =
       movesOf(tables).findLast(({ record }) => concerns(record, slot))?.record ?? {};
-    const accept = `fix that; or take an earlier or incomplete backup: ${restoreCommand(name)} [ID] --machine-is-off`;
+    const accept = `fix that; or take an earlier or incomplete backup: ${restoreCommand(name).text} [ID] --machine-is-off`;
     const { advice, problem } = 'advice' in next ? next : { problem: failure, advice: accept };
     const services = groupOfRestore(tables, slot, volume.node_id).slots.map(({ service }) => service);
     return {
       name,
       services,
       problem,
-      advice: `${advice}; or do without all volumes of ${name}: ${releaseVolumeCommand(name)}`,
+      advice: `${advice}; or do without all volumes of ${name}: ${releaseVolumeCommand(name).text}`,
     };
   });
   const node = tables.nodes.get(nodeId)?.record;
@@ -269,7 +270,7 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
           name: services.join(', '),
           services,
           problem,
-          advice: `copy or mount it; or accept an empty directory: photoncloud-ctl volume start-empty ${shellWord(path)}`,
+          advice: `copy or mount it; or accept an empty directory: ${commandLine('startEmpty', { slots: path })}`,
         }
       : [];
   });
@@ -297,7 +298,7 @@ function newerDatabases(tables: ClusterTables): Shortfall[] {
         name: `database ${sqlNameOf(database)}`,
         services: consumersOfDatabase(database, services).map(({ name }) => name),
         problem: `it was created, or got a new password, after the backup of ${server.name} from ${savedAt}`,
-        advice: `set its password, and create it empty if it is missing: photoncloud-ctl db rotate ${server.name}`,
+        advice: `set its password, and create it empty if it is missing: ${commandLine('startDatabaseRotation', { server: server.name })}`,
       };
     });
   });
@@ -356,14 +357,14 @@ export function restoreWarnings(tables: ClusterTables): string[] {
     .filter(([, { record }]) => lacksOnlyNodes(record))
     .map(([name, { record }]) => {
       const instances = `${record.ready} of ${record.desired} ${isReplicated(tables, name) ? 'members' : 'replicas'}`;
-      return `${name} has ${instances}. For the others: photoncloud-ctl node add`;
+      return `${name} has ${instances}. For the others: ${commandName('addNodes').text}`;
     });
   const archived = [...new Set(parts.map(({ service }) => service))].flatMap((name) => {
     const { restore } =
       movesOf(tables).findLast(({ record }) => record.service === name && record.switched_at)?.record ?? {};
     const lostUntil = windowsOf(archivesOf(tables, name), tables).findLast(({ from }) => from < since)?.until ?? '';
     return !restore?.archive && lostUntil > (restore?.snapshot?.at ?? '')
-      ? `${name} has the data of a dump, and its archived WAL has later writes: ${restoreToTimeCommand(name, lostUntil)}`
+      ? `${name} has the data of a dump, and its archived WAL has later writes: ${restoreToTimeCommand(name, lostUntil).text}`
       : [];
   });
   return [

@@ -2,6 +2,7 @@
 // itself.
 // Guarantees: refuses before the first machine changes. A machine that lies can stop an upgrade, but chooses no release
 // for another one.
+import { advise, commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { adviceOnOlderFormat, formatMisfit } from '#model/store/format.ts';
 import {
@@ -95,7 +96,7 @@ export function checkFit({ format, version }: Pick<ReleaseInfo, 'format' | 'vers
     'invalid_argument',
     `PhotonCloud ${version} has format ${format}, but the cluster has format ${clusterFormat}`,
     {
-      next: `Nothing was changed. ${misfit === 'too_old' ? 'Use a newer release: the format of a cluster never returns' : `To continue, ${adviceOnOlderFormat(clusterFormat)}`}`,
+      next: advise`Nothing was changed. ${misfit === 'too_old' ? 'Use a newer release: the format of a cluster never returns' : advise`To continue, ${adviceOnOlderFormat(clusterFormat)}`}`,
     },
   );
 }
@@ -161,7 +162,7 @@ export function planRollback<M extends Installed>(machines: readonly M[], cluste
           'invalid_argument',
           `node/${machine.nodeId} runs ${from.version}, and keeps no older release`,
           {
-            next: 'Nothing was changed. To install one: photoncloud-ctl upgrade FILE',
+            next: `Nothing was changed. To install one: ${commandLine('upgrade', { files: ['FILE'] })}`,
           },
         );
       checkFit(to, clusterFormat);
@@ -174,6 +175,6 @@ export function checkNoTrial(machines: readonly Installed[]): void {
   const machine = machines.find(({ isOnTrial }) => isOnTrial);
   if (machine)
     throw new PhotonError('conflict', `the new release of node/${machine.nodeId} is not ready yet`, {
-      next: 'Nothing was changed. Complete the upgrade first: photoncloud-ctl upgrade FILE',
+      next: `Nothing was changed. Complete the upgrade first: ${commandLine('upgrade', { files: ['FILE'] })}`,
     });
 }

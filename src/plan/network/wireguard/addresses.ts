@@ -1,6 +1,7 @@
 // Decides which address a node or a device gets in the WireGuard mesh. Pure.
 // Guarantees: no peer chooses its address, and none gets the address or the key of another. An unreadable record keeps
 // its address.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { addressOfNumber, numberOfAddress } from '#model/core/address.ts';
 import type { Entry, ParsedEntry } from '#model/store/entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -60,7 +61,7 @@ export function assignAddress(
     if (!taken.has(number)) return { record: { address: addressOfNumber(number), ...peer }, expect: 0 };
   }
   throw new PhotonError('invalid_argument', `the WireGuard range ${range} has no free address`, {
-    next: 'Delete a node or a device that no longer exists: photoncloud-ctl peer list',
+    next: advise`Delete a node or a device that no longer exists: ${commandFor('listPeers')}`,
   });
 }
 

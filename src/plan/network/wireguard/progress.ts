@@ -1,12 +1,13 @@
 // Says how far a node is connected to the others by WireGuard. Pure.
 // Guarantees: two nodes count as connected only if both agents are alive, and each reports a handshake with the other.
+import { adviceFields, advise, commandFor, type WithActions } from '#model/core/advice.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { wireguardPort } from '#model/network/wireguard.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { areConnected, routingConditionsOf } from './obstacles.ts';
 
 /** What is known about one node. */
-export interface MeshProgress {
+export interface MeshProgress extends WithActions {
   state: 'waiting' | 'done' | 'failed';
   text: string;
   advice?: string;
@@ -23,12 +24,16 @@ export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: st
     return {
       state: 'waiting',
       text: 'not connected: its agent does not run',
-      advice: adviceOn('no_agent', { node: id }),
+      ...adviceFields(adviceOn('no_agent', { node: id })),
     };
   const { conditions = [], wireguard } = node;
   const failure = conditions.find(({ type }) => type === 'wireguard_failed');
   if (failure)
-    return { state: 'waiting', text: `not connected: ${failure.message}`, advice: adviceOn('wireguard_failed') };
+    return {
+      state: 'waiting',
+      text: `not connected: ${failure.message}`,
+      ...adviceFields(adviceOn('wireguard_failed')),
+    };
   if (!wireguard) return { state: 'waiting', text: 'waiting for its key' };
   if (![...peers.values()].some(({ record }) => record.name === id && record.public_key === wireguard.public_key))
     return { state: 'waiting', text: 'waiting for its address in the mesh' };
@@ -60,6 +65,6 @@ export function meshProgressOf({ liveness, nodes, peers }: ClusterTables, id: st
   return {
     state,
     text: `${found.join()}, but ${obstacle.message}`,
-    advice: `see what to do: photoncloud-ctl why node/${id}`,
+    ...adviceFields(advise`see what to do: ${commandFor('explainSubject', { subject: `node/${id}` })}`),
   };
 }

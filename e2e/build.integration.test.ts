@@ -192,7 +192,7 @@ describe('built programs', () => {
           labels: {},
         }),
       );
-      const init = await ctl('init', '--environment', 'dev', '--ca-dir', join(empty, 'ca'));
+      const init = await ctl('cluster', 'init', '--environment', 'dev', '--ca-dir', join(empty, 'ca'));
       assert.equal(init.code, 0, init.stderr);
       const applied = await ctl('apply', '-f', manifest);
       assert.equal(applied.code, 0, applied.stderr);

@@ -78,7 +78,13 @@ async function runPrivateImage(cluster: Cluster, docker: DockerEngineHandle): Pr
     refused.stderr.includes(`registry login ${registry}`),
     'without a login the service waits, and apply names the command',
   );
-  say(await must(cluster, ['registry', 'login', registry, '--user', registryLogin.username], registryLogin.password));
+  say(
+    await must(
+      cluster,
+      ['cluster', 'registry', 'login', registry, '--user', registryLogin.username],
+      registryLogin.password,
+    ),
+  );
   await readyInstances(cluster, 'private', 1);
   const status = await cluster.ctlJson<{ image_digest?: string }>(['get', 'service-status', 'private']);
   check(
@@ -96,7 +102,7 @@ async function showHttps(cluster: Cluster): Promise<void> {
   const routes = [...service.routes, { host, tls: 'internal' }];
   await must(cluster, ['apply', '-f', '-', '--wait=120s'], JSON.stringify({ ...service, kind: 'Service', routes }));
   const root = join(cluster.dir, 'tls-root.pem');
-  writeFileSync(root, await must(cluster, ['tls', 'root']));
+  writeFileSync(root, await must(cluster, ['domain', 'root-ca']));
   const args = ['-sS', '--fail', '--cacert', root, '--resolve', `${host}:443:${ip}`, `https://${host}/`];
   say(`   curl ${args.join(' ')}`);
   const answer = await waitFor(
@@ -108,9 +114,9 @@ async function showHttps(cluster: Cluster): Promise<void> {
     'curl trusts the certificate, with the root that photoncloud-ctl tls root prints',
   );
   await waitFor('the report of the certificate', async () =>
-    (await cluster.ctl(['tls', 'list'])).stdout.includes(' valid '),
+    (await cluster.ctl(['domain', 'list'])).stdout.includes(' valid '),
   );
-  say(await must(cluster, ['tls', 'list']));
+  say(await must(cluster, ['domain', 'list']));
 }
 
 async function loseNode(cluster: Cluster): Promise<void> {

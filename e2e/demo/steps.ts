@@ -129,7 +129,7 @@ export async function allowCalls({ cluster, call, addressOf }: Stage): Promise<v
   );
   say(`   ${refusal}`);
   check(true, 'apigateway is refused by creditservice');
-  say(await must(cluster, ['policy', 'explain', 'apigateway', 'creditservice']));
+  say(await must(cluster, ['network', 'policy', 'explain', 'apigateway', 'creditservice']));
   say(await must(cluster, ['apply', '-f', '-'], readFileSync(join(examples, 'policies.yaml'), 'utf8')));
 }
 

@@ -224,7 +224,7 @@ export async function openShop(name: string, prepare?: (cluster: InstalledCluste
     const { ctl, sql } = operatorOn(first);
     await prepare?.(cluster);
     await Promise.all([addAptPostgres(machines, apt), trustSsh(first, machines.slice(1))]);
-    await ctl('control-plane', 'add', 'node-2', 'node-3', '--etcd', etcdProgram, '--yes');
+    await ctl('cluster', 'control-plane', 'add', 'node-2', 'node-3', '--etcd', etcdProgram, '--yes');
     assert.equal((await setFloatingAddress(cluster.admin, address)).code, 0);
     const created = await ctl('db', 'create', aptPostgresImage, 'main', '--replicas=3', ...smallServer, '--wait=900s');
     assert.match(created, /^No single point of failure/m);

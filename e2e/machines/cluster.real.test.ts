@@ -29,7 +29,7 @@ const routeAnswers = (): Promise<boolean> =>
   );
 
 async function secureRouteAnswers(): Promise<void> {
-  const root = async (): Promise<string> => (await deployer.ctl(['tls', 'root'])).stdout;
+  const root = async (): Promise<string> => (await deployer.ctl(['domain', 'root-ca'])).stdout;
   await waitFor('the route with HTTPS', async () =>
     servedSerial(cluster.first.ip, 'web.internal', await root(), '/healthz'),
   );
@@ -60,10 +60,10 @@ test("install has made the first admin, and root on the controller's machine inv
     /\/invitation#photoncloud_invitation_/,
   );
   assert.match((await deployer.ctl(['user', 'invite', 'admin', '--reset'])).stderr, /needs the role admin/);
-  const { id } = JSON.parse(await cluster.first.must('photoncloud-ctl token create --role admin -o json')) as {
+  const { id } = JSON.parse(await cluster.first.must('photoncloud-ctl user token create --role admin -o json')) as {
     id: string;
   };
-  assert.match(await cluster.first.must(`photoncloud-ctl token revoke ${id}`), /revoked/);
+  assert.match(await cluster.first.must(`photoncloud-ctl user token revoke ${id}`), /revoked/);
 });
 
 test('the agent and the store run with the given settings', async () => {

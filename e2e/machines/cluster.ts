@@ -235,11 +235,11 @@ export async function addUser(first: Machine, role: string): Promise<ApiUser> {
   // Debian has a group `operator` already.
   await first.must(`useradd --create-home --no-user-group ${role}`);
   if (role === 'operator') {
-    await first.must(`photoncloud-ctl store credentials --name ${role} --out ${dir}; chown -R ${role} ${dir}`);
+    await first.must(`photoncloud-ctl cluster store credentials --name ${role} --out ${dir}; chown -R ${role} ${dir}`);
     return userAt(first, role, `${dir}/config.toml`);
   }
-  const token = await first.must(`photoncloud-ctl token create --role ${role}`);
-  await first.write(`${dir}/ca.crt`, await first.must('photoncloud-ctl cert root'));
+  const token = await first.must(`photoncloud-ctl user token create --role ${role}`);
+  await first.write(`${dir}/ca.crt`, await first.must('photoncloud-ctl cluster cert root'));
   const principal = accountOf(first, role, '');
   const { code, stderr } = await principal.ctl(
     ['login', `${first.ip}:${installPorts.controller}`, '--ca-file', `${dir}/ca.crt`, '--token-file', '-'],

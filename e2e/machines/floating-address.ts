@@ -7,7 +7,7 @@ import type { Machine } from './machine.ts';
 
 export async function setFloatingAddress({ ctl }: ApiUser, address: string): Promise<Output> {
   const meta = JSON.parse((await ctl(['get', 'cluster', '-o', 'json'])).stdout) as object;
-  return ctl(['put', 'cluster', '-f', '-'], JSON.stringify({ ...meta, floating_address: address }));
+  return ctl(['apply', 'cluster', '-f', '-'], JSON.stringify({ ...meta, floating_address: address }));
 }
 
 /** Waits until `status` shows one holder and this many standbys. Returns the holder's name. */

@@ -206,7 +206,17 @@ test('under AppArmor and no-new-privileges, an app and a debug shell signal thei
   for (const [machine, service] of apps()) {
     assert.match(await inside(machine, service, script), confined);
     assert.match(
-      await ctl(['debug', service, '--image', busyboxImage, '--', 'sh', '-ec', `test -d /proc/1/root/www; ${script}`]),
+      await ctl([
+        'exec',
+        '--debug',
+        service,
+        '--image',
+        busyboxImage,
+        '--',
+        'sh',
+        '-ec',
+        `test -d /proc/1/root/www; ${script}`,
+      ]),
       confined,
     );
   }

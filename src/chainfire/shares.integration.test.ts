@@ -189,7 +189,7 @@ test('a node with too much output and too many events still reports its states a
 test('any other user leaves room for controllers and operators, and nodes write even when these have filled the store', async (t) => {
   const { as, compact, running } = await startStore(t);
   const storeStatus = async (): Promise<string> => {
-    const { printed, ended } = runHere(['store', 'status'], {
+    const { printed, ended } = runHere(['cluster', 'store', 'status'], {
       env: { PHOTONCLOUD_ENDPOINTS: running().url, HOME: '/nonexistent' },
     });
     assert.equal(await ended, 0, printed.err);

@@ -144,7 +144,7 @@ describe('init', () => {
     const ctl = new Ctl();
     const ca = join(dir, 'init/ca');
     const config = join(dir, 'init/ctl.toml');
-    const out = await ctl.ok(['init', '--environment', 'prod', '--ca-dir', ca, '--write-config', config]);
+    const out = await ctl.ok(['cluster', 'init', '--environment', 'prod', '--ca-dir', ca, '--write-config', config]);
     assert.match(out, /cluster c\d+ \(prod\) created/);
     const lost = await new Ctl().run([
       'init',
@@ -165,7 +165,7 @@ describe('init', () => {
     assert.ok(!existsSync(join(ca, caId, 'root.key')), 'the key of the root is elsewhere');
     const meta = (await ctl.json(['get', 'cluster'])) as Record<string, unknown>;
     assert.deepEqual([meta['cluster_id'], meta['environment'], typeof meta['uid']], [ctl.cluster, 'prod', 'string']);
-    const again = await ctl.run(['init', '--environment', 'dev', '--ca-dir', join(dir, 'init/other')]);
+    const again = await ctl.run(['cluster', 'init', '--environment', 'dev', '--ca-dir', join(dir, 'init/other')]);
     assert.equal(again.code, 4);
     assert.match(again.err, /exists already/);
     assert.ok(!existsSync(join(dir, 'init/other')));
@@ -208,7 +208,14 @@ describe('init', () => {
 
   test('an invalid environment is refused', async () => {
     const ctl = new Ctl();
-    const { code, err } = await ctl.run(['init', '--environment', 'production', '--ca-dir', join(dir, 'none')]);
+    const { code, err } = await ctl.run([
+      'cluster',
+      'init',
+      '--environment',
+      'production',
+      '--ca-dir',
+      join(dir, 'none'),
+    ]);
     assert.equal(code, 2);
     assert.match(err, /\$\.environment must be one of dev, stg, prod, test; found "production"/);
     assert.ok(!existsSync(join(dir, 'none')));
@@ -239,8 +246,10 @@ describe('records', () => {
     assert.equal(((await ctl.json(['get', 'nodes'])) as unknown[]).length, 2);
     assert.match(await ctl.ok(['get', 'svc']), /^SERVICE +READY +UPDATED.*\nweb +\?\/2/);
     assert.match(await ctl.ok(['get', 'node', '-o', 'wide']), /n1 .*zone=a/);
-    assert.equal((await ctl.run(['diff', '-f', files])).code, 0);
-    const changed = await ctl.run(['diff', '-f', '-'], { input: manifest.replace('"replicas":2', '"replicas":3') });
+    assert.equal((await ctl.run(['apply', '--diff', '-f', files])).code, 0);
+    const changed = await ctl.run(['apply', '--diff', '-f', '-'], {
+      input: manifest.replace('"replicas":2', '"replicas":3'),
+    });
     assert.equal(changed.code, 1);
     assert.match(changed.out, /~ service\/web\n {4}\$\.replicas: 2 → 3\n/);
     assert.match(
@@ -263,7 +272,7 @@ describe('records', () => {
     const dry = await ctl.ok(['apply', '--dry-run', '-f', '-'], manifest);
     assert.match(dry, /\+ service\/web/);
     assert.match(dry, /The controller would then:[\s\S]*instance_create +instances\/web\//);
-    const diff = await ctl.run(['diff', '-f', '-', '-o', 'json'], { input: manifest });
+    const diff = await ctl.run(['apply', '--diff', '-f', '-', '-o', 'json'], { input: manifest });
     assert.equal(diff.code, 1);
     const { changes, actions } = JSON.parse(diff.out) as { changes: { action: string }[]; actions: { kind: string }[] };
     assert.deepEqual(
@@ -366,7 +375,7 @@ describe('records', () => {
     assert.equal((await etcd.etcdctl('get', '--prefix', `photoncloud/clusters/${ctl.cluster}/`)).trim(), '');
     assert.equal(
       (
-        await ctl.run(['diff', '-f', '-'], {
+        await ctl.run(['apply', '--diff', '-f', '-'], {
           input: `${manifest}\n---\nkind: Cluster\nenvironment: dev\ncluster_id: ${ctl.cluster}`,
         })
       ).code,
@@ -442,24 +451,24 @@ describe('records', () => {
   test('put guards writes with --expect, and needs --force for kinds of other owners', async () => {
     const ctl = new Ctl();
     await ctl.init();
-    await ctl.ok(['put', 'service', 'web'], JSON.stringify(service));
+    await ctl.ok(['apply', 'service', 'web'], JSON.stringify(service));
     const { mod_revision: read } = (await ctl.json(['get', 'service', 'web'])) as { mod_revision: number };
-    await ctl.ok(['put', 'service', '--expect', String(read)], JSON.stringify({ ...service, replicas: 3 }));
-    const stale = await ctl.run(['put', 'service', '--expect', String(read)], {
+    await ctl.ok(['apply', 'service', '--expect', String(read)], JSON.stringify({ ...service, replicas: 3 }));
+    const stale = await ctl.run(['apply', 'service', '--expect', String(read)], {
       input: JSON.stringify({ ...service, replicas: 4 }),
     });
     assert.equal(stale.code, 4);
     assert.match(stale.err, /\$\.replicas: 2 → 3/);
     assert.equal(((await ctl.json(['get', 'service', 'web'])) as { replicas: number }).replicas, 3);
     const status = { observed_mod_revision: 1, desired: 0, ready: 0, updated: 0, blocked: [], conditions: [] };
-    const foreign = await ctl.run(['put', 'status', 'web'], { input: JSON.stringify(status) });
+    const foreign = await ctl.run(['apply', 'status', 'web'], { input: JSON.stringify(status) });
     assert.equal(foreign.code, 2);
     assert.match(foreign.err, /is written by the controller.*--force/);
-    await ctl.ok(['put', 'status', 'web', '--force'], JSON.stringify(status));
-    const wrong = await ctl.run(['put', 'service', 'other'], { input: JSON.stringify(service) });
+    await ctl.ok(['apply', 'status', 'web', '--force'], JSON.stringify(status));
+    const wrong = await ctl.run(['apply', 'service', 'other'], { input: JSON.stringify(service) });
     assert.equal(wrong.code, 2);
     assert.match(wrong.err, /must agree with the record's key: "other"; found "web"/);
-    assert.equal((await ctl.run(['put', 'service', '--expect', 'x'], { input: manifest })).code, 2);
+    assert.equal((await ctl.run(['apply', 'service', '--expect', 'x'], { input: manifest })).code, 2);
   });
 
   test('of several simultaneous applies each writes onto the version that it read, or reports the other change', async () => {
@@ -581,10 +590,10 @@ describe('records', () => {
       ['apply', '-f', '-'],
       `${policy('all', '*', 'strict', true)}---\n${policy('open', 'legacy', 'disabled', false)}`,
     );
-    const strict = await ctl.run(['policy', 'explain', 'other', 'web']);
+    const strict = await ctl.run(['network', 'policy', 'explain', 'other', 'web']);
     assert.match(strict.out, /policy all \(\* → web\)[\s\S]*uses mtls[\s\S]*accepts mtls/);
     assert.match(strict.err, /policy open \(legacy → web\) allows calls to web from anonymous callers \(plain/);
-    const answer = (await ctl.json(['policy', 'explain', 'legacy', 'web'])) as Record<string, unknown>;
+    const answer = (await ctl.json(['network', 'policy', 'explain', 'legacy', 'web'])) as Record<string, unknown>;
     assert.deepEqual([answer['mode'], answer['speaks']], ['disabled', 'plain']);
     const contrary = await ctl.run(['apply', '-f', '-'], { input: policy('open', 'legacy', 'disabled', true) });
     assert.match(contrary.err, /mtls_required: true has no effect with mode disabled/);
@@ -605,7 +614,7 @@ describe('waiting and watching', () => {
       blocked: [],
       conditions: [],
     };
-    await ctl.ok(['put', 'status', 'web', '--force'], JSON.stringify(status));
+    await ctl.ok(['apply', 'status', 'web', '--force'], JSON.stringify(status));
   }
 
   test('--wait ends when the status of this write is ready', async () => {
@@ -641,7 +650,7 @@ describe('waiting and watching', () => {
     await ctl.init();
     await ctl.ok(['apply', '-f', '-'], manifest);
     const instance = { instance_id: 'web-0', service: 'web', node_id: 'n1', ip: '10.0.0.1', port: 1, state: 'ready' };
-    await ctl.ok(['put', 'instance', 'web/web-0'], JSON.stringify(instance));
+    await ctl.ok(['apply', 'instance', 'web/web-0'], JSON.stringify(instance));
     const { printed, ended } = ctl.begin(['delete', 'service', 'web', `--wait=${patienceMs}ms`]);
     await waitFor('it waits', () => printed.out.includes('1 instance left: 1 ready'));
     await etcd.etcdctl('del', ctl.key('instance', 'web', 'web-0'));
@@ -654,7 +663,7 @@ describe('waiting and watching', () => {
     const ctl = new Ctl();
     await ctl.init();
     await ctl.ok(['apply', '-f', '-'], manifest);
-    const child = ctl.start(['watch', 'service', '-o', 'json']);
+    const child = ctl.start(['get', '--watch', 'service', '-o', 'json']);
     let out = '';
     child.stdout?.on('data', (data: Buffer) => (out += data.toString()));
     const ended = collect(child);

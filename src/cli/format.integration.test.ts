@@ -49,8 +49,11 @@ async function emptyStore(t: TestContext) {
 
 async function withCluster(t: TestContext): ReturnType<typeof emptyStore> {
   const store = await emptyStore(t);
-  assert.equal((await store.ctl(['init', '--environment', 'test', '--ca-dir', join(store.dir, 'ca')])).code, 0);
-  assert.equal((await store.ctl(['put', 'service'], web)).code, 0);
+  assert.equal(
+    (await store.ctl(['cluster', 'init', '--environment', 'test', '--ca-dir', join(store.dir, 'ca')])).code,
+    0,
+  );
+  assert.equal((await store.ctl(['apply', 'service'], web)).code, 0);
   return store;
 }
 
@@ -66,7 +69,7 @@ test('init records the format, and apply, edit and put neither remove nor raise 
   const refusal = /\$\.format changes only with an upgrade; expected format: 4/;
   for (const script of ['/format/s/4/5/', '/format/d'])
     assert.match((await ctl(['edit', 'cluster'], undefined, { EDITOR: `sed -i '${script}'` })).text, refusal);
-  assert.match((await ctl(['put', 'cluster', '--force'], { ...(await meta()), format: 5 })).text, refusal);
+  assert.match((await ctl(['apply', 'cluster', '--force'], { ...(await meta()), format: 5 })).text, refusal);
   assert.equal((await ctl(['edit', 'cluster'], undefined, { EDITOR: "sed -i '/^environment/s/dev/stg/'" })).code, 0);
   const { environment, format } = await meta();
   assert.deepEqual([environment, format], ['stg', 4]);
@@ -112,17 +115,17 @@ for (const { advice, age, format } of unsupported)
       string,
       string,
     ];
-    for (const path of [file, directory]) await source.ctl(['store', 'export', path]);
+    for (const path of [file, directory]) await source.ctl(['cluster', 'store', 'export', path]);
     await source.putMeta({ ...(await source.meta()), format });
-    assert.match((await source.ctl(['store', 'import', file, '--force'])).text, refusalFor(format));
-    assert.match((await source.ctl(['store', 'copy', '--to', target.url])).text, refusalFor(format));
-    assert.equal((await source.ctl(['store', 'export', ofOther])).code, 0, 'a backup is always possible');
-    assert.match((await target.ctl(['store', 'import', ofOther])).text, refusalFor(format));
+    assert.match((await source.ctl(['cluster', 'store', 'import', file, '--force'])).text, refusalFor(format));
+    assert.match((await source.ctl(['cluster', 'store', 'copy', '--to', target.url])).text, refusalFor(format));
+    assert.equal((await source.ctl(['cluster', 'store', 'export', ofOther])).code, 0, 'a backup is always possible');
+    assert.match((await target.ctl(['cluster', 'store', 'import', ofOther])).text, refusalFor(format));
     for (const head of [file, join(directory, '%export')])
       writeFileSync(head, readFileSync(head, 'utf8').replace(/("photoncloud_export": ?)4/, `$1${format}`));
     for (const path of [file, directory])
       assert.match(
-        (await target.ctl(['store', 'import', path])).text,
+        (await target.ctl(['cluster', 'store', 'import', path])).text,
         new RegExp(`the export has format ${format}, but .*${advice.source}`, 'i'),
       );
     assert.equal(await target.revision(), empty);
@@ -132,9 +135,9 @@ test('a cluster whose meta record a user wrote without a format is accepted, and
   const source = await emptyStore(t);
   const target = await emptyStore(t);
   await source.putMeta({ cluster_id: 'demo', environment: 'test', created_at: '2026-01-01T00:00:00Z' });
-  assert.equal((await source.ctl(['put', 'service'], web)).code, 0);
+  assert.equal((await source.ctl(['apply', 'service'], web)).code, 0);
   assert.match((await source.ctl(['status'])).text, /format 3$/m);
   const file = join(source.dir, 'all.jsonl');
-  await source.ctl(['store', 'export', file]);
-  assert.equal((await target.ctl(['store', 'import', file])).code, 0);
+  await source.ctl(['cluster', 'store', 'export', file]);
+  assert.equal((await target.ctl(['cluster', 'store', 'import', file])).code, 0);
 });

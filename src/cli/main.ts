@@ -93,10 +93,14 @@ async function flush(): Promise<void> {
     await new Promise<void>((resolve) => stream.write('', () => resolve()));
 }
 
+const args = process.argv.slice(2);
+const isLocalCluster = /^(cluster )?dev( |$)/.test(args.join(' '));
+// After a signal, `job exec` and its alias `run` still delete their job.
+const graceMs = args.includes('job') || args.includes('run') ? 30_000 : 2000;
+
 await runMain({
   name: 'photoncloud-ctl',
-  // After a signal, `run` still deletes its job.
-  ...(process.argv[2] === 'dev' ? { hasChildren: true } : { graceMs: process.argv.includes('run') ? 30_000 : 2000 }),
+  ...(isLocalCluster ? { hasChildren: true } : { graceMs }),
   run: async (signal) => {
     try {
       const host = {
@@ -108,7 +112,7 @@ await runMain({
         signal,
         become: becomeOurs,
       };
-      return await runCommand({ args: process.argv.slice(2), ...host });
+      return await runCommand({ args, ...host });
     } finally {
       await flush();
     }

@@ -41,12 +41,12 @@ import { stateDirectory } from '#platform/user-directories.ts';
 import { addStoreCommands, explainDenied } from '#cli/store/index.ts';
 import { createCommand, type Runner, type Runners } from '#cli/core/command.ts';
 import { addAlertCommands } from '#cli/explain/alert.ts';
-import { addApplyCommands } from '#cli/records/apply.ts';
+import { addApplyCommand } from '#cli/records/apply.ts';
 import { addDatabaseCommands } from '#cli/databases/db.ts';
-import { addDebugCommand, type Streams } from '#cli/apps/debug.ts';
+import { type Streams } from '#cli/apps/debug.ts';
 import { addCompletionCommands } from '#cli/completion/index.ts';
 import { addUserCommands } from '#cli/access/users.ts';
-import { addCredentialCommands } from '#cli/access/credentials.ts';
+import { addCredentialCommands, addDashboardCommand } from '#cli/access/credentials.ts';
 import { addDeleteCommand } from '#cli/records/delete.ts';
 import { addDescribeCommand } from '#cli/explain/describe.ts';
 import { addDoctorCommand } from '#cli/explain/doctor/index.ts';
@@ -62,21 +62,20 @@ import { addLoginCommands } from '#cli/access/login.ts';
 import { addMeshCommands } from '#cli/network/mesh.ts';
 import { addPolicyCommands } from '#cli/network/policy.ts';
 import { addJobCommands } from '#cli/jobs/job.ts';
-import { addComposeCommands } from '#cli/stacks/compose.ts';
 import { addProblemsCommand } from '#cli/explain/problems.ts';
-import { addPutCommand } from '#cli/records/put.ts';
 import { addLogForwardingCommands } from '#cli/logs/forwarding.ts';
 import { addLogsCommand } from '#cli/logs/index.ts';
 import { addPortForwardCommand } from '#cli/network/port-forward/index.ts';
 import { addRegistryCommands } from '#cli/images/registry.ts';
-import { addRolloutCommands } from '#cli/apps/rollout.ts';
+import { addRolloutCommands } from '#cli/rollouts/rollout.ts';
 import { addCopyCommand } from '#cli/apps/cp/index.ts';
 import { addExecCommand, separateCommand } from '#cli/apps/exec.ts';
-import { addRunCommand } from '#cli/jobs/run.ts';
+import { addOneOffCommand } from '#cli/jobs/run.ts';
 import { addNetworkCommands } from '#cli/network/network.ts';
 import { addPeerCommands } from '#cli/network/peer.ts';
 import { addRebalanceCommand } from '#cli/moves/rebalance.ts';
-import { addChangeCommands } from '#cli/stacks/change-service.ts';
+import { addDomainCommands } from '#cli/stacks/change-service.ts';
+import { addEnvCommands } from '#cli/stacks/env.ts';
 import { addScaleCommand } from '#cli/apps/scale.ts';
 import { addSecretCommands } from '#cli/secrets/secret.ts';
 import { addStackCommands } from '#cli/stacks/stack.ts';
@@ -85,7 +84,6 @@ import { addTlsCommands } from '#cli/ingress/tls.ts';
 import { addTopCommand } from '#cli/explain/top/index.ts';
 import { addUpgradeCommand } from '#cli/install/upgrade.ts';
 import { addVolumeCommands } from '#cli/volumes/volume.ts';
-import { addWatchCommand } from '#cli/records/watch.ts';
 import { addWhyCommand } from '#cli/explain/why.ts';
 import { addControlPlaneCommands } from '#cli/install/control-plane.ts';
 import { openLearnedEndpoints } from '#cli/core/learned-endpoints.ts';
@@ -93,7 +91,6 @@ import { directOperations } from '#cli/core/operations.ts';
 import { storeInspector } from '#cli/core/store-inspector.ts';
 import { explainRefusal } from '#cli/core/connection-diagnosis.ts';
 import { addAppCommands } from '#cli/catalogs/app.ts';
-import { addCatalogCommands } from '#cli/catalogs/catalog.ts';
 import { addDevCommand } from '#cli/dev/command.ts';
 import { readKeys } from '#cli/backups/target.ts';
 import { connectionOptions } from '#cli/help/connection.ts';
@@ -311,77 +308,98 @@ function rootCommand(host: Host, commandRunners: Runners) {
   return program;
 }
 
+function addAppAndDataCommands(program: Command, host: Host): void {
+  addStackCommands(program, host);
+  addAppCommands(program);
+  addRolloutCommands(program);
+  addScaleCommand(program);
+  addEnvCommands(program, host.stdin);
+  addSecretCommands(program, host);
+  addExecCommand(program, host);
+  addCopyCommand(program, host.streams);
+
+  const domain = program.command('domain');
+  addDomainCommands(domain);
+  addTlsCommands(domain);
+
+  const job = program.command('job');
+  addJobCommands(job);
+  addOneOffCommand(job, host);
+
+  addVolumeCommands(program);
+  addBackupCommands(program, host.stdin);
+  addDatabaseCommands(program, host);
+}
+
+function addRecordAndDiagnosisCommands(program: Command, { env, stdin }: Host): void {
+  addGetCommand(program);
+  addDescribeCommand(program);
+  addApplyCommand(program, stdin);
+  addEditCommand(program, env);
+  addDeleteCommand(program);
+
+  addStatusCommand(program);
+  addWhyCommand(program);
+  addLogsCommand(program);
+  addTopCommand(program);
+  addProblemsCommand(program);
+  addEventsCommand(program);
+  addDoctorCommand(program, env);
+}
+
+function addClusterGroup(cluster: Command, host: Host, installHost: InstallHost): void {
+  const { env, stdin } = host;
+  addDashboardCommand(cluster, env);
+  addUpgradeCommand(cluster, env);
+  addRebalanceCommand(cluster);
+  addControlPlaneCommands(cluster, installHost, stdin);
+  addAlertCommands(cluster, stdin);
+  addLogForwardingCommands(cluster, stdin);
+  addRegistryCommands(cluster, stdin);
+  addImageCommands(cluster, env);
+  addGrantCommands(cluster);
+  addClusterCommands(cluster, env, stdin);
+  addCertCommands(cluster, env);
+  addStoreCommands(cluster, env);
+  addInitCommand(cluster, env);
+  addDevCommand(cluster, host);
+}
+
 /** Defines the program with its commands; `ran` gets the exit code. */
 function build(host: Host, open: Open, ran: (code: number) => void): Command {
   const program = rootCommand(host, runners(host, open, ran));
-  addLoginCommands(program, host);
-  addGetCommand(program);
-  addWatchCommand(program);
-  addDescribeCommand(program);
-  addPutCommand(program, host.stdin);
-  addDeleteCommand(program);
-  addEditCommand(program, host.env);
-  addApplyCommands(program, host.stdin);
-  addRolloutCommands(program);
-  addScaleCommand(program);
-  addRebalanceCommand(program);
-  addGrantCommands(program);
-  addSecretCommands(program, host);
+  const installHost = installHostOf(host, open);
+  addAppAndDataCommands(program, host);
+  addRecordAndDiagnosisCommands(program, host);
+  addClusterGroup(program.command('cluster'), host, installHost);
+
+  const node = program.command('node');
   // All arguments after `join` are for the agent, even if they look like global flags.
-  const { args, become } = host;
-  addNodeCommands(program, host.env, () =>
-    become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))),
-  );
-  addNetworkCommands(program);
-  addPeerCommands(program);
-  addUserCommands(program);
-  addCredentialCommands(program, host.env);
-  addAuditCommands(program);
-  addAuthCommands(program);
-  addLogsCommand(program);
-  addLogForwardingCommands(program, host.stdin);
-  addPortForwardCommand(program);
-  addTopCommand(program);
-  addVolumeCommands(program);
-  addBackupCommands(program, host.stdin);
-  addImageCommands(program, host.env);
-  addRegistryCommands(program, host.stdin);
-  addAlertCommands(program, host.stdin);
-  addDebugCommand(program, host);
-  addExecCommand(program, host);
-  addCopyCommand(program, host.streams);
-  addRunCommand(program, host);
-  addDatabaseCommands(program, host);
-  addJobCommands(program);
-  addCertCommands(program, host.env);
-  addTlsCommands(program);
-  addChangeCommands(program, host.stdin);
-  addInitCommand(program, host.env);
-  addUpgradeCommand(program, host.env);
-  addStatusCommand(program);
-  addProblemsCommand(program);
-  addWhyCommand(program);
-  addEventsCommand(program);
-  addPolicyCommands(program, host.env);
-  addMeshCommands(program, host.env);
-  addDoctorCommand(program, host.env);
-  addStoreCommands(program, host.env);
-  addClusterCommands(program, host.env, host.stdin);
-  addComposeCommands(program, host);
-  addStackCommands(program, host);
-  addCatalogCommands(program);
-  addAppCommands(program);
-  addCompletionCommands(program, {
+  const { args, become, env } = host;
+  addNodeCommands(node, env, () => become('photoncloud-agent', args.slice(args.indexOf('join', args.indexOf('node')))));
+  addInstallCommands(program, node, installHost);
+
+  const network = program.command('network');
+  addNetworkCommands(network);
+  addPeerCommands(network);
+  addPortForwardCommand(network);
+  addPolicyCommands(network, env);
+  addMeshCommands(network, env);
+
+  const users = program.command('user');
+  addLoginCommands(program, users, host);
+  addUserCommands(users);
+  addCredentialCommands(users);
+  addAuditCommands(users);
+  addAuthCommands(users);
+  addCompletionCommands(program, users, {
     ...host,
     open: (flags) => openStore(flags, host),
     openApi: (flags, signal) => openChosenApi(flags, { ...host, signal }),
     parser: () =>
       build({ ...host, terminal: { ...host.terminal, out: () => undefined, err: () => undefined } }, open, ran),
   });
-  addDevCommand(program, host);
-  const installHost = installHostOf(host, open);
-  addInstallCommands(program, installHost);
-  addControlPlaneCommands(program, installHost, host.stdin);
+
   addExplainCommand(program, host.terminal);
   addHelp(program);
   return program;
@@ -396,7 +414,7 @@ export function describeProgram(): Command {
   );
 }
 
-/** Parses the arguments, which may be a habit from Docker or kubectl, and runs the action of their command. */
+/** Parses the arguments, which may be an alias or a habit from Docker or kubectl, and runs their command. */
 export async function parseCommandLine(program: Command, args: readonly string[]): Promise<void> {
   await program.parseAsync(separateCommand(program, translateHabits(program, args)), { from: 'user' });
 }

@@ -217,7 +217,8 @@ async function build(scratch: Scratch, options: ClusterOptions): Promise<Cluster
   const ctl = (args: string[], input?: string) =>
     runCtl(args, { env: ctlEnvironment(scratch.dir), ...(input === undefined ? {} : { input }) });
   const files = join(scratch.dir, 'etcd-tls');
-  const init = () => ctl(['init', '--environment', environment, '--ca-dir', caDir, '--out', files, '--insecure']);
+  const init = () =>
+    ctl(['cluster', 'init', '--environment', environment, '--ca-dir', caDir, '--out', files, '--insecure']);
   let made = await init();
   if (options.startSecured) {
     await options.startSecured(files);

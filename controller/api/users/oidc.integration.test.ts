@@ -155,11 +155,11 @@ describe('logins at an OIDC provider', () => {
       'anna',
     );
     assert.equal(await ended, 0, printed.err);
-    const listed = runHere(['session', 'list', '-o', 'json'], { env });
+    const listed = runHere(['user', 'session', 'list', '-o', 'json'], { env });
     assert.equal(await listed.ended, 0, listed.printed.err);
     const own = (JSON.parse(listed.printed.out) as CredentialSummary[]).find((credential) => credential.is_current);
     assert.equal(own?.user, 'oidc/anna@example.com');
-    assert.equal(await runHere(['logout'], { env }).ended, 0);
+    assert.equal(await runHere(['user', 'logout'], { env }).ended, 0);
     assert.equal((await api.store.get(keyOf('demo', 'credential', 'session', own.id))).kv, undefined);
   });
 

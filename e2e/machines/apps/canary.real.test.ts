@@ -120,7 +120,7 @@ test('the dashboard shows both error rates, and promotes the canary', async (t) 
   await waitFor('a call of the canary', async () => (await call(ingress(), host, path)).body === 'v3');
   const browser = await startBrowser({ host: cluster.first.ip, address: cluster.first.ip });
   t.after(() => browser.close());
-  const { url } = JSON.parse(await cluster.first.must('photoncloud-ctl dashboard -o json')) as { url: string };
+  const { url } = JSON.parse(await cluster.first.must('photoncloud-ctl cluster dashboard -o json')) as { url: string };
   const page = await browser.open(url);
   await page.getByRole('link', { name: 'Volumes' }).waitFor();
   await page.goto(`${new URL(url).origin}/services/${service}`);

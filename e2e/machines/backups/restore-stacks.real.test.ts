@@ -76,7 +76,7 @@ test("a restored cluster has a template's files, the image and the files of the 
   const [recoveryKey] = /AGE-SECRET-KEY-1\w+/.exec(await ctl('cluster recovery-key')) ?? assert.fail();
   await ctl(`backup target add far ${s3.location}`, keys);
   await git.push('public', catalogFiles({ image: busyboxImage }));
-  await ctl(`catalog add ${git.httpsUrl('public')}`);
+  await ctl(`app catalog add ${git.httpsUrl('public')}`);
   await ctl(`app install notes --host notes.example ${wait}`);
   await git.push('public-shop', filesOf('deployed'));
   await ctl(`stack deploy shop --from ${git.httpsUrl('public-shop')}`);
@@ -99,5 +99,5 @@ test("a restored cluster has a template's files, the image and the files of the 
     'deployed\ndeployed\nwritten\n',
   );
   assert.equal(await sql(spare, 'TABLE rows'), '42\n');
-  assert.match(await spare.must('photoncloud-ctl stack history shop'), /rebuild of lost images/);
+  assert.match(await spare.must('photoncloud-ctl rollout history stack/shop'), /rebuild of lost images/);
 });

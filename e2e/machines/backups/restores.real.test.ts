@@ -106,7 +106,7 @@ test('with only a login to the API, the steps of explain get a file and a row ba
     `useradd --create-home ${user}; photoncloud-ctl cert root >/home/${user}/ca.crt; chmod 644 /home/${user}/ca.crt`,
   );
   const login = `cd; photoncloud-ctl login ${first.ip}:${installPorts.controller} --ca-file ca.crt --token-file -`;
-  await first.must(login, { user, input: await ctl('token create --role operator') });
+  await first.must(login, { user, input: await ctl('user token create --role operator') });
   const remote = (line: string): Promise<string> => first.must(`cd; photoncloud-ctl --timeout 5m ${line}`, { user });
   const follow = async (name: string, image: string): Promise<void> => {
     const { compose = '', examples = {} } = topics[name] ?? assert.fail(name);

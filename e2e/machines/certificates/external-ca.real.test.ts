@@ -108,10 +108,10 @@ const updateStore = (): Promise<string> =>
 /** Starts a rotation with these flags, and continues until the next CA signs and the store has its certificate. */
 async function rotate(flags: string): Promise<void> {
   const { first } = cluster;
-  await first.must(`photoncloud-ctl cert rotate-ca ${flags}`);
+  await first.must(`photoncloud-ctl cluster cert rotate-ca ${flags}`);
   await updateStore();
   await waitFor('the next CA to sign', async () =>
-    /step 2 of 2/.test(await first.must('photoncloud-ctl cert rotate-ca --status')),
+    /step 2 of 2/.test(await first.must('photoncloud-ctl cluster cert rotate-ca --status')),
   );
   await updateStore();
 }
@@ -121,7 +121,7 @@ test('rotations to the next external CA and back to a self-signed one fail no ca
   const ingress = { host: first.ip, port: 80 };
   await waitFor('the route', async () => (await call(ingress, 'web.example', '/healthz')).status === 200);
   const calls = steadyCalls(ingress, 'web.example', '/healthz');
-  await first.must('photoncloud-ctl cert rotate-ca --ca-csr /root/ca.csr');
+  await first.must('photoncloud-ctl cluster cert rotate-ca --ca-csr /root/ca.csr');
   const next = await answer(first, {
     extensions: [...caExtensions(0), 'nameConstraints = critical, permitted;DNS:internal'],
   });
@@ -129,15 +129,15 @@ test('rotations to the next external CA and back to a self-signed one fail no ca
   await servesWith(next);
   await servesWith(pki.root.certPem);
   // Otherwise the agents take up to an hour.
-  const holders = JSON.parse(await first.must('photoncloud-ctl cert list -o json')) as { holder: string }[];
+  const holders = JSON.parse(await first.must('photoncloud-ctl cluster cert list -o json')) as { holder: string }[];
   for (const holder of new Set(holders.map((holder) => holder.holder)))
-    if (/^(node|service)\//.test(holder)) await first.must(`photoncloud-ctl cert renew ${holder}`);
+    if (/^(node|service)\//.test(holder)) await first.must(`photoncloud-ctl cluster cert renew ${holder}`);
   await waitFor('the end', async () =>
     /no rotation/.test((await first.run('sleep 5; photoncloud-ctl cert rotate-ca --finish')).stdout),
   );
   await updateStore();
   await rotate('--self-signed');
-  const roots = await first.must('photoncloud-ctl cert root; photoncloud-ctl tls root');
+  const roots = await first.must('photoncloud-ctl cluster cert root; photoncloud-ctl domain root-ca');
   const own = trustAnchors(roots).filter(({ subject }) => subject.startsWith('O=prod\n'));
   await servesWith(own.join(''));
   await calls.more(20);

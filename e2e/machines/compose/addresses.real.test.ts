@@ -295,7 +295,7 @@ describe('with WireGuard', () => {
         for (const protocol of ['tcp', 'udp'])
           assert.equal(await call(from, host, protocol, 5999), from.address, `${protocol} to ${host}`);
     }
-    assert.match(await ctl('policy', 'explain', 'shop-client', 'shop-server'), /WireGuard/);
+    assert.match(await ctl('network', 'policy', 'explain', 'shop-client', 'shop-server'), /WireGuard/);
     assert.match(await call(client, shop.vault.address), refused);
   });
 

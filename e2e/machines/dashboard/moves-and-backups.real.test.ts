@@ -49,7 +49,7 @@ before(async () => {
   await ctl('node uncordon node-3');
   await cluster.first.must(`echo first >${file}; head -c 20M /dev/urandom >${file}.large`);
   browser = await startBrowser({ host: cluster.first.ip, address: cluster.first.ip });
-  page = await browser.open((JSON.parse(await ctl('dashboard -o json')) as { url: string }).url);
+  page = await browser.open((JSON.parse(await ctl('cluster dashboard -o json')) as { url: string }).url);
   await page.getByRole('link', { name: 'Volumes' }).click();
 });
 

@@ -37,7 +37,7 @@ before(async () => {
   const { admin, net } = shop.cluster;
   await once(receiver.listen(0, net.gateway), 'listening');
   const url = `http://${net.gateway}:${(receiver.address() as AddressInfo).port}/`;
-  assert.equal((await admin.ctl(['alert', 'add', 'ops', '--delay=0s'], url)).code, 0);
+  assert.equal((await admin.ctl(['cluster', 'alert', 'add', 'ops', '--delay=0s'], url)).code, 0);
 });
 afterEach((t) => shop?.cluster.explainFailure(t));
 after(async () => {
@@ -146,7 +146,7 @@ test("the primary's postmaster hangs: that is critical, and a standby takes over
 test("the store's leader hangs: that is a problem with an alert, and the cluster can be changed", (t) =>
   survive(t, async () => {
     const { admin, first, machines } = shop.cluster;
-    const members = await operatorOn(first).ctl('control-plane', 'list');
+    const members = await operatorOn(first).ctl('cluster', 'control-plane', 'list');
     const leader = machines.find(({ name }) => new RegExp(`${name} .* leader`).test(members)) ?? assert.fail(members);
     await signalStore(leader, 'STOP');
     try {

@@ -35,7 +35,7 @@ before(async () => {
   await deploy();
   browser = await startBrowser({ host: cluster.first.ip, address: cluster.first.ip });
   page = await browser.open(
-    (JSON.parse(await cluster.first.must('photoncloud-ctl dashboard -o json')) as { url: string }).url,
+    (JSON.parse(await cluster.first.must('photoncloud-ctl cluster dashboard -o json')) as { url: string }).url,
   );
 });
 

@@ -50,8 +50,17 @@ test('scaling or deleting a server in use, and renaming its consumer, are refuse
 
 test("through the API, a stack's deployer deletes the stack and finds its database again, but gets nothing else of the server", async () => {
   const { token } = JSON.parse(
-    (await cluster.admin.ctl(['token', 'create', '--role=deployer', '--stack=shop', '--ttl=1d', '--output=json']))
-      .stdout,
+    (
+      await cluster.admin.ctl([
+        'user',
+        'token',
+        'create',
+        '--role=deployer',
+        '--stack=shop',
+        '--ttl=1d',
+        '--output=json',
+      ])
+    ).stdout,
   ) as { token: string };
   const login = `PHOTONCLOUD_URL=https://${cluster.first.ip}:8443 PHOTONCLOUD_TOKEN=${token} PHOTONCLOUD_CA_FILE=/srv/ca.pem`;
   await cluster.first.write('/srv/ca.pem', cluster.admin.identity.ca);

@@ -40,7 +40,7 @@ async function assertWorks(): Promise<void> {
 async function inDashboard(path: string, use: (page: Page) => Promise<unknown>): Promise<void> {
   const browser = await startBrowser({ host: cluster.first.ip, address: cluster.first.ip });
   try {
-    const { url } = JSON.parse(await on.ctl('dashboard', '-o', 'json')) as { url: string };
+    const { url } = JSON.parse(await on.ctl('cluster', 'dashboard', '-o', 'json')) as { url: string };
     const page = await browser.open(url);
     await page.goto(new URL(path, url).href);
     await use(page);

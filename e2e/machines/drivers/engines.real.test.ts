@@ -82,7 +82,8 @@ for (const system of ['debian-13', 'debian-testing'] as const) {
       await machine.must('docker build -q -t mine:1 -', { input: `FROM ${busyboxImage}\nWORKDIR /mine\n` });
       await says('image push mine:1', /\/var\/lib\/containerd\S* has .* free/);
       await machine.must('mount -o remount,size=4g /var/lib/containerd');
-      const [id = ''] = /sha256:[0-9a-f]{64}/.exec(await machine.must('photoncloud-ctl image push mine:1')) ?? [];
+      const [id = ''] =
+        /sha256:[0-9a-f]{64}/.exec(await machine.must('photoncloud-ctl cluster image push mine:1')) ?? [];
       await machine.must('docker rmi mine:1');
       await cluster.admin.apply([scripted('pushed', 'pwd', { image: id })]);
       assert.equal(await output('pushed'), '/mine\n');

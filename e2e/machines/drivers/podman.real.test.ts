@@ -205,7 +205,10 @@ test('logs, exec and a shell beside the app work', async () => {
   assert.deepEqual((await follower.ended).stdout.match(/\w+$/gm), ['2999', '3000', 'later']);
   assert.equal(await ctl('exec', 'web', 'cat', '/www/healthz'), 'ok\n');
   const [{ instance_id: id } = assert.fail()] = await readyInstances(admin, 'web', 1);
-  assert.equal(await ctl('debug', id, '--image', busyboxImage, '--', 'cat', '/proc/1/root/www/healthz'), 'ok\n');
+  assert.equal(
+    await ctl('exec', '--debug', id, '--image', busyboxImage, '--', 'cat', '/proc/1/root/www/healthz'),
+    'ok\n',
+  );
 });
 
 /** Runs `check` while the health command finds this file, and waits until the instance is ready again. */
@@ -315,7 +318,7 @@ test('an image that one machine builds keeps its command, and runs on both', asy
 });
 
 test('uninstall removes the containers, the bridges and their rules', async () => {
-  await two.must('photoncloud-ctl uninstall --yes');
+  await two.must('photoncloud-ctl node uninstall --yes');
   assert.equal(await two.must('podman ps -aq'), '');
   assert.doesNotMatch(await two.must('ip -brief link; nft list ruleset'), /^(br|pk)-|10\.2(08|10)\./m);
 });

@@ -125,7 +125,7 @@ test('the policy of a node refuses its reboot', async () => {
 
 test('with three members, a reboot warns of the quorum only while another member is down', async () => {
   await trustSsh(one, [two, three]);
-  await mustCtl(cluster, 'control-plane', 'add', 'node-2', 'node-3', '--etcd', etcdProgram, '--no-ingress');
+  await mustCtl(cluster, 'cluster', 'control-plane', 'add', 'node-2', 'node-3', '--etcd', etcdProgram, '--no-ingress');
   const stopsStore = async (): Promise<boolean> =>
     JSON.parse(await mustCtl(cluster, 'node', 'reboot', 'node-3', '--dry-run', '-o', 'json')).steps[0].stops_store;
   assert.equal(await waitFor('all agents', async () => String(await stopsStore())), 'false');

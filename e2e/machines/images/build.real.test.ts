@@ -59,7 +59,7 @@ async function idOn(machine: number, image: string): Promise<string> {
 
 const asPushed = (id: string): string => id.replace('sha256', 'localhost/photoncloud-pushed/prod');
 const pushes = async (): Promise<string[]> =>
-  (await must(cluster.admin, 'audit', 'list', '--action', 'image_push_requested', '-o', 'wide'))
+  (await must(cluster.admin, 'user', 'audit', 'list', '--action', 'image_push_requested', '-o', 'wide'))
     .split('\n')
     .filter((line) => line.includes('sha256:'));
 

@@ -129,7 +129,7 @@ test('a build has the limits and the filter of a confined container, and reaches
 
 test('a pushed image reaches a node to which it was not pushed', async () => {
   await one.must('docker build -t plain -', { input: `FROM ${busyboxImage}\nRUN echo pushed >/www/origin\n` });
-  const { stdout } = await cluster.admin.ctl(['image', 'push', 'plain', '--node', one.name]);
+  const { stdout } = await cluster.admin.ctl(['cluster', 'image', 'push', 'plain', '--node', one.name]);
   const image = /sha256:[0-9a-f]{64}/.exec(stdout)?.[0];
   await deployer.apply([serviceOf('plain', on(two), { image })], wait);
   assert.equal(await inside(two, 'plain', 'cat /www/origin'), 'pushed\n');

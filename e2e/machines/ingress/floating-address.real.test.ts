@@ -89,7 +89,7 @@ before(async () => {
   three = cluster.machine(3);
   client = await cluster.net.addHost('client', 50);
   address = cluster.net.address(100);
-  writeFileSync(caFile(), await one.must('photoncloud-ctl cert root'));
+  writeFileSync(caFile(), await one.must('photoncloud-ctl cluster cert root'));
   await onAll(cluster.machines, (machine) =>
     machine.must('ufw allow 22,80,443,8443/tcp; ufw allow from 10.208.0.0/12; ufw --force enable'),
   );
@@ -236,8 +236,8 @@ test('with three controllers, the dashboard and the API follow the address, also
   );
   const first = await heldByOneOf(cluster.machines);
   const others = cluster.machines.filter((machine) => machine !== first);
-  const token = (await one.must('photoncloud-ctl token create --role viewer')).trim();
-  await three.write('/srv/ca.pem', await one.must('photoncloud-ctl cert root'));
+  const token = (await one.must('photoncloud-ctl user token create --role viewer')).trim();
+  await three.write('/srv/ca.pem', await one.must('photoncloud-ctl cluster cert root'));
   const listNodes = `PHOTONCLOUD_URL=https://${address}:8443 PHOTONCLOUD_CA_FILE=/srv/ca.pem PHOTONCLOUD_TOKEN=${token} photoncloud-ctl get nodes`;
   assert.match(await three.must(listNodes), /node-3/);
   await first.must('systemctl stop photoncloud-controller');

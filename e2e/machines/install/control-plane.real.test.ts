@@ -39,7 +39,7 @@ async function succeeds(machine: Machine, line: string): Promise<string> {
 }
 
 async function refuses(machine: Machine, line: string, code: number, why: RegExp): Promise<void> {
-  const ended = await ctl(machine, `control-plane ${line}`);
+  const ended = await ctl(machine, `cluster control-plane ${line}`);
   assert.match(ended.stderr, why);
   assert.equal(ended.code, code);
 }
@@ -133,14 +133,14 @@ test('if etcd fails during the move, or the move is killed, the embedded store c
   const add = `add ${two.ip} node-3 --etcd /tmp/fake --no-ingress`;
   const continues = () =>
     waitFor('the embedded store', async () =>
-      /embedded +leader +running/.test((await ctl(one, 'control-plane list')).stdout),
+      /embedded +leader +running/.test((await ctl(one, 'cluster control-plane list')).stdout),
     );
   await underLoad(async () => {
     await fake('echo out of order >&2; exit 1');
     await refuses(one, add, 1, /out of order/);
     await continues();
     await fake('sleep infinity');
-    const adding = ctl(one, `control-plane ${add}`);
+    const adding = ctl(one, `cluster control-plane ${add}`);
     await waitFor('the copy', () => one.must('pgrep -u photoncloud-etcd sleep'));
     await one.must('systemctl kill --signal=KILL --kill-who=main photoncloud-move');
     assert.equal((await adding).code, 1);
@@ -193,10 +193,10 @@ test('the port between members accepts only members, and the store keeps its per
 });
 
 test('after a power cut of the first machine and a reboot of another, a user with the old configuration deploys', async () => {
-  const token = (await one.must('photoncloud-ctl token create --role deployer')).trim();
-  const link = (await one.must('photoncloud-ctl dashboard')).trim().split('#')[1];
+  const token = (await one.must('photoncloud-ctl user token create --role deployer')).trim();
+  const link = (await one.must('photoncloud-ctl cluster dashboard')).trim().split('#')[1];
   const urls = [one, two, three].map(({ ip }) => `https://${ip}:8443`);
-  await four.write('/srv/ca.pem', await one.must('photoncloud-ctl cert root'));
+  await four.write('/srv/ca.pem', await one.must('photoncloud-ctl cluster cert root'));
   await waitFor('a command to learn the members', () => asAnna('status; cat ~/.local/state/photoncloud/endpoints-*'));
   await underLoad(async () => {
     await four.cutPower();
@@ -260,7 +260,7 @@ test('sync takes the members through a rotation of the CA', async () => {
     await succeeds(two, 'cert rotate-ca');
     await succeeds(two, 'control-plane sync');
     await waitFor('the next CA to sign', async () =>
-      /step 2 of 2.*etcd shows/s.test((await ctl(two, 'cert rotate-ca --status')).stdout),
+      /step 2 of 2.*etcd shows/s.test((await ctl(two, 'cluster cert rotate-ca --status')).stdout),
     );
     await succeeds(two, 'control-plane sync');
     await waitFor('new certificates', async () => !/etcd shows/.test(await succeeds(four, 'cert rotate-ca --status')));

@@ -228,7 +228,7 @@ test('after a restore from before a move, problems names the newer copy, and its
 test('the backup of a cluster on etcd is restored at the same address with the embedded store, and the remaining members stop', async () => {
   const { first } = cluster;
   await Promise.all([
-    ctl(`control-plane add worker late --ssh-user root --etcd ${etcdProgram} --no-ingress`),
+    ctl(`cluster control-plane add worker late --ssh-user root --etcd ${etcdProgram} --no-ingress`),
     first.reinstall().then(() => installPrograms(first)),
   ]);
   await ctl('cluster backup /tmp/etcd.age');

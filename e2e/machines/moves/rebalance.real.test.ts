@@ -41,7 +41,7 @@ test('a rebalance under load moves what its dry run shows, survives a restart of
   const hosts = ['web.example', 'solo.example'];
   for (const host of hosts) await waitFor(host, async () => (await call(ingress(), host, '/healthz')).body === 'ok\n');
   const planned = await waitFor('the new node to take instances', async () => {
-    const output = await ctl('rebalance', '--dry-run');
+    const output = await ctl('cluster', 'rebalance', '--dry-run');
     return !output.includes('nothing to move') && output;
   });
   t.diagnostic(planned);
@@ -54,7 +54,7 @@ test('a rebalance under load moves what its dry run shows, survives a restart of
 
   const load = [...hosts, ...hosts, ...hosts].map((host) => steadyCalls(ingress(), host, '/healthz'));
   t.after(() => Promise.all(load.map((calls) => calls.stop())));
-  const rebalancing = ctl('rebalance', '--wait');
+  const rebalancing = ctl('cluster', 'rebalance', '--wait');
   await Promise.race([rebalancing, waitFor('the first successor', () => containerOf(joined, 'web'))]);
   await cluster.first.must('systemctl stop photoncloud-controller');
   assert.match(JSON.stringify(await readRecord(cluster, 'rebalance')), /"state":"moving"/);
@@ -73,20 +73,20 @@ test('a rebalance under load moves what its dry run shows, survives a restart of
     [1, 0],
     [1, 0],
   ]);
-  assert.match(await ctl('rebalance'), /nothing to move\n$/);
+  assert.match(await ctl('cluster', 'rebalance'), /nothing to move\n$/);
 });
 
 test('data moves only with --with-data', async (t) => {
   await ctl('delete', 'service', 'solo', '--wait');
   await cluster.first.must(`echo kept >${directoryOf('files')}/file`);
-  assert.match(await ctl('rebalance'), /^files stays: .*--with-data\n.*\nnothing to move\n$/);
-  t.diagnostic(await ctl('rebalance', '--with-data', '--wait'));
+  assert.match(await ctl('cluster', 'rebalance'), /^files stays: .*--with-data\n.*\nnothing to move\n$/);
+  t.diagnostic(await ctl('cluster', 'rebalance', '--with-data', '--wait'));
   assert.deepEqual(
     [await nodeWithData(cluster, 'files'), await nodeWithData(cluster, 'notes')],
     [joined.name, cluster.first.name],
   );
   assert.equal(await joined.must(`docker exec ${await containerOf(joined, 'files')} cat /data/file`), 'kept\n');
-  assert.equal(await ctl('rebalance', '--with-data'), 'nothing to move\n');
+  assert.equal(await ctl('cluster', 'rebalance', '--with-data'), 'nothing to move\n');
 });
 
 test('the dashboard shows the steps, starts a rebalance, and cancels it', async (t) => {
@@ -95,7 +95,7 @@ test('the dashboard shows the steps, starts a rebalance, and cancels it', async 
   await cluster.admin.apply([{ ...routed('late', 2), update: { min_ready_s: 500 } }], '--wait');
   const browser = await startBrowser({ host: cluster.first.ip, address: cluster.first.ip });
   t.after(() => browser.close());
-  const page = await browser.open((JSON.parse(await ctl('dashboard', '-o', 'json')) as { url: string }).url);
+  const page = await browser.open((JSON.parse(await ctl('cluster', 'dashboard', '-o', 'json')) as { url: string }).url);
   const act = async (label: string, shown: string): Promise<void> => {
     await page.getByRole('button', { name: label, exact: true }).click();
     await page.getByRole('dialog').getByText(shown).waitFor();

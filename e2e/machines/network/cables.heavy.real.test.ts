@@ -208,7 +208,7 @@ test('machines cut off from the store keep their apps; replacements start only w
 test('when a machine loses power under load, errors end with its lease and another machine runs its instances', async (t) => {
   const isCalled = async (): Promise<boolean> => {
     const { endpoints } = JSON.parse(
-      (await cluster.admin.ctl(['mesh', 'endpoints', 'back', '--output=json'])).stdout,
+      (await cluster.admin.ctl(['network', 'mesh', 'endpoints', 'back', '--output=json'])).stdout,
     ) as EndpointsView;
     return endpoints.some(({ ip }) => ip === second.ip);
   };

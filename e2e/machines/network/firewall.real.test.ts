@@ -131,7 +131,7 @@ test('the rules follow a node that changes its address, and one that is deleted'
     ip address del ${two.ip}/24 dev eth0; ip address add ${moved}/24 dev eth0; systemctl start --no-block photoncloud-agent`);
   await waitFor('the new address', async () => (await readRecord(admin, 'nodes/two'))?.['ip'] === moved);
   for (const machine of site.machines) await admits(machine, one.ip, moved, site.net.gateway);
-  await two.must('photoncloud-ctl uninstall --yes');
+  await two.must('photoncloud-ctl node uninstall --yes');
   assert.doesNotMatch(await two.must('ufw show added'), /photoncloud/);
   await one.must('photoncloud-ctl node delete two --force');
   await admits(one, one.ip, site.net.gateway);

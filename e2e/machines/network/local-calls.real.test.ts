@@ -103,7 +103,7 @@ async function open(host: string, port: number) {
 
 /** Whether `mesh connections` has a TCP connection from `front` that stays in the kernel. */
 const isLocal = async (service: string): Promise<boolean> =>
-  new RegExp(`^inbound +front +${service} +local tcp `, 'm').test(await ctl('mesh', 'connections', service));
+  new RegExp(`^inbound +front +${service} +local tcp `, 'm').test(await ctl('network', 'mesh', 'connections', service));
 
 /** Runs `calls` while the sidecar is stopped. Names do not resolve then, so it gets the virtual addresses. */
 async function withoutSidecar(calls: (db: string, mq: string) => Promise<void>): Promise<void> {
@@ -169,8 +169,8 @@ test("an allowed caller reaches a container's address at every port but those fo
 test('mesh connections and policy explain show a local call, and it survives new rules and a restart of the agent', async () => {
   const connection = await open('db', 5000);
   assert.ok(await isLocal('db'));
-  assert.match(await ctl('policy', 'explain', 'front', 'db'), /local +on node-1, .* not encrypted/);
-  assert.doesNotMatch(await ctl('policy', 'explain', 'stranger', 'db'), /local/);
+  assert.match(await ctl('network', 'policy', 'explain', 'front', 'db'), /local +on node-1, .* not encrypted/);
+  assert.doesNotMatch(await ctl('network', 'policy', 'explain', 'stranger', 'db'), /local/);
   const handle = (): Promise<string> => machine.must('nft -a list ruleset inet | grep "^table inet photoncloud_"');
   const before = await handle();
   await machine.must('systemctl stop photoncloud-agent');
@@ -225,7 +225,9 @@ async function dropLikeDocker(verdict = 'drop'): Promise<void> {
 }
 
 const explained = (pattern: RegExp): Promise<boolean> =>
-  waitFor(`policy explain to say ${pattern}`, async () => pattern.test(await ctl('policy', 'explain', 'front', 'db')));
+  waitFor(`policy explain to say ${pattern}`, async () =>
+    pattern.test(await ctl('network', 'policy', 'explain', 'front', 'db')),
+  );
 
 test('while a firewall drops packets between bridges, new calls pass the sidecars; no open call ends with either change', async () => {
   const local = await open('db', 5000);
@@ -305,8 +307,8 @@ test('a strict policy, and mtls_required, end local calls; new ones use mTLS', a
     assert.equal(await greeting('front', await addressOf(service), 5000), '');
     const proxied = await open(service, 5000);
     assert.ok(!(await isLocal(service)));
-    assert.match(await ctl('mesh', 'connections', service), /mtls/);
-    assert.doesNotMatch(await ctl('policy', 'explain', 'front', service), /local/);
+    assert.match(await ctl('network', 'mesh', 'connections', service), /mtls/);
+    assert.doesNotMatch(await ctl('network', 'policy', 'explain', 'front', service), /local/);
     await proxied.close();
   }
   await cluster.admin.apply([callee('shop-mq', { stack: 'shop', mtls_required: false })]);
@@ -355,7 +357,7 @@ test('policy suggest has a short local call, even after new rules; a node can as
   );
   await ctl('delete', 'policy', 'all');
   await waitFor('the suggestion', async () =>
-    /source_service: cron\ntarget_service: shop-mq/.test(await ctl('policy', 'suggest')),
+    /source_service: cron\ntarget_service: shop-mq/.test(await ctl('network', 'policy', 'suggest')),
   );
 
   const local = await open('shop-mq', 5000);

@@ -128,15 +128,15 @@ test("a neighbour that uses a node as its router arrives neither as that node's 
 test('peer delete names a node whose agent is stopped, and otherwise ends only after the device is out', async () => {
   const devices = async (): Promise<number> =>
     (await first.must('wg show photoncloud0 allowed-ips')).match(/10\.212\.255\./g)?.length ?? 0;
-  for (const name of ['laptop', 'phone']) await ctl('peer', 'add', name);
+  for (const name of ['laptop', 'phone']) await ctl('network', 'peer', 'add', name);
   await waitFor('both devices', async () => (await devices()) === 2);
 
-  assert.match(await ctl('peer', 'delete', 'phone'), /^device phone deleted$/m);
+  assert.match(await ctl('network', 'peer', 'delete', 'phone'), /^device phone deleted$/m);
   assert.equal(await devices(), 1);
 
   await first.must('systemctl stop photoncloud-agent');
   try {
-    const { code, stderr, stdout } = await cluster.admin.ctl(['peer', 'delete', 'laptop', '--wait=2s']);
+    const { code, stderr, stdout } = await cluster.admin.ctl(['network', 'peer', 'delete', 'laptop', '--wait=2s']);
     assert.notEqual(code, 0);
     assert.doesNotMatch(stdout, /deleted/);
     assert.match(stderr, /may still work here:\n {2}node\/node-1: /);
@@ -163,7 +163,7 @@ test('a policy that denies calls is in effect when apply ends, and a hung sideca
   } finally {
     await far.run(`kill -CONT ${sidecar}`);
   }
-  assert.match(await ctl('cert', 'revoke', 'service/web', '--reason', 'test'), /revoked/);
+  assert.match(await ctl('cluster', 'cert', 'revoke', 'service/web', '--reason', 'test'), /revoked/);
 });
 
 test('a service has left a network when apply ends, and a stopped agent is named', async () => {

@@ -148,7 +148,7 @@ test('the controller assigns the addresses, and the store listens only in the me
   ]);
   assert.match(await ctl('why', 'node/node-3'), /at 10\.212\.0\.3 in the WireGuard mesh/);
   const [, peer] = await list<Peer>('peer');
-  const diff = await first.run('photoncloud-ctl diff -f -', {
+  const diff = await first.run('photoncloud-ctl apply --diff -f -', {
     input: JSON.stringify({ ...peer, kind: 'Peer', endpoint: '192.0.2.9' }),
   });
   assert.match(diff.stdout, /endpoint.*192\.0\.2\.9/s, diff.stderr);
@@ -203,7 +203,7 @@ test('a device with wg-quick reaches the routes behind NAT and the dashboard, an
     routes: [{ listen: 2000 }, { listen: 2001 }],
   };
   await cluster.admin.apply([serviceOf('raw', raw, { image: busyboxImage })]);
-  await laptop.write('/etc/wireguard/home.conf', await ctl('peer', 'add', 'laptop'), 0o600);
+  await laptop.write('/etc/wireguard/home.conf', await ctl('network', 'peer', 'add', 'laptop'), 0o600);
   await laptop.must('wg-quick up home >/tmp/up 2>&1 || { cat /tmp/up; false; }');
   const route = (): Promise<string> => fetchFrom(laptop, '-H "Host: web.example" http://10.212.0.3/healthz');
   await waitFor('the route', async () => (await route()) === 'ok\n');
@@ -226,7 +226,7 @@ test('a device with wg-quick reaches the routes behind NAT and the dashboard, an
   await far.must('nft delete table inet photoncloud-wireguard');
   await waitFor('the rules', () => far.must('nft list table inet photoncloud-wireguard'));
 
-  await ctl('peer', 'delete', 'laptop');
+  await ctl('network', 'peer', 'delete', 'laptop');
   await waitFor('the end of its access', async () => !(await allowedOn(first)).includes(device));
   assert.equal(await route(), '');
   await laptop.must('wg-quick down home');
@@ -319,11 +319,14 @@ test('a control plane of three machines in the mesh survives the loss of the fir
   await laptop.must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl control-plane add node-2 node-3 --etcd ${etcdProgram}`);
   await laptop.cutPower();
   await waitFor('a change', () => far.must('photoncloud-ctl node label node-2 lost=first'));
-  assert.match(await waitFor('a controller', () => near.must('photoncloud-ctl peer add phone')), /^Endpoint = /m);
+  assert.match(
+    await waitFor('a controller', () => near.must('photoncloud-ctl network peer add phone')),
+    /^Endpoint = /m,
+  );
 });
 
 test('uninstall removes the interface and its rules', async () => {
-  await onAll([near, far], (machine) => machine.must('photoncloud-ctl uninstall --purge --yes'));
+  await onAll([near, far], (machine) => machine.must('photoncloud-ctl node uninstall --purge --yes'));
   assert.doesNotMatch(
     await far.must('ip link; nft list tables; ps -e; ls /etc/systemd/system'),
     /photoncloud|wireguard/,

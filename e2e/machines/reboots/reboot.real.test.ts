@@ -60,7 +60,8 @@ before(async () => {
   one = cluster.machine(1);
   two = cluster.machine(2);
   three = cluster.machine(3);
-  const input = await one.must(`photoncloud-ctl store credentials --name anna --role operator --out /tmp/anna >&2
+  const input =
+    await one.must(`photoncloud-ctl cluster store credentials --name anna --role operator --out /tmp/anna >&2
     tar -c -C /tmp/anna . | base64`);
   await three.must('mkdir -p ~/.config/photoncloud; base64 -d | tar -x -C ~/.config/photoncloud', { input });
   await startOn(cluster, two, holderOf('files'));
@@ -125,14 +126,14 @@ test('two machines reboot under load, one with the store; a run stops at a machi
     ],
   );
   assert.deepEqual([await bootsOf(one), await bootsOf(two), await nodeWithData(cluster, 'files')], [1, 1, 'node-2']);
-  assert.match(await mustCtl(cluster, 'audit', 'list', '--subject', 'reboot'), /anna/);
+  assert.match(await mustCtl(cluster, 'user', 'audit', 'list', '--subject', 'reboot'), /anna/);
 });
 
 test('through the API, --if-required reboots only the machine of the controller that runs the command, and once', async (t) => {
-  await three.write('/tmp/ca.pem', await mustCtl(cluster, 'cert', 'root'));
+  await three.write('/tmp/ca.pem', await mustCtl(cluster, 'cluster', 'cert', 'root'));
   const as = async (role: string): Promise<string> => {
     const token = /photoncloud_token_\S+/.exec(
-      await mustCtl(cluster, 'token', 'create', '--role', role, '--ttl', '1h'),
+      await mustCtl(cluster, 'user', 'token', 'create', '--role', role, '--ttl', '1h'),
     )?.[0];
     return `PHOTONCLOUD_URL=https://${one.ip}:8443 PHOTONCLOUD_CA_FILE=/tmp/ca.pem PHOTONCLOUD_TOKEN=${token}`;
   };
@@ -158,7 +159,7 @@ test('the dashboard shows a pending reboot, and reboots the machine', async (t) 
   const browser = await startBrowser({ host: one.ip, address: one.ip });
   t.after(() => browser.close());
   const page = await browser.open(
-    (JSON.parse(await mustCtl(cluster, 'dashboard', '-o', 'json')) as { url: string }).url,
+    (JSON.parse(await mustCtl(cluster, 'cluster', 'dashboard', '-o', 'json')) as { url: string }).url,
   );
   await page.getByRole('link', { name: 'Nodes', exact: true }).click();
   await page.getByRole('link', { name: 'node-2', exact: true }).click();

@@ -110,9 +110,9 @@ test('a step of a build reaches other machines and published ports, but neither 
 
 test('after the loss of the builder, a rollback has its image', async () => {
   await deploy('echo last', one);
-  assert.match(await ctl('stack', 'logs', 'shop', '--build'), /CACHED[^]*echo last/);
+  assert.match(await ctl('logs', '--stack', 'shop', '--build'), /CACHED[^]*echo last/);
   await builder.cutPower();
   await failNodes(cluster, cluster.admin.ctl, [builder.name]);
-  await ctl('stack', 'rollback', 'shop', '--wait');
+  await ctl('rollout', 'undo', 'stack/shop', '--wait');
   assert.match(await pageOn(one), /^open\n/);
 });

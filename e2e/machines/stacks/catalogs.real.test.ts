@@ -36,8 +36,11 @@ const open = (host: string): Promise<string> =>
   cluster.first.must(`curl -fsS --resolve ${host}:80:${cluster.first.ip} http://${host}/`);
 
 test('an operator adds a catalog, and a deployer installs its app with a route for each port', async () => {
-  assert.match((await deployer.ctl(['catalog', 'add', git.httpsUrl('public')])).stderr, /needs the role operator/);
-  assert.match(await must(cluster.admin, 'catalog', 'add', git.httpsUrl('public')), /2 apps .*Harbour Licence/);
+  assert.match(
+    (await deployer.ctl(['app', 'catalog', 'add', git.httpsUrl('public')])).stderr,
+    /needs the role operator/,
+  );
+  assert.match(await must(cluster.admin, 'app', 'catalog', 'add', git.httpsUrl('public')), /2 apps .*Harbour Licence/);
   assert.match(await must(deployer, 'app', 'search', 'wiki'), /^notes +public /m);
   assert.match(
     await must(deployer, 'app', 'install', 'notes', '--host', 'notes.example', wait),
@@ -46,15 +49,15 @@ test('an operator adds a catalog, and a deployer installs its app with a route f
   assert.equal(await open('notes.example'), 'first');
   password = await open('admin.notes.example');
   assert.match(password, /^[a-z0-9]{24}$/);
-  assert.ok((await must(deployer, 'stack', 'env', 'notes')).includes(`PASSWORD=${password}`));
+  assert.ok((await must(deployer, 'env', 'list', 'stack/notes')).includes(`PASSWORD=${password}`));
 });
 
 test("an update serves the template's new file with the same password, and a rollback the previous one", async () => {
   await git.push('public', catalogFiles({ image, page: 'second' }), { force: true });
-  await must(cluster.admin, 'catalog', 'update');
+  await must(cluster.admin, 'app', 'catalog', 'update');
   assert.match(await must(deployer, 'app', 'update', 'notes', wait), /^\+second$/m);
   assert.deepEqual([await open('notes.example'), await open('admin.notes.example')], ['second', password]);
-  await must(deployer, 'stack', 'rollback', 'notes', wait);
+  await must(deployer, 'rollout', 'undo', 'stack/notes', wait);
   assert.equal(await open('notes.example'), 'first');
 });
 

@@ -71,10 +71,10 @@ before(async () => {
   scratch = await createScratch('following');
   acme = await startAcme(scratch, cluster.first.ip, undefined, cluster.net.gateway);
   const meta = { ...(await readRecord(cluster, 'meta')), acme: { directory: acme.directory, roots_pem: acme.ownRoot } };
-  await ctl(['put', 'cluster', '-f', '-'], JSON.stringify(meta));
+  await ctl(['apply', 'cluster', '-f', '-'], JSON.stringify(meta));
   repository = await gitea.createRepository('shop');
   await once(receiver.listen(0, cluster.net.gateway), 'listening');
-  await ctl(['alert', 'add', 'ops', '--delay=1s'], `${receiverUrl()}/`);
+  await ctl(['cluster', 'alert', 'add', 'ops', '--delay=1s'], `${receiverUrl()}/`);
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(async () => {
@@ -145,7 +145,7 @@ test('one command leads from a repository to an app on HTTPS that follows its br
     token,
   );
   assert.match(printed, /building one.*^shop is at https:\/\/shop\.example\.org$/ms);
-  await waitFor('the certificate', async () => /shop\.example\.org .* acme +valid/.test(await ctl(['tls', 'list'])));
+  await waitFor('the certificate', async () => /shop\.example\.org .* acme +valid/.test(await ctl(['domain', 'list'])));
   const { netns } = await cluster.net.addHost('client', 60);
   const [enter, where] = entering(netns);
   const started = spawn(enter, [where, process.execPath, '-e', load, '--', cluster.first.ip, acme.root], {
@@ -184,7 +184,7 @@ test('a commit that does not build, or whose app crashes, leaves the running one
   const before = await history();
   await refused({ Dockerfile: `${dockerfile}RUN echo no compiler; exit 1\n` });
   assert.deepEqual(await history(), before);
-  assert.match(await ctl(['stack', 'logs', 'shop', '--build']), /no compiler/);
+  assert.match(await ctl(['logs', '--stack', 'shop', '--build']), /no compiler/);
   await waitFor('the alert', () => alerts.some((alert) => alert.includes('commit_failed')));
   const working = await current();
   assert.match(await refused(crashing), new RegExp(`rolled back to deployment ${working}$`));

@@ -30,7 +30,7 @@ before(async () => {
   cluster = await installCluster({ name: 'etcdctl', machines: [{ name: 'n1' }, { name: 'n2' }] });
   credit = cluster.machine(1);
   gateway = cluster.machine(2);
-  await credit.must('photoncloud-ctl store credentials --name operator --out /root/operator');
+  await credit.must('photoncloud-ctl cluster store credentials --name operator --out /root/operator');
   await startApp(credit, 'creditservice', 9100);
   await startApp(credit, 'private', 9200);
   await startApp(gateway, 'apigateway', 9100);

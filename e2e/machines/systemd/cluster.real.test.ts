@@ -100,7 +100,7 @@ test('a job reports its exit code and its last line', async () => {
   ]);
   const { stdout, stderr } = await deployer.ctl(['job', 'run', 'task']);
   assert.match(stdout + stderr, /code 3/);
-  assert.equal((await deployer.ctl(['job', 'logs', 'task'])).stdout, 'done\n');
+  assert.equal((await deployer.ctl(['logs', '--run', 'task'])).stdout, 'done\n');
 });
 
 test('an existing unit needs a grant, and continues if it runs', async () => {
@@ -119,7 +119,10 @@ test('an existing unit needs a grant, and continues if it runs', async () => {
     'earlier lines stay private',
   );
   await usesMemory(/^wiki .* [\d.]+ [KM]iB /m);
-  assert.match((await cluster.admin.ctl(['debug', await instanceOf('wiki'), '--', 'id'])).stderr, /existing unit/);
+  assert.match(
+    (await cluster.admin.ctl(['exec', '--debug', await instanceOf('wiki'), '--', 'id'])).stderr,
+    /existing unit/,
+  );
 });
 
 test('a unit that is missing, an alias, or controlled by another service is refused', async () => {
@@ -209,7 +212,7 @@ test('uninstall --purge leaves no unit, no rule and no output of an app', async 
   await deployer.apply([web('three')], '--wait');
   await logsHave('web', /started three/);
   assert.match(await mainPid(webUnits), /^[1-9]\d*$/);
-  await machine.must('photoncloud-ctl uninstall --purge --yes');
+  await machine.must('photoncloud-ctl node uninstall --purge --yes');
   const left =
     "systemctl list-units --all --no-legend 'photoncloud-*'; nft list tables; journalctl -q --namespace=photoncloud; :";
   assert.doesNotMatch(await machine.must(left), /photoncloud|started/);

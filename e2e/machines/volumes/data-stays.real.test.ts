@@ -77,7 +77,7 @@ test('after a restore, a stack waits for the node with its data, and the advice 
   const names = Object.keys(services).map((name) => `blog-${name}`);
   const store = 'photoncloud-ctl --config /root/backup/config.toml --timeout 300s store';
   await first.must(
-    `photoncloud-ctl store credentials --name backup --role admin --out /root/backup; ${store} export /root/backup.jsonl`,
+    `photoncloud-ctl cluster store credentials --name backup --role admin --out /root/backup; ${store} export /root/backup.jsonl`,
   );
   await must(admin, 'node', 'cordon', first.name);
   await deploy('blog', services, '--wait=300s');

@@ -65,8 +65,8 @@ test('commands that read print the same as with direct access, also their errors
     );
   for (const line of ['status', 'why web', 'events', 'describe service web', 'top', 'cert list', 'volume list'])
     await ctl(line.split(' '));
-  assert.match(await ctl(['cert', 'root']), /^-----BEGIN CERTIFICATE-----\n/);
-  assert.match(await ctl(['audit', 'list', '--actor', 'admin']), /service\/web/);
+  assert.match(await ctl(['cluster', 'cert', 'root']), /^-----BEGIN CERTIFICATE-----\n/);
+  assert.match(await ctl(['user', 'audit', 'list', '--actor', 'admin']), /service\/web/);
   const findings = JSON.parse((await cluster.ctl(['doctor', 'store', '-o', 'json'])).stdout) as object[];
   assert.doesNotMatch(JSON.stringify(findings), /reads only records/);
 });
@@ -77,7 +77,7 @@ test('secrets and jobs work', async () => {
   const command = [process.execPath, '-e', "console.log('saved'); process.exitCode = 7"];
   await apply(cluster, { kind: 'Job', name: 'backup', run: { driver: 'process', command } });
   assert.equal((await cluster.ctl(['job', 'run', 'backup'])).code, 7);
-  assert.match(await ctl(['job', 'logs', 'backup']), /saved/);
+  assert.match(await ctl(['logs', '--run', 'backup']), /saved/);
 });
 
 test('exec, cp and port-forward pass through a controller', async () => {
@@ -89,7 +89,7 @@ test('exec, cp and port-forward pass through a controller', async () => {
   const copy = join(cluster.dir, 'passwd');
   await ctl(['cp', 'web:/etc/passwd', copy]);
   assert.deepEqual(readFileSync(copy), readFileSync('/etc/passwd'));
-  const forward = startCtl(cluster, 'port-forward', 'web');
+  const forward = startCtl(cluster, 'network', 'port-forward', 'web');
   const [, port] = await waitFor('the port', () => /localhost:(\d+) →/.exec(forward.log()) ?? false);
   assert.equal(await (await fetch(`http://127.0.0.1:${port}`)).text(), '1');
   assert.equal(await forward.stop('SIGINT'), 0, forward.log());
@@ -118,7 +118,7 @@ test("a pipeline with a stack's token gets the end of a crash loop with its outp
     PHOTONCLOUD_TOKEN: token,
     PHOTONCLOUD_TIMEOUT: '5m',
   };
-  const fingerprint = `sha256:${fingerprintSha256(await ctl(['cert', 'root']))}`;
+  const fingerprint = `sha256:${fingerprintSha256(await ctl(['cluster', 'cert', 'root']))}`;
   const command = [process.execPath, '-e', "console.log('no such table'); process.exit(3)"];
   await apply(cluster, { ...web('1'), name: 'shop-web', stack: 'shop', run: { driver: 'process', command } });
   const { ended, printed } = runHere(['rollout', 'status', 'shop-web', '--wait=500s'], {

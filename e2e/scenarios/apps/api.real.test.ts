@@ -45,7 +45,7 @@ test("a deployer's directory reaches a container, and run passes input and the e
   assert.match(await ctl(['stack', 'deploy', 'shop', '-f', file, '--wait=300s', ...deployer]), /shop-web/);
   const script = '/busybox cat; /busybox sha256sum /site/large; exit 5';
   const { code, stderr, stdout } = await cluster.ctl(
-    ['run', '--entrypoint', '/busybox', 'web', 'sh', '-c', script],
+    ['job', 'exec', '--entrypoint', '/busybox', 'web', 'sh', '-c', script],
     'input ',
   );
   assert.deepEqual(
@@ -61,7 +61,7 @@ test('image push sends an image of this machine, and names one that is missing',
   const [pushed] = await cluster.ctlJson<{ action: string }[]>(['image', 'push', 'pushed']);
   assert.equal(pushed?.action, 'sent', JSON.stringify(pushed));
   assert.match(
-    (await cluster.ctl(['image', 'push', 'missing'])).stderr,
+    (await cluster.ctl(['cluster', 'image', 'push', 'missing'])).stderr,
     /could not find the image missing on this machine/,
   );
 });

@@ -42,7 +42,7 @@ const script = 'echo $COLOUR; cat; echo error >&2; exit 5';
 const expected = { code: 5, stdout: 'blue\ninput', stderr: 'error\n' };
 
 test('a command beside a process gets the input, and its exit code is that of photoncloud-ctl; the audit log has who ran it', async () => {
-  assert.deepEqual(await cluster.ctl(['debug', instance, '--', 'sh', '-c', script], 'input'), expected);
+  assert.deepEqual(await cluster.ctl(['exec', '--debug', instance, '--', 'sh', '-c', script], 'input'), expected);
   const records = await cluster.ctlJson<AuditRecord[]>([
     'audit',
     'list',
@@ -55,9 +55,9 @@ test('a command beside a process gets the input, and its exit code is that of ph
   assert.deepEqual([subject, others], [`instance/web/${instance}`, []]);
   assert.match(actor, /^spiffe:.*\/node\/node-1$/);
   assert.equal(reason, `admin: debug ${instance} -- sh -c '${script}'`);
-  const refused = await cluster.ctl(['debug', 'web', 'ls', '-l']);
+  const refused = await cluster.ctl(['exec', '--debug', 'web', 'ls', '-l']);
   assert.deepEqual([refused.code, /write -- before it/.test(refused.stderr)], [2, true], refused.stderr);
-  const { code, stderr } = await cluster.ctl(['debug', 'web', '--image', 'busybox']);
+  const { code, stderr } = await cluster.ctl(['exec', '--debug', 'web', '--image', 'busybox']);
   assert.deepEqual([code, /an image is only for containers/.test(stderr)], [1, true], stderr);
 });
 
@@ -96,7 +96,7 @@ test('if the node is unreachable for the operator, a controller passes the termi
   }) as typeof tls.connect;
   syncBuiltinESMExports();
   try {
-    assert.deepEqual(await cluster.ctl(['debug', instance, '--', 'sh', '-c', script], 'input'), expected);
+    assert.deepEqual(await cluster.ctl(['exec', '--debug', instance, '--', 'sh', '-c', script], 'input'), expected);
     assert.equal(refused, 0);
     assert.deepEqual(await cluster.ctl([...direct, 'debug', instance, '--', 'sh', '-c', script], 'input'), expected);
     assert.equal(refused, 1);

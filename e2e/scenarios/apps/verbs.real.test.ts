@@ -195,29 +195,43 @@ test('cp works without tar in the image, through absolute links, and where docke
 test('run has the variables, volumes and callees of its service, prints all output, ends with the exit code, and leaves nothing', async () => {
   const records = async () => [
     await ctl('get', 'policy', '-o', 'json'),
-    await ctl('grant', 'list', '-o', 'json'),
+    await ctl('cluster', 'grant', 'list', '-o', 'json'),
     await ctl('stack', 'list'),
   ];
   const earlier = await records();
   await ctl('exec', 'web', 'sh', '-c', 'echo kept > /data/note');
   const script = 'echo $COLOUR $MORE; cat /data/note; wget -qO- http://db:8080/healthz; seq 3000; exit 9';
-  const { code, stderr, stdout } = await cluster.ctl(['run', '--rm', '-e', 'MORE=1', 'web', '--', 'sh', '-c', script]);
+  const { code, stderr, stdout } = await cluster.ctl([
+    'job',
+    'exec',
+    '--rm',
+    '-e',
+    'MORE=1',
+    'web',
+    '--',
+    'sh',
+    '-c',
+    script,
+  ]);
   assert.deepEqual(
     [code, stdout],
     [9, `blue 1\nkept\nok\n${Array.from({ length: 3000 }, (_, at) => `${at + 1}\n`).join('')}`],
     stderr,
   );
-  const missing = await cluster.ctl(['run', 'web', 'missing']);
+  const missing = await cluster.ctl(['job', 'exec', 'web', 'missing']);
   assert.deepEqual([missing.code === 0, /missing/.test(missing.stderr)], [false, true], missing.stderr);
   writeFileSync(local('mounted/note'), 'granted\n');
-  assert.equal((await cluster.ctl(['run', 'db', '/busybox', 'cat', '/mounted/note'])).code, 2);
-  assert.equal(await ctl('run', '--allow-host-access', 'db', '/busybox', 'cat', '/mounted/note'), 'granted\n');
+  assert.equal((await cluster.ctl(['job', 'exec', 'db', '/busybox', 'cat', '/mounted/note'])).code, 2);
+  assert.equal(await ctl('job', 'exec', '--allow-host-access', 'db', '/busybox', 'cat', '/mounted/note'), 'granted\n');
   assert.deepEqual(await records(), earlier);
 });
 
 test('run passes input, output and errors unchanged, is audited, and keeps no logs', async () => {
   const input = 'a line\r\n\u001b[1mno end'.repeat(50_000);
-  const { code, stderr, stdout } = await cluster.ctl(['run', 'web', 'sh', '-c', 'cat; echo error >&2; exit 4'], input);
+  const { code, stderr, stdout } = await cluster.ctl(
+    ['job', 'exec', 'web', 'sh', '-c', 'cat; echo error >&2; exit 4'],
+    input,
+  );
   assert.deepEqual([code, stdout === input], [4, true], stderr);
   assert.match(stderr, /^error$/m);
   const records = await cluster.ctlJson<AuditRecord[]>(['audit', 'list', '--action', 'debug_requested']);

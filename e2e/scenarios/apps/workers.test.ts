@@ -74,7 +74,7 @@ test('a worker calls another service under its own identity, and is not callable
     (await cluster.ctl(['get', 'instance', 'sender'])).stdout,
     /\nsender +sender-\S+ +\S+ +ready +running +- +- +0 /,
   );
-  const { code, stderr } = await cluster.ctl(['port-forward', 'sender']);
+  const { code, stderr } = await cluster.ctl(['network', 'port-forward', 'sender']);
   assert.deepEqual([code === 0, /the service sender has no port/.test(stderr)], [false, true], stderr);
 });
 

@@ -217,7 +217,7 @@ test('a rollback to a revision with host access asks for the grant', async () =>
   await granted.waitFor();
   await apply(cluster, plain);
   // The grant stays if an instance of that revision had started.
-  await cluster.ctl(['grant', 'revoke', 'stats-reports', '--yes']);
+  await cluster.ctl(['cluster', 'grant', 'revoke', 'stats-reports', '--yes']);
   await select(granted.getByRole('button', { name: 'Roll back' }));
   await page.getByLabel('Grant this host access').check();
   await checkAccessible(page);

@@ -111,7 +111,7 @@ test('the audit log has the address of a client behind Caddy, not the one that i
   const [response] = await once(request({ ...target, method: 'POST', headers, agent: false }).end(), 'response');
   assert.equal((response as IncomingMessage).resume().statusCode, 401);
   await eventually(cluster, 'the audit record', async () => {
-    const { stdout } = await cluster.ctl(['audit', 'list', '--action', 'login_refused']);
+    const { stdout } = await cluster.ctl(['user', 'audit', 'list', '--action', 'login_refused']);
     return stdout.includes('127.0.0.9') || undefined;
   });
 });

@@ -50,14 +50,14 @@ test('the next leader repeats an unconfirmed alert with its id, and reports the 
   );
   const [hookPort, smtpPort] = [hook, smtp.server].map((server) => (server.address() as AddressInfo).port);
   await ctl(
-    'alert add mail --format email --from cluster@example.org --to anna@example.org',
+    'cluster alert add mail --format email --from cluster@example.org --to anna@example.org',
     `smtp://127.0.0.1:${smtpPort}\n`,
   );
-  await ctl('alert test mail');
+  await ctl('cluster alert test mail');
   assert.ok(state.mails > 0);
-  await ctl('alert delete mail');
-  await ctl('alert add ops --delay 1s', `http://127.0.0.1:${hookPort}/swordfish\n`);
-  assert.match(await ctl('alert list'), /^ops +json +127.0.0.1:\d+ +1s/m);
+  await ctl('cluster alert delete mail');
+  await ctl('cluster alert add ops --delay 1s', `http://127.0.0.1:${hookPort}/swordfish\n`);
+  assert.match(await ctl('cluster alert list'), /^ops +json +127.0.0.1:\d+ +1s/m);
 
   const store = openEtcd({ endpoints: cluster.endpoints });
   t.after(() => store.close());

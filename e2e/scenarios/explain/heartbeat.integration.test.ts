@@ -23,7 +23,7 @@ test('one command starts a heartbeat, and refuses a URL that the monitor does no
 
   const mistyped = await cluster.ctl(add, `${origin}/pnig\n`);
   assert.match(mistyped.stderr, /nothing was saved: it answered 404/);
-  assert.doesNotMatch((await cluster.ctl(['alert', 'list'])).stdout, /monitor/);
+  assert.doesNotMatch((await cluster.ctl(['cluster', 'alert', 'list'])).stdout, /monitor/);
 
   assert.equal((await cluster.ctl(add, `${origin}/ping\n`)).code, 0);
   await eventually(cluster, 'two heartbeats after the test', () => methods.length >= 3);

@@ -36,7 +36,7 @@ test('routes whose requests all fail send an alert, which a new revision resolve
   await apply(cluster, ...nodesOf(cluster, (node) => ({ ...node, roles: ['worker', 'ingress'] })));
   await nodesActive(cluster);
   const url = `http://127.0.0.1:${(hook.address() as AddressInfo).port}/\n`;
-  assert.equal((await cluster.ctl(['alert', 'add', 'ops', '--delay', '1s'], url)).code, 0);
+  assert.equal((await cluster.ctl(['cluster', 'alert', 'add', 'ops', '--delay', '1s'], url)).code, 0);
   const deploy = async (app: object): Promise<void> => {
     const { code, stderr, stdout } = await cluster.ctl(['apply', '-f', '-', '--wait'], JSON.stringify(app));
     assert.equal(code, 0, stdout + stderr);

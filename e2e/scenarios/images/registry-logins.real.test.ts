@@ -50,7 +50,10 @@ after(async () => {
 const appOf = (name: string, image: string, fields: Manifest = {}): Manifest =>
   serviceOf(name, { mesh_mode: 'none', ...fields }, { image, stop_timeout_s: 0 });
 const login = (registry: string, typed: string, ...flags: string[]): Promise<Output> =>
-  cluster.ctl(['registry', 'login', registry, '--user', username, '--password-stdin', ...flags], `${typed}\n`);
+  cluster.ctl(
+    ['cluster', 'registry', 'login', registry, '--user', username, '--password-stdin', ...flags],
+    `${typed}\n`,
+  );
 const applyAndWait = (service: Manifest): Promise<Output> =>
   cluster.ctl(
     ['apply', '-f', '-', '--allow-host-access', '--wait=300s'],
@@ -84,7 +87,7 @@ test('a stack waits for its login and continues with a digest; no other stack ru
   assertSays(await cluster.ctl(['why', 'shop-web']), 0, `${command} shop`);
 
   assertSays(await login(passwords, 'open barley', '--stack', 'shop'), 2, 'refuses this login');
-  assert.deepEqual(await cluster.ctlJson(['registry', 'list']), []);
+  assert.deepEqual(await cluster.ctlJson(['cluster', 'registry', 'list']), []);
   assertSays(await login(passwords, password, '--stack', 'shop'), 0, 'accepted and saved');
   assertSays(await cluster.ctl(['rollout', 'status', 'shop-web', '--wait=300s']), 0, '1/1 ready');
   assert.equal((await cluster.ctlJson<ServiceStatus>(['get', 'service-status', 'shop-web'])).image_digest, digest);
@@ -117,7 +120,7 @@ test('a deployment names the new image of a private tag, and stack pull runs it'
 test('after the logout of a stack, no other stack runs its image by its digest or by the start of its id', async () => {
   const { image_digest: digest = '' } = await cluster.ctlJson<ServiceStatus>(['get', 'service-status', 'shop-web']);
   const { Id: id } = await dockerClient({ socketPath: engine.socketPath }).getImage(digest).inspect();
-  assertSays(await cluster.ctl(['registry', 'logout', passwords, '--stack', 'shop']), 0, 'deleted');
+  assertSays(await cluster.ctl(['cluster', 'registry', 'logout', passwords, '--stack', 'shop']), 0, 'deleted');
   for (const [name, image] of Object.entries({ 'blog-later': digest, 'blog-id': id.slice(0, 19) })) {
     await apply(cluster, appOf(name, image, { stack: 'blog' }));
     await failedPull(name);
@@ -157,7 +160,7 @@ test('with a token service, a job waits for the login of all stacks, and a node 
 
 test('after a logout apps continue, and a failed pull names the missing login', async () => {
   const digest = await pushPrivate(engine, `${passwords}/team/after`);
-  assertSays(await cluster.ctl(['registry', 'logout', tokens]), 0, 'deleted');
+  assertSays(await cluster.ctl(['cluster', 'registry', 'logout', tokens]), 0, 'deleted');
   await apply(cluster, appOf('after', `${tokens}/team/after@${digest}`));
   assertSays(
     await failedPull('after'),

@@ -43,7 +43,7 @@ test('each ingress node gets its own certificate, although every challenge arriv
   assert.deepEqual(new Set(rows.map(({ host, node_id: node }) => `${host} ${node}`)), passedOn);
   const serials = await Promise.all(cluster.agents.map(({ ip }) => servedSerial(ip, 'shop.example', acme.root)));
   assert.equal(new Set(serials).size, 3);
-  assert.match((await cluster.ctl(['tls', 'list'])).stdout, /^shop\.example +node-2 +acme +valid +in 89d +Pebble /m);
+  assert.match((await cluster.ctl(['domain', 'list'])).stdout, /^shop\.example +node-2 +acme +valid +in 89d +Pebble /m);
   assert.equal((await call(plain(0), 'shop.example')).status, 308);
   for (const host of ['a.shop.example', 'plain.example'])
     assert.equal((await call(plain(0), host)).status, 200, `${host} stays on HTTP`);
@@ -123,7 +123,7 @@ async function problemOf(host: string, expected: RegExp): Promise<void> {
 test('with tls internal, each node gets its own certificate from the CA that tls root prints', async () => {
   const internal = ['wiki.internal', '*.wiki.internal'].map((host) => ({ host, tls: 'internal' }));
   await deploy('lost', { routes: [...internal, { host: 'plain.wiki.internal', tls: 'off' }] });
-  const root = await ctl(['tls', 'root']);
+  const root = await ctl(['domain', 'root-ca']);
   for (const host of ['wiki.internal', 'a.wiki.internal']) {
     assert.equal(new Set(await serialsOf(host, root)).size, 3);
     assert.equal((await call(plain(0), host)).status, 308);
@@ -137,12 +137,12 @@ test('with tls internal, each node gets its own certificate from the CA that tls
 });
 
 test('after the theft of the master key, each node gets a certificate of a new internal CA', async () => {
-  const previous = await ctl(['tls', 'root']);
+  const previous = await ctl(['domain', 'root-ca']);
   await ctl(['secret', 'rotate-key', '--key-is-stolen']);
-  const root = await ctl(['tls', 'root']);
+  const root = await ctl(['domain', 'root-ca']);
   assert.notEqual(root, previous);
   assert.equal(new Set(await serialsOf('wiki.internal', root)).size, 3);
-  assert.match(await ctl(['audit', 'list', '--action', 'certificate_issued']), /host\/wiki\.internal/);
+  assert.match(await ctl(['user', 'audit', 'list', '--action', 'certificate_issued']), /host\/wiki\.internal/);
 });
 
 /** The example, with the test's ACME server, a script as its DNS provider, and a deployer's token. */
@@ -160,8 +160,8 @@ async function applyLegoJob(): Promise<void> {
   writeFileSync(join(bin, 'roots.pem'), acme.ownRoot, { mode: 0o644 });
   const example = readFileSync(join(import.meta.dirname, '../../../examples/wildcard-certificate.yaml'), 'utf8');
   const job = parse(example) as { run: Run; schedule?: object };
-  await setSecret('api-token', await ctl(['token', 'create', '--role', 'deployer']));
-  await setSecret('ca.crt', await ctl(['cert', 'root']));
+  await setSecret('api-token', await ctl(['user', 'token', 'create', '--role', 'deployer']));
+  await setSecret('ca.crt', await ctl(['cluster', 'cert', 'root']));
   await setSecret('dns-token', 'unused');
   delete job.schedule;
   job.run.env = {
@@ -182,7 +182,7 @@ test('the example job keeps a wildcard certificate in a secret, and each version
   await applyLegoJob();
   const renew = async (): Promise<string> => {
     const { code } = await cluster.ctl(['job', 'run', 'wildcard-certificate']);
-    assert.equal(code, 0, code === 0 ? '' : await ctl(['job', 'logs', 'wildcard-certificate']));
+    assert.equal(code, 0, code === 0 ? '' : await ctl(['logs', '--run', 'wildcard-certificate']));
     return ctl(['secret', 'show', 'wildcard']);
   };
   const served = (pem: string) =>

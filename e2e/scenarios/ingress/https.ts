@@ -70,7 +70,7 @@ async function addFront(cluster: Cluster, address: string, lifetimeS: number | u
   cluster.scratch.onClose(() => balancer.close().closeAllConnections());
   await apply(cluster, ...nodesOf(cluster, (node) => ({ ...node, roles: ['worker', 'ingress'] })));
   const meta = { ...(await readRecord(cluster, 'meta')), acme: { directory: acme.directory, roots_pem: acme.ownRoot } };
-  const put = await cluster.ctl(['put', 'cluster', '-f', '-'], JSON.stringify(meta));
+  const put = await cluster.ctl(['apply', 'cluster', '-f', '-'], JSON.stringify(meta));
   assert.equal(put.code, 0, put.stderr);
   await nodesActive(cluster);
   return {

@@ -41,8 +41,8 @@ before(async () => {
   file = await packNpm(programDir, local('contents'), local('.'));
   const installed = await npm('install', file);
   assert.equal(installed.code, 0, installed.stderr);
-  token = (await cluster.ctl(['token', 'create', '--role', 'operator'])).stdout.trim();
-  writeFileSync(local('ca.pem'), (await cluster.ctl(['cert', 'root'])).stdout);
+  token = (await cluster.ctl(['user', 'token', 'create', '--role', 'operator'])).stdout.trim();
+  writeFileSync(local('ca.pem'), (await cluster.ctl(['cluster', 'cert', 'root'])).stdout);
   writeFileSync(local('compose.yaml'), `services: { web: { image: ${benchImage}, expose: [8080] } }`);
 });
 

@@ -181,7 +181,7 @@ test('a service is refused by another one until a policy allows the call', async
   });
   assert.equal(refused.status, 403, refused.body);
   assert.match(
-    (await ctl(['policy', 'explain', 'front', 'back'])).stdout,
+    (await ctl(['network', 'policy', 'explain', 'front', 'back'])).stdout,
     /access {4}denied by mesh_access deny of the cluster/,
   );
   const policy = {
@@ -213,7 +213,7 @@ test('an operator reaches a service from another machine, without a policy', asy
 test('users read logs as their role allows, until their access is revoked', async () => {
   assert.match(await done(['logs', 'node/node-1', '--tail', '1']), /^node-1\/agent +\| \{/m);
   const { id, token } = JSON.parse(
-    await done(['token', 'create', '--role', 'viewer', '--name', 'anna', '-o', 'json']),
+    await done(['user', 'token', 'create', '--role', 'viewer', '--name', 'anna', '-o', 'json']),
   ) as Record<string, string>;
   const [controller] = JSON.parse(await done(['get', 'controller', '-o', 'json'])) as { api: string[] }[];
   const login = {
@@ -226,6 +226,6 @@ test('users read logs as their role allows, until their access is revoked', asyn
     run(command, [...first, 'logs', ...args], { env: { ...environment(), ...login } });
   assert.deepEqual(await asAnna('front'), { code: 0, stdout: '', stderr: '' });
   assert.match((await asAnna('node/node-1')).stderr, /this needs the role operator, and you have viewer/);
-  await done(['token', 'revoke', id ?? '']);
+  await done(['user', 'token', 'revoke', id ?? '']);
   assert.notEqual((await asAnna('front')).code, 0);
 });

@@ -63,7 +63,7 @@ async function received() {
 test('VictoriaLogs gets each line in order, although it was down while the agent restarted and the app was replaced', async () => {
   const receiver = await startReceiver();
   const enable = (path: string, password: string) =>
-    cluster.ctl(['log-forwarding', 'enable', `http://${address}${path}`, '--login', 'cluster'], password);
+    cluster.ctl(['cluster', 'log-forwarding', 'enable', `http://${address}${path}`, '--login', 'cluster'], password);
   assert.match((await enable('/insert/loki/api/v1/push', 'wrong')).stderr, /responded with 401; nothing was written/);
   assert.equal((await enable('/loki/api/v1/push', 'swordfish')).code, 2);
   assert.equal((await enable('/insert/loki/api/v1/push', 'swordfish')).code, 0);
@@ -74,7 +74,7 @@ test('VictoriaLogs gets each line in order, although it was down while the agent
   await eventually(cluster, 'the problem', async () =>
     /could not forward logs/.test((await cluster.ctl(['problems'])).stdout),
   );
-  assert.equal((await cluster.ctl(['log-forwarding', 'status'])).code, 1);
+  assert.equal((await cluster.ctl(['cluster', 'log-forwarding', 'status'])).code, 1);
   await cluster.agents[0]?.program.stop();
   cluster.agents[0]?.start();
   await rollOut(cluster, counterOf(2));
@@ -90,7 +90,7 @@ test('VictoriaLogs gets each line in order, although it was down while the agent
   // A receiver that exits may have stored a batch without a response, and gets it again.
   for (const { numbers, hasEnded } of found) checkNumbers({ numbers: [...new Set(numbers)], hasEnded });
   assert.notDeepEqual(await query('{program="agent"} "could not forward logs"'), []);
-  const { code, stdout } = await cluster.ctl(['log-forwarding', 'status']);
+  const { code, stdout } = await cluster.ctl(['cluster', 'log-forwarding', 'status']);
   assert.equal(code, 0, stdout);
   assert.match((await cluster.ctl(['logs', 'counter', '--grep', ' end'])).stdout, /^counter-\S+ +\| 1 \d+ end\n$/);
 });

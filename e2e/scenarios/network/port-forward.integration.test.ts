@@ -53,7 +53,7 @@ const web = (version: 1 | 2): Manifest => ({
 
 /** Starts the command, and resolves to the local ports. */
 async function forward(...args: string[]): Promise<{ program: Program; ports: number[] }> {
-  const program = startCtl(cluster, 'port-forward', ...args);
+  const program = startCtl(cluster, 'network', 'port-forward', ...args);
   await waitFor('the ports to be open', () => program.log().includes('→') || !program.running());
   return { program, ports: [...program.log().matchAll(/^localhost:(\d+) → /gm)].map(([, port]) => Number(port)) };
 }
@@ -102,7 +102,7 @@ test('errors name the fault: a port in use, unknown names and ports, a service w
     [['web', '0:1'], 1, /does not listen on port 1/],
   ];
   for (const [args, code, error] of cases) {
-    const out = await cluster.ctl(['port-forward', ...args]);
+    const out = await cluster.ctl(['network', 'port-forward', ...args]);
     assert.deepEqual([out.code, out.stdout], [code, ''], out.stderr);
     assert.match(out.stderr, error);
   }

@@ -172,7 +172,7 @@ test('an app that crashes is rolled back, and the cause and its last lines are s
 });
 
 test('the history, the events, the status and why have each outcome with its duration', async () => {
-  const history = await ctl(0, ['stack', 'history', 'shop']);
+  const history = await ctl(0, ['rollout', 'history', 'stack/shop']);
   assert.match(history, /\n4 .* rolled back +\d\w+ .*\n3 .* failed +\d+s .*\n2 .* succeeded, current +\d+s /);
   assert.match(await ctl(0, ['stack', 'status', 'shop']), /^deployment 4 by admin: failed after \w+: .*; rolled back/);
   assert.match(
@@ -187,13 +187,13 @@ test('the history, the events, the status and why have each outcome with its dur
 });
 
 test('a variable with which the app responds with 500 is rolled back too', async () => {
-  await ctl(0, ['stack', 'set-env', 'shop', 'PASSWORD', allow], 'right');
-  const output = await ctl(1, ['stack', 'set-env', 'shop', 'PASSWORD', allow], 'wrong');
+  await ctl(0, ['env', 'set', 'stack/shop', 'PASSWORD', allow], 'right');
+  const output = await ctl(1, ['env', 'set', 'stack/shop', 'PASSWORD', allow], 'wrong');
   assert.match(output, /~ web\n {4}environment\.PASSWORD: changed\n/);
   assert.match(output, /GET \/ answered 500.*; rolled back to deployment \d\n/);
   assert.match(output, /\n {2}error: access denied\n/);
   assert.equal(await visit('shop'), '200 2');
-  assert.match(await ctl(0, ['stack', 'env', 'shop']), /PASSWORD\W+right/);
+  assert.match(await ctl(0, ['env', 'list', 'stack/shop']), /PASSWORD\W+right/);
 });
 
 test('a deployment is completed even if its command is killed when it is stored', async (t) => {
@@ -226,11 +226,11 @@ test('after two bad tags on the same data, stack rollback deploys the last one t
     assert.match(output, new RegExp(`\n {2}fatal: ${version} cannot start\n`));
   }
 
-  const output = await ctl(0, ['stack', 'rollback', 'blog', allow]);
+  const output = await ctl(0, ['rollout', 'undo', 'stack/blog', allow]);
   assert.match(output, /rolls back to deployment 1\n~ web\n {4}image: app:bad2 → app:1\n/);
   assert.equal(await visit('blog'), '200 1');
   assert.match(
-    await ctl(0, ['stack', 'history', 'blog']),
+    await ctl(0, ['rollout', 'history', 'stack/blog']),
     /\n4 .* succeeded, current .*\n3 .* failed .*\n2 .* failed /,
   );
 });

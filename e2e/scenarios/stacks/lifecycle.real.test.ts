@@ -91,7 +91,7 @@ test('pre_start runs while the service is stopped, and post_start before its dep
     });
     assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
   }
-  const read = await scene.cluster.ctl(['run', 'hooks-reader', '--', '/busybox', 'cat', '/data/log']);
+  const read = await scene.cluster.ctl(['job', 'exec', 'hooks-reader', '--', '/busybox', 'cat', '/data/log']);
   assert.equal(read.stdout, 'pre 1\nstart\npost 1\nstop\npre 2\nstart\npost 2\n', read.stderr);
 });
 
@@ -111,7 +111,7 @@ test('if a deployment changes a database and its migration, the job sees the new
       web: { ...server, depends_on: { migrate: { condition: 'service_completed_successfully' } } },
     });
     assert.equal(deployed.code, 0, deployed.stdout + deployed.stderr);
-    const { stderr, stdout } = await scene.cluster.ctl(['job', 'logs', 'schema-migrate']);
+    const { stderr, stdout } = await scene.cluster.ctl(['logs', '--run', 'schema-migrate']);
     assert.match(stdout, new RegExp(`migration ${version} on database ${version}$`, 'm'), stdout + stderr);
   }
 });

@@ -317,7 +317,7 @@ test('reordered keys and explicit defaults change neither digest nor diff, and r
   };
   for (const variant of [reversed(service), reversed(spelled)] as Manifest[]) {
     const text = JSON.stringify({ ...variant, kind: 'Service' });
-    const diff = await cluster.ctl(['diff', '-f', '-'], text);
+    const diff = await cluster.ctl(['apply', '--diff', '-f', '-'], text);
     assert.equal(diff.code, 0, `there should be no difference: ${diff.stdout}${diff.stderr}`);
     await putByHand(cluster, 'services/same', variant);
     const { kvs } = JSON.parse(

@@ -100,7 +100,7 @@ test('when the store is copied to etcd, controllers and agents continue there an
   );
 
   await stopController();
-  const printed = await ctl(embedded.endpoints, 'store', 'copy', '--to', etcd.endpoints.join());
+  const printed = await ctl(embedded.endpoints, 'cluster', 'store', 'copy', '--to', etcd.endpoints.join());
   assert.match(printed, new RegExp(`cluster ${cluster.clusterId}: its epoch is raised`));
   await embedded.kill();
   cluster.controllers[0]?.start(['--endpoints', etcd.endpoints.join()]);
@@ -115,24 +115,24 @@ test('when the store is copied to etcd, controllers and agents continue there an
     return found?.ended_at === undefined ? undefined : found;
   });
   assert.deepEqual([run.state, run.tasks?.length], ['succeeded', 1], JSON.stringify(run));
-  assert.match(await ctl(etcd.endpoints, 'audit', 'verify'), /: complete and unchanged\n$/);
+  assert.match(await ctl(etcd.endpoints, 'user', 'audit', 'verify'), /: complete and unchanged\n$/);
 });
 
 test('after a lost store is restored, twice from the same backup, the cluster continues and restarts nothing', async () => {
   const backup = join(cluster.dir, 'backup/');
   const before = await lifeOf(etcd.endpoints, 'web');
-  await ctl(etcd.endpoints, 'store', 'export', backup);
+  await ctl(etcd.endpoints, 'cluster', 'store', 'export', backup);
   for (const service of ['third', 'fourth']) {
     await stopController();
     await etcd.kill();
     rmSync(join(etcd.dataDir, 'data'), { recursive: true });
     await etcd.restart();
-    await ctl(etcd.endpoints, 'store', 'import', backup);
+    await ctl(etcd.endpoints, 'cluster', 'store', 'import', backup);
     cluster.controllers[0]?.start(['--endpoints', etcd.endpoints.join()]);
     await acts(etcd.endpoints, service);
     assert.equal(await lifeOf(etcd.endpoints, 'web'), before);
   }
-  assert.match(await ctl(etcd.endpoints, 'audit', 'verify'), /: complete and unchanged\n$/);
+  assert.match(await ctl(etcd.endpoints, 'user', 'audit', 'verify'), /: complete and unchanged\n$/);
 });
 
 /** Restores a backup, and raises its revision past the given one before any program reads it. */

@@ -58,7 +58,7 @@ test('the records of all chains are listed by time, and can be filtered', async 
   await assert.rejects(listAudit(context, { since: 'yesterday' }), /"yesterday" is neither a time nor a duration/);
   await assert.rejects(listAudit(context, { limit: 0 }), { code: 'invalid_argument' });
   context.printed.err = '';
-  assert.equal(await ctl(context, 'audit', 'list', '--action', 'node_join'), 0);
+  assert.equal(await ctl(context, 'user', 'audit', 'list', '--action', 'node_join'), 0);
   assert.match(context.printed.err, /^none of 5 records matches the filters\n$/);
   assert.equal((await listed(context, { action: 'chain_witnessed' })).length, 1);
   assert.deepEqual(await listed(context, { subject: 'node-1' }), [all[1]]);
@@ -69,7 +69,7 @@ test('the records of all chains are listed by time, and can be filtered', async 
 test('verify reports intact chains, or each faulty record with exit code 1', async () => {
   const { context, controller, writer } = await filled();
   const { printed, store } = context;
-  assert.equal(await ctl(context, 'audit', 'verify'), 0);
+  assert.equal(await ctl(context, 'user', 'audit', 'verify'), 0);
   assert.match(printed.out, /^4 records in 2 chains: complete and unchanged\n$/);
   const [own] = (await store.list(prefixOf('demo', 'audit-head'))).kvs.flatMap((kv) => {
     const head = JSON.parse(kv.value) as AuditHead;
@@ -80,7 +80,7 @@ test('verify reports intact chains, or each faulty record with exit code 1', asy
   const first = keyOf('demo', 'audit-record', writer, '0000000001');
   const { kv } = await store.get(first);
   await putAs(context, first, kv?.value.replace('node-1', 'node-2'));
-  assert.equal(await ctl(context, 'audit', 'verify'), 1);
+  assert.equal(await ctl(context, 'user', 'audit', 'verify'), 1);
   assert.match(
     printed.out,
     new RegExp(`\n${writer}/0000000001 +controller c +changed +the record was changed after it was written\n$`),
@@ -90,7 +90,7 @@ test('verify reports intact chains, or each faulty record with exit code 1', asy
     await store.transact([], [{ type: 'delete', key: keyOf('demo', 'audit-record', own.writer, seq) }]);
   await store.transact([], [{ type: 'delete', key: keyOf('demo', 'audit-head', own.writer) }]);
   printed.out = '';
-  assert.equal(await ctl(context, 'audit', 'verify', '-o', 'json'), 1);
+  assert.equal(await ctl(context, 'user', 'audit', 'verify', '-o', 'json'), 1);
   const { findings } = JSON.parse(printed.out) as { findings: Record<string, unknown>[] };
   assert.deepEqual(
     findings
@@ -122,7 +122,7 @@ test("an operator's first action creates the key; if the key can't be saved, the
     }
     assert.equal(warned.length, 1);
     assert.equal((await store.list(prefixOf('demo', 'audit-head'))).kvs.length, 2);
-    assert.equal(await ctl(context, 'audit', 'verify'), 0);
+    assert.equal(await ctl(context, 'user', 'audit', 'verify'), 0);
   } finally {
     await rm(dir, { recursive: true });
   }

@@ -34,16 +34,16 @@ test('each change of a record has an audit record with the changed fields and th
   const web = (replicas: number, word: string): string =>
     `kind: Service\nname: web\nprotocol: http\nports: {http: 80}\nreplicas: ${replicas}\nrun: {image: x, env: {WORD: ${word}}}\n`;
   const listed = async (subject: string): Promise<AuditRecord[]> =>
-    JSON.parse(await ctl(`audit list --subject ${subject} -o json`)) as AuditRecord[];
+    JSON.parse(await ctl(`user audit list --subject ${subject} -o json`)) as AuditRecord[];
   try {
-    await ctl(`init --environment test --ca-dir ${dir}/ca`);
+    await ctl(`cluster init --environment test --ca-dir ${dir}/ca`);
     await ctl('apply -f -', web(2, 'geheim'));
     await ctl('apply -f -', web(2, 'geheim'));
     await ctl('apply -f -', web(3, 'geheimer'));
     await ctl('edit service web');
     await ctl('rollout pause web');
     writeFileSync(join(dir, 'node.yaml'), 'kind: Node\nnode_id: node-1\nip: 10.0.0.1\n');
-    await ctl(`put node -f ${dir}/node.yaml`);
+    await ctl(`apply node -f ${dir}/node.yaml`);
     await ctl('delete service web');
     const records = await listed('service/web');
     assert.deepEqual(new Set(records.map(({ actor }) => actor)), new Set(['operator-anna@demo']));
@@ -64,11 +64,11 @@ test('each change of a record has an audit record with the changed fields and th
     assert.doesNotMatch(await ctl('get audit-record -o json'), /geheim/);
     assert.equal((await listed('node/node-1'))[0]?.action, 'record_created');
     assert.equal((await listed('cluster'))[0]?.action, 'record_created');
-    assert.match(await ctl('audit list --subject service/web -o wide'), /\$\.replicas: 2 → 3; \$\.run\.env\.WORD/);
-    const brief = await ctl('audit list --subject service/web');
+    assert.match(await ctl('user audit list --subject service/web -o wide'), /\$\.replicas: 2 → 3; \$\.run\.env\.WORD/);
+    const brief = await ctl('user audit list --subject service/web');
     assert.match(brief, / replicas, run\.env\.WORD\n.* \$\.replicas: 3 → 4\n/);
     assert.doesNotMatch(brief, /.{160}/);
-    assert.match(await ctl('audit verify'), /complete and unchanged/);
+    assert.match(await ctl('user audit verify'), /complete and unchanged/);
   } finally {
     await server.stop();
     certificates.close();

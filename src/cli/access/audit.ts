@@ -10,8 +10,8 @@ import { renderTable, type TableRow } from '#cli/output/table.ts';
 import { printDocuments } from '#cli/output/view.ts';
 
 /** Adds `audit list` and `audit verify`. */
-export function addAuditCommands(program: Command): void {
-  const audit = program.command('audit');
+export function addAuditCommands(users: Command): void {
+  const audit = users.command('audit');
   audit
     .command('list')
     .option('--since <time>', 'only records from this time on, or of the last duration, such as 1h')

@@ -1,4 +1,4 @@
-// auth whoami|can-i: shows the caller's name and roles, and whether they allow an operation.
+// user whoami|can-i: shows the caller's name and roles, and whether they allow an operation.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import { roleIn } from '#plan/access/principal.ts';
@@ -6,9 +6,8 @@ import { printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
 
-export function addAuthCommands(program: Command): void {
-  const group = program.command('auth');
-  group.command('whoami').run(async (context) => {
+export function addAuthCommands(users: Command): void {
+  users.command('whoami').run(async (context) => {
     const principal = await context.ops.whoAmI();
     printText(context, principal, ({ name, roles }) => {
       const rows = roles.map(({ role, stack = '(all)' }) => [name, role, stack]);
@@ -19,7 +18,7 @@ export function addAuthCommands(program: Command): void {
         "As root on a controller's machine, you are admin for user, token, session, passkey and dashboard\n",
       );
   });
-  group
+  users
     .command('can-i <operation>')
     .option('--stack <stack>', 'for this stack')
     .run(async (context, operation, { stack }) => {

@@ -1,4 +1,4 @@
-// dashboard, token …, session …, passkey …: the commands that let users and pipelines log in to the API.
+// cluster dashboard, user token|session|passkey …: let users and pipelines log in to the API.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
@@ -22,14 +22,17 @@ const groups = {
     end: 'revokeApiToken',
     done: 'revoked',
   },
-  session: { list: 'listSessions', verb: 'end', end: 'endSession', done: 'ended' },
+  session: { list: 'listSessions', verb: 'revoke', end: 'endSession', done: 'ended' },
   passkey: { list: 'listPasskeys', verb: 'delete', end: 'deletePasskey', done: 'deleted' },
 } as const;
 
-export function addCredentialCommands(program: Command, env: Environment): void {
-  program.command('dashboard').run((context) => dashboard(context, env));
+export function addDashboardCommand(cluster: Command, env: Environment): void {
+  cluster.command('dashboard').run((context) => dashboard(context, env));
+}
+
+export function addCredentialCommands(users: Command): void {
   for (const [name, { done, end, list, verb }] of Object.entries(groups)) {
-    const group = program.command(name);
+    const group = users.command(name);
     if (name === 'token') addCreateCommand(group);
     group.command('list').run(async (context) => printList(context, await context.ops[list]()));
     group.command(`${verb} <id>`).run(async (context, id) => {

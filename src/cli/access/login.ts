@@ -1,4 +1,4 @@
-// login URL, logout, and context list|use|delete: chooses the cluster whose API commands use.
+// login URL, user logout, and user context list|use|delete: chooses the cluster whose API commands use.
 import type { Command } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
 import {
@@ -16,8 +16,8 @@ import type { GlobalFlags } from '#cli/core/options.ts';
 import { printResult } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 
-/** Adds the commands for logins.  */
-export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginHost): void {
+/** Adds `login` to the program, and the other commands below `user`. */
+export function addLoginCommands(program: Command<[], GlobalFlags>, users: Command, host: LoginHost): void {
   const { env, terminal } = host;
   program
     .command('login <url>')
@@ -27,7 +27,7 @@ export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginH
     .runAlone(async (url, options) =>
       (await import('#cli/api/log-in.ts')).logIn(url, { ...program.opts(), ...options }, host),
     );
-  program.command('logout').action(async () => {
+  users.command('logout').action(async () => {
     const chosen = await chooseApi(program.opts(), env);
     if (!chosen || 'url' in chosen)
       throw new PhotonError('invalid_argument', 'no context is in use', { next: 'Name one with --context NAME' });
@@ -36,7 +36,7 @@ export function addLoginCommands(program: Command<[], GlobalFlags>, host: LoginH
     await saveLogin(env, chosen.context, { ...login, credential: undefined });
     terminal.out(`logged out of ${login.urls.join()}\n`);
   });
-  const contexts = program.command('context');
+  const contexts = users.command('context');
   contexts.command('list').action(() => list(host, program.opts()));
   contexts.command('use <context>').action(async (name) => {
     if (name !== direct) await readLogin(env, name);

@@ -7,9 +7,8 @@ import { printAuditHint, printLink, printLoginCommand, printRemaining } from './
 
 const roleHelp = `${userRoles.join(', ')}; for one stack: deployer:STACK`;
 
-export function addUserCommands(program: Command): void {
-  const group = program.command('user');
-  group.command('list').run(async (context) => {
+export function addUserCommands(users: Command): void {
+  users.command('list').run(async (context) => {
     printTable(
       context,
       await context.ops.listUsers(),
@@ -17,7 +16,7 @@ export function addUserCommands(program: Command): void {
       ({ methods, name, roles, state }) => [name, describeRoles(roles), state, methods.join(', ')],
     );
   });
-  group
+  users
     .command('invite <name>')
     .option('--role <role>', `${roleHelp}; may be repeated`, addRole)
     .option(
@@ -39,7 +38,7 @@ export function addUserCommands(program: Command): void {
           printRemaining({ ...context, terminal: { ...terminal, out: terminal.err } }, name, invitation.remaining);
       });
     });
-  group
+  users
     .command('set-roles <name>')
     .argument('<roles...>', roleHelp, addRole)
     .run(async (context, name, roles) => {
@@ -48,14 +47,14 @@ export function addUserCommands(program: Command): void {
         printRemaining(context, name, user.remaining);
       });
     });
-  group.command('disable <name>').run(async (context, name) => {
+  users.command('disable <name>').run(async (context, name) => {
     printResult(context, await context.ops.disableUser({ name }), (remaining) => {
       context.terminal.out(`user ${name} disabled; its sessions and personal tokens are revoked\n`);
       printRemaining(context, name, remaining);
       printAuditHint(context, name);
     });
   });
-  group
+  users
     .command('delete <name>')
     .run(async (context, name) =>
       printText(context, await context.ops.deleteUser({ name }), () => `user ${name} deleted\n`),

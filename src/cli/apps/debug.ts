@@ -1,8 +1,7 @@
-// debug INSTANCE [-- COMMAND…]: a terminal beside an app, through the agent of its node.
+// Connects the user's terminal to a command in or beside an app, through the agent of its node.
 // Guarantees: ends with the exit code of the command. Without a terminal here, input and output pass unchanged.
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
-import type { Command } from '@commander-js/extra-typings';
 import { createWebSocketStream, type WebSocket } from 'ws';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { type DebugRequest, outputStreams, parseDebugEnd, type TerminalSize } from '#api/debug-protocol.ts';
@@ -18,21 +17,6 @@ export interface Streams {
   readonly stderr: Writable;
   /** Whether the terminal passes all keys and all output unchanged. */
   setRaw?: (isRaw: boolean) => void;
-}
-
-export function addDebugCommand(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
-  program
-    .command('debug <instance> [command...]')
-    .option('--image <image>', "image of the container beside the app's; default: docker.debug_image of the agent")
-    .runOnService(async (context, subject, command, { image }) => {
-      const request = { ...(command.length > 0 && { command }), ...(image !== undefined && { image }) };
-      return attach(
-        context,
-        await context.ops.findDebugInstance({ subject }),
-        { ...request, ...terminalOf(streams, env) },
-        streams,
-      );
-    });
 }
 
 /** Requests a terminal if input and output are one. */

@@ -1,30 +1,55 @@
-// exec SERVICE COMMAND…: runs a command in the container of an app, as `docker compose exec` does.
+// exec SERVICE COMMAND…: runs a command in the container of an app, as `docker compose exec` does, or beside it.
 import { Readable } from 'node:stream';
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
-import { flagsIn, positiveNumber } from '#cli/core/command.ts';
+import type { DebugRequest } from '#api/debug-protocol.ts';
+import { positiveNumber } from '#cli/core/command.ts';
+import { readCommandLine } from '#cli/core/command-line.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { attach, type Streams, terminalOf } from './debug.ts';
 
 export function addExecCommand(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
-  const command = program.command('exec <service> <command...>');
-  commandOptions(command, env)
+  commandOptions(program.command('exec <service> [command...]'), env)
     .option('-d, --detach', 'start the command, and do not wait for it', false)
     .option('--index <number>', 'use this replica, from 1; default: the first', positiveNumber)
-    .runOnService(async (context, subject, words, { detach, env: variables = [], index, tty, user, workdir }) => {
-      const [instance] = await context.ops.findRunningInstances({ subject, index });
-      const exec = {
-        env: variables,
-        ...(user !== undefined && { user }),
-        ...(workdir !== undefined && { workdir }),
-        detach,
-      };
-      const request = { command: words, exec, ...(tty && !detach && terminalOf(streams, env)) };
+    .addOption(
+      new Option(
+        '--debug',
+        "run the command, by default a shell, in a container with tools beside the app's",
+      ).conflicts(['detach', 'env', 'user', 'workdir']),
+    )
+    .addOption(
+      new Option('--image <image>', 'with --debug: image of that container; default: docker.debug_image of the agent'),
+    )
+    .hook('preAction', (command) => {
+      const { debug, image } = command.opts();
+      if (debug) return;
+      if (image !== undefined) command.error('error: --image needs --debug');
+      if (command.args.length < 2) command.error("error: missing required argument 'command'");
+    })
+    .runOnService(async (context, subject, words, { debug, image, index, tty, ...options }) => {
+      const { detach, env: variables = [], user, workdir } = options;
+      const request: DebugRequest = tty && !detach ? terminalOf(streams, env) : {};
+      if (words.length > 0) request.command = words;
+      if (image !== undefined) request.image = image;
+      if (!debug)
+        request.exec = {
+          env: variables,
+          ...(user !== undefined && { user }),
+          ...(workdir !== undefined && { workdir }),
+          detach,
+        };
+
+      // A user debugs one certain instance, so the first of several is not chosen silently.
+      const [instance] =
+        debug && index === undefined
+          ? [await context.ops.findDebugInstance({ subject })]
+          : await context.ops.findRunningInstances({ subject, index });
       const { stderr, stdout } = streams;
       return attach(context, instance, request, detach ? { stdin: Readable.from([]), stdout, stderr } : streams);
     });
 }
 
-/** Adds the options that `exec` and `run` share. As with Docker Compose, `-i` and `-t` change nothing. */
+/** Adds the options that `exec` and `job exec` share. As with Docker Compose, `-i` and `-t` change nothing. */
 export function commandOptions<Arguments extends unknown[]>(command: Command<Arguments>, env: Environment) {
   const addVariable = (text: string, before: string[] | undefined): string[] => {
     if (/^(=|$)/.test(text)) throw new InvalidArgumentError('Expected NAME=VALUE, or NAME.');
@@ -45,24 +70,12 @@ export function commandOptions<Arguments extends unknown[]>(command: Command<Arg
 }
 
 /**
- * Inserts `--` after the service of `exec` and `run`: as with Docker Compose, all later options belong to the command.
+ * Inserts `--` after the service of `exec` and `job exec`: as with Docker Compose, all later options belong to the
+ * command. With `--debug` they stay ours, and the user writes `--`.
  */
 export function separateCommand(program: Command, args: readonly string[]): readonly string[] {
-  let options = program.options;
-  let operands = 0;
-  for (let at = 0; at < args.length && args[at] !== '--'; at++) {
-    const word = args[at] ?? '';
-    if (word.startsWith('-')) {
-      // Of `-Te`, only the last letter can take the next word.
-      const flags = flagsIn(word);
-      const valued = flags.findIndex((flag) =>
-        options.some(({ long, required, short }) => required && [long, short].includes(flag)),
-      );
-      if (valued === flags.length - 1) at++;
-    } else if (operands++ === 0) {
-      if (!['exec', 'run'].includes(word)) break;
-      options = [...options, ...(program.commands.find((command) => command.name() === word)?.options ?? [])];
-    } else if (operands === 3) return args.toSpliced(at, 0, '--');
-  }
-  return args;
+  const { command, operands } = readCommandLine(program, args);
+  const [, commandAt] = operands;
+  if (command.name() !== 'exec' || commandAt === undefined || args.slice(0, commandAt).includes('--debug')) return args;
+  return args.toSpliced(commandAt, 0, '--');
 }

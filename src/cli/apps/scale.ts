@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
 import { idOf } from '#ops/store/kinds.ts';
 import { waitFlag } from '#cli/core/command.ts';
-import { finishChanges } from './rollout.ts';
+import { finishChanges } from './finish-changes.ts';
 
 export function addScaleCommand(program: Command): void {
   program

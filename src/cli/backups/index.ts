@@ -8,6 +8,8 @@ import type { BackupRun, ListedBackups } from '#ops/backups/backups.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import { yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
+import { stackIn } from '#cli/core/service-or-stack.ts';
+import { followStack } from '#cli/output/stack.ts';
 import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { withConfirmation } from '#cli/output/host-access.ts';
@@ -21,14 +23,17 @@ import { addTargetCommands } from './target.ts';
 export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
   const group = program.command('backup');
   addTargetCommands(group, stdin);
-  group.command('run <service>').run((context, slots) => run(context, { slots }));
+  group.command('run <service|stack>').run(async (context, name) => {
+    const stack = await findStack(context, name);
+    return stack === undefined ? run(context, { slots: name }) : runForStack(context, stack);
+  });
   group
     .command('verify <service> [id]')
     .run((context, slots, snapshot) => run(context, { slots, snapshot, task: 'verify' }));
   addRestoreCommand(group);
   group.command('include <name>').run((context, name) => include(context, name, true));
   group.command('exclude <name>').run((context, name) => include(context, name, false));
-  group.command('list [service]').run((context, slots) => list(context, slots));
+  group.command('list [service|stack]').run((context, slots) => list(context, slots));
   group
     .command('delete [service]')
     .option('--damaged', 'delete the backups that a repair has found damaged')
@@ -58,6 +63,34 @@ async function run(context: Context, input: BackupRun): Promise<number> {
   return showWait(context, context.ops.waitBackup(requested), forEverMs);
 }
 
+/** Returns the stack that a name means; undefined for a service, and for SERVICE/SLOT. */
+async function findStack({ ops }: Context, name: string): Promise<string | undefined> {
+  return stackIn(await ops.completeName({ name, orStack: true }));
+}
+
+/** Returns the backups of the services of a stack. Throws `not_found` if there are none. */
+async function listOfStack({ ops, terminal }: Context, stack: string): Promise<ListedBackups[]> {
+  const services = await followStack(terminal, ops.selectServices({ stack }));
+  const found = (await ops.listBackups({})).filter(({ service }) => services.some(({ name }) => name === service));
+  if (found.length === 0) throw new PhotonError('not_found', `there are no backups of the stack ${stack}`);
+  return found;
+}
+
+/** Backs up each service of a stack that has backups, even if one of them fails. Returns the exit code. */
+async function runForStack(context: Context, stack: string): Promise<number> {
+  const services = new Set((await listOfStack(context, stack)).map(({ service }) => service));
+  const requests = await Promise.all([...services].map((slots) => context.ops.runBackup({ slots })));
+  printResult(context, requests, () => undefined);
+
+  let code: number = exitCodes.done;
+  for (const requested of requests) {
+    const ended = await showWait(context, context.ops.waitBackup(requested), forEverMs);
+    if (ended === exitCodes.interrupted) return ended;
+    code ||= ended;
+  }
+  return code;
+}
+
 async function deleteBackups(context: Context, input: BackupDeletion, yes: boolean): Promise<number> {
   const { ops, terminal } = context;
   const started = await withConfirmation(terminal, yes, (confirm) => ops.deleteBackups({ ...input, confirm }));
@@ -79,9 +112,12 @@ async function include(context: Context, name: string, isIncluded: boolean): Pro
   });
 }
 
-async function list(context: Context, slots: string | undefined): Promise<void> {
+async function list(context: Context, name: string | undefined): Promise<void> {
   const { colour, err, out } = context.terminal;
-  printResult(context, await context.ops.listBackups({ slots }), (found) => {
+  const stack = name === undefined ? undefined : await findStack(context, name);
+  const slots = stack === undefined ? name : undefined;
+  const listed = stack === undefined ? await context.ops.listBackups({ slots }) : await listOfStack(context, stack);
+  printResult(context, listed, (found) => {
     const [head = [], ...rows] = (slots === undefined ? slotTable : snapshotTable)(found, context.clock.now());
     out(renderTable(head, rows, colour));
     err(changingFilesNote(found));

@@ -1,4 +1,4 @@
-// backup target add|list|test|remove: manages the places for backups. Keys never come from arguments.
+// backup target add|list|test|delete: manages the places for backups. Keys never come from arguments.
 import type { Command } from '@commander-js/extra-typings';
 import { locationOf, type NewStorage } from '#plan/backups/targets.ts';
 import { idArgument, wholeNumber } from '#cli/core/command.ts';
@@ -70,7 +70,7 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
       printText(context, tested, ({ message }) => `backup-target/${tested.name}: ${visible(message)}\n`);
     });
   group
-    .command('remove')
+    .command('delete')
     .addArgument(idArgument('backup-target', '<name>'))
     .option('--force', 'even if it has backups, or services use it', false)
     .run((context, name, { force }) => remove(context, name, force));

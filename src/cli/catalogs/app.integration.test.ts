@@ -36,7 +36,7 @@ async function cluster(answers?: string[]) {
   });
   await putBuilder(context, 'n1');
   git.push(url, catalogFiles());
-  await ctl(context, 'catalog', 'add', url);
+  await ctl(context, 'app', 'catalog', 'add', url);
   return { context, git, agents, asked };
 }
 
@@ -73,7 +73,7 @@ test('a catalog names its owner and licence, and its texts cannot control the te
     ...catalogFiles(),
     'blueprints/notes/docker-compose.yml': 'services: { web: { image: web, volumes: ["a\\e[2J:/a"] } }',
   });
-  await ctl(context, 'catalog', 'update');
+  await ctl(context, 'app', 'catalog', 'update');
   await ctl(context, 'app', 'show', 'notes');
   assert.equal(await app(context, 'install', 'notes', '--host', 'notes.example.org'), 2);
   assert.match(printed.err, /the volume a\\u001b\[2J is refused/);
@@ -83,13 +83,13 @@ test('a catalog names its owner and licence, and its texts cannot control the te
 test('a repository without templates is not added, and a name is never ambiguous', async () => {
   const { context, git } = await cluster();
   git.push(`${url}2`, { README: '' });
-  await assert.rejects(ctl(context, 'catalog', 'add', `${url}2`), {
+  await assert.rejects(ctl(context, 'app', 'catalog', 'add', `${url}2`), {
     code: 'invalid_argument',
     message: /has no templates/,
   });
   git.push(`${url}2`, catalogFiles());
-  await assert.rejects(ctl(context, 'catalog', 'add', `${url}2`, '--name', 'ada-apps'), { code: 'conflict' });
-  await ctl(context, 'catalog', 'add', `${url}2`);
+  await assert.rejects(ctl(context, 'app', 'catalog', 'add', `${url}2`, '--name', 'ada-apps'), { code: 'conflict' });
+  await ctl(context, 'app', 'catalog', 'add', `${url}2`);
   await assert.rejects(ctl(context, 'app', 'show', 'notes'), { next: 'Name one: ada-apps/notes, ada-apps2/notes' });
   assert.equal(await ctl(context, 'app', 'show', 'ada-apps2/notes'), 0);
   for (const name of ['*', 'ada-apps/../notes', 'other'])
@@ -115,7 +115,7 @@ test('an unreachable catalog is named, hides no other one, and is not taken for 
     next: /ada-apps\/notes$/,
   });
   assert.equal(await app(context, 'install', 'ada-apps/notes', '--host', 'notes.local'), timedOut);
-  assert.equal(await ctl(context, 'catalog', 'update'), 1);
+  assert.equal(await ctl(context, 'app', 'catalog', 'update'), 1);
   assert.match(printed.err, /could not update catalog\/a-gone: /);
   assert.match(printed.out, /catalog\/ada-apps is up to date/);
 });
@@ -176,7 +176,7 @@ test('a file that the app may have written is replaced only after it is mounted 
   const { context, git } = await cluster();
   const release = async (content: string): Promise<void> => {
     git.push(url, withFile(content, ['../files/app.conf:/app.conf']));
-    await ctl(context, 'catalog', 'update');
+    await ctl(context, 'app', 'catalog', 'update');
   };
   const mounted = async () => (await readRecord(context, 'service', ['notes-web']))?.run?.volumes?.[0] ?? assert.fail();
   await release('first');
@@ -205,7 +205,7 @@ test("an update of an app with host access asks even with the flag, and may repl
   const { asked, context, git } = await cluster(['y', 'y']);
   const release = async (content: string): Promise<void> => {
     git.push(url, withFile(content, ['/var/log:/logs:ro', '../files/app.conf:/app.conf:ro']));
-    await ctl(context, 'catalog', 'update');
+    await ctl(context, 'app', 'catalog', 'update');
   };
   await release('first');
   assert.deepEqual([await app(context, 'install', 'notes', '--allow-host-access'), asked], [timedOut, []]);
@@ -234,7 +234,7 @@ test('an installation asks nothing if the stack exists, and for no value that th
   const compose =
     'services:\n  web:\n    image: notes:1\n    environment: ["PW=${PW:?}"]\n    volumes: ["data:/data"]\nvolumes: { data: {} }';
   git.push(url, { ...catalogFiles(), 'blueprints/notes/docker-compose.yml': compose });
-  await ctl(context, 'catalog', 'update');
+  await ctl(context, 'app', 'catalog', 'update');
   await app(context, 'install', 'notes');
   await assert.rejects(app(context, 'install', 'notes'), /the stack notes exists/);
   const volume = {
@@ -260,7 +260,7 @@ test('an installation over kept data does not generate a password that was liter
   const push = async (more: string): Promise<void> => {
     const compose = `services:\n  web:\n    image: notes:1\n    volumes: ["data:/data"]\n    environment:\n      ADMIN_PASSWORD: public\n${more}`;
     git.push(url, { ...catalogFiles(), 'blueprints/notes/docker-compose.yml': `${compose}volumes: { data: {} }` });
-    await ctl(context, 'catalog', 'update');
+    await ctl(context, 'app', 'catalog', 'update');
   };
   await push('      OTHER_PASSWORD: public\n      MODE: ${MODE:-a}\n');
   await app(context, 'install', 'notes', '--host', 'notes.local');
@@ -297,7 +297,7 @@ test('the warnings of public and readable passwords come after the plan, and an 
     'blueprints/notes/template.toml': '[config.env]\nKEY = "${password}"',
   };
   git.push(url, { ...catalogFiles(), ...files });
-  await ctl(context, 'catalog', 'update');
+  await ctl(context, 'app', 'catalog', 'update');
   const { events } = await collect(context.ops.deployApp({ stack: 'notes' }));
   assert.match(
     events
@@ -333,7 +333,7 @@ test("an update follows the operator's commit, keeps the password and the user's
   git.push(url, catalogFiles({ image: 'notes:2' }));
   await app(context, 'update', 'notes');
   assert.deepEqual([await imageOf(context), /It has not changed/.test(context.printed.out)], ['notes:1', true]);
-  await ctl(context, 'catalog', 'update');
+  await ctl(context, 'app', 'catalog', 'update');
   await app(context, 'update', 'notes');
   assert.match(context.printed.out, /\n- +image: notes:1\n\+ +image: notes:2\n/);
   const { routes, run } = (await readRecord(context, 'service', ['notes-web'])) ?? assert.fail();
@@ -344,7 +344,7 @@ test("an update follows the operator's commit, keeps the password and the user's
 
   await edit(context, (text) => text.replace('notes:2', 'notes:2.1'));
   git.push(url, catalogFiles({ image: 'notes:3' }));
-  await ctl(context, 'catalog', 'update', 'ada-apps');
+  await ctl(context, 'app', 'catalog', 'update', 'ada-apps');
   await assert.rejects(app(context, 'update', 'notes'), { code: 'conflict' });
   assert.equal(await imageOf(context), 'notes:2.1');
   await app(context, 'update', 'notes', '--prefer', 'template', '--host', 'new.example.org');
@@ -391,7 +391,7 @@ test("an admin's installation gives a template only what a deployer of its stack
     [service('volumes_from: ["container:bank-db"]'), /bank-db/],
   ] as const) {
     git.push(url, { ...catalogFiles(), 'blueprints/notes/docker-compose.yml': compose });
-    await ctl(context, 'catalog', 'update');
+    await ctl(context, 'app', 'catalog', 'update');
     const printed = context.printed.err.length;
     const outcome = await app(context, 'install', 'notes', '--host', 'notes.example.org').catch(String);
     assert.match(`${outcome} ${context.printed.err.slice(printed)}`, refusal);
@@ -429,7 +429,7 @@ test("a service that an admin's update of an app adds counts as the template's",
 
   const file = 'blueprints/notes/docker-compose.yml';
   git.push(url, { ...catalogFiles(), [file]: `${catalogFiles()[file]}  added:\n    image: added\n` });
-  await ctl(context, 'catalog', 'update');
+  await ctl(context, 'app', 'catalog', 'update');
   await app(context, 'update', 'notes');
   assert.equal(await isMarked(context, 'notes-added'), true);
 });
@@ -447,7 +447,7 @@ test("an admin's rollback from its own file to a template counts as the template
 test("an admin's installation asks no registry on loopback for a template's image before the grant", async () => {
   const { context, git } = await cluster();
   git.push(url, catalogFiles({ image: '127.0.0.1:2379/notes:1' }));
-  await ctl(context, 'catalog', 'update');
+  await ctl(context, 'app', 'catalog', 'update');
   const asked: string[] = [];
   const { openSecrets } = context;
   const recording: typeof openSecrets = async (...args) => {

@@ -15,9 +15,11 @@ import { follow } from '#ops/core/stream.ts';
 import type { AppInput, ShownApp } from '#ops/catalogs/apps.ts';
 import { describeHostAccess, escapeInvisible } from '#plan/grants/describe-access.ts';
 import type { Terminal } from '#platform/terminal.ts';
+import { addCatalogCommands } from './catalog.ts';
 
 export function addAppCommands(program: Command): void {
   const group = program.command('app');
+  addCatalogCommands(group);
   group.command('search [word...]').run(async (context, words) => {
     const apps = await follow(context.ops.searchApps({ words }), (event) => printStackEvent(context.terminal, event));
     const short = (text: string): string =>

@@ -1,4 +1,4 @@
-// catalog add|list|update|remove: manages the git repositories from which apps are installed.
+// app catalog add|list|update|delete: manages the git repositories from which apps are installed.
 import type { Command } from '@commander-js/extra-typings';
 import { idArgument } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -9,8 +9,8 @@ import type { Catalog } from '#model/core/generated.ts';
 import { describeTerms } from '#model/stacks/catalogs.ts';
 import { visible } from '#platform/terminal.ts';
 
-export function addCatalogCommands(program: Command): void {
-  const group = program.command('catalog');
+export function addCatalogCommands(app: Command): void {
+  const group = app.command('catalog');
   group
     .command('add <url>')
     .option('--name <name>', 'its name in the cluster (default: from the URL)')
@@ -34,7 +34,7 @@ export function addCatalogCommands(program: Command): void {
     .addArgument(idArgument('catalog', '[name]'))
     .run((context, name) => update(context, name));
   group
-    .command('remove')
+    .command('delete')
     .addArgument(idArgument('catalog', '<name>'))
     .run(async (context, name) =>
       printText(context, await context.ops.removeCatalog({ name }), (removed) => `catalog/${removed.name} removed\n`),

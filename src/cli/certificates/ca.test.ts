@@ -180,7 +180,7 @@ test('--status names what the rotation waits for; --finish skips lost nodes, but
   const { authorities } = await record();
   const [, , root, issuing] = authorities.map(({ ca_id }) => ca_id);
   printed();
-  assert.equal(await ctl(context, 'cert', 'rotate-ca', '--status'), 0);
+  assert.equal(await ctl(context, 'cluster', 'cert', 'rotate-ca', '--status'), 0);
   assert.match(printed(), /step 1 of 2.* \(for 0s\)\nwaits for:\n  no running controller has a CA directory\n$/);
   await put(
     'controller',
@@ -200,18 +200,18 @@ test('--status names what the rotation waits for; --finish skips lost nodes, but
   const live = { session: 's', agent_uid: 'u', machine_id: 'm', boot_id: 'b', version: '1' };
   await putWithLease(context.store, keyOf('demo', 'liveness', 'n1'), live);
   await put('node', { node_id: 'n2', ip: '10.0.0.2', state: 'active' }, 'n2');
-  await ctl(context, 'cert', 'rotate-ca', '--status');
+  await ctl(context, 'cluster', 'cert', 'rotate-ca', '--status');
   assert.match(
     printed(),
     /waits for:\n  node n1 does not trust the root \w+ yet\n  node n2 is lost, and does not count as failed yet\n$/,
   );
-  assert.equal(await ctl(context, 'cert', 'rotate-ca', '--finish'), 1);
+  assert.equal(await ctl(context, 'cluster', 'cert', 'rotate-ca', '--finish'), 1);
   assert.match(printed(), /waits for:\n  node n1 does not trust/);
   await put('node', { node_id: 'n1', ip: '10.0.0.1', state: 'active', trusted_cas: [root ?? ''] }, 'n1');
-  assert.equal(await ctl(context, 'cert', 'rotate-ca', '--finish'), 0);
+  assert.equal(await ctl(context, 'cluster', 'cert', 'rotate-ca', '--finish'), 0);
   assert.equal(signingCa(await record())?.ca_id, issuing);
   assert.match(printed(), /step 2 of 2.*\nwaits for nothing/);
-  assert.equal(await ctl(context, 'cert', 'rotate-ca', '--finish'), 0);
+  assert.equal(await ctl(context, 'cluster', 'cert', 'rotate-ca', '--finish'), 0);
   assert.match(printed(), new RegExp(`no rotation is in progress; the CA ${issuing} signs \\(for 0s\\)`));
   assert.equal(isRotating(await record()), false);
 });

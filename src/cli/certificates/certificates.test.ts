@@ -84,7 +84,7 @@ const table = ({ printed }: TestContext): string[][] =>
 
 test('list shows each holder once with its state, CAs included, and what expires soon', async () => {
   const context = await cluster();
-  await ctl(context, 'cert', 'list');
+  await ctl(context, 'cluster', 'cert', 'list');
   assert.deepEqual(
     table(context).map((cells) => cells.slice(0, 4)),
     [
@@ -98,17 +98,17 @@ test('list shows each holder once with its state, CAs included, and what expires
     ],
   );
   context.printed.out = '';
-  await ctl(context, 'cert', 'list', '--expiring', '30d');
+  await ctl(context, 'cluster', 'cert', 'list', '--expiring', '30d');
   assert.deepEqual(
     table(context).map(([holder]) => holder),
     ['service/late', 'service/old'],
   );
-  await assert.rejects(ctl(context, 'cert', 'list', 'service/wep'), /did you mean service\/web/);
+  await assert.rejects(ctl(context, 'cluster', 'cert', 'list', 'service/wep'), /did you mean service\/web/);
 });
 
 test('revoke covers all valid certificates of a service, on all nodes or on one, and records the operator', async () => {
   const context = await cluster();
-  await ctl(context, 'cert', 'revoke', 'service/web', '--node', 'n2', '--reason', 'key copied');
+  await ctl(context, 'cluster', 'cert', 'revoke', 'service/web', '--node', 'n2', '--reason', 'key copied');
   assert.deepEqual(
     (await revoked(context)).map((certificate) => [
       certificate.fingerprint_sha256,
@@ -122,7 +122,7 @@ test('revoke covers all valid certificates of a service, on all nodes or on one,
     ],
   );
   assert.equal(context.printed.out, 'service/web/node/n2: 2 certificates revoked; their owners get new ones\n');
-  await ctl(context, 'cert', 'revoke', 'service/web', '--reason', 'all', '--no-reissue');
+  await ctl(context, 'cluster', 'cert', 'revoke', 'service/web', '--reason', 'all', '--no-reissue');
   assert.deepEqual(
     (await revoked(context)).map(({ reason, reissue }) => [reason, reissue]),
     [
@@ -136,27 +136,36 @@ test('revoke covers all valid certificates of a service, on all nodes or on one,
     ['anna@ops-1', 'certificate_revoked', 'service/web', 'all', 3],
   ]);
   context.printed.out = '';
-  await ctl(context, 'cert', 'show', print('web@n2').slice(0, 12));
+  await ctl(context, 'cluster', 'cert', 'show', print('web@n2').slice(0, 12));
   assert.match(
     context.printed.out,
     /^service\/web on n2\n.*state {8}revoked\n.*by anna@ops-1: all\n.*gets no new one\n$/s,
   );
   await assert.rejects(
-    ctl(context, 'cert', 'revoke', 'service/late', '--reason', 'x'),
+    ctl(context, 'cluster', 'cert', 'revoke', 'service/late', '--reason', 'x'),
     (error) => error instanceof PhotonError && error.code === 'not_found',
   );
 });
 
 test('revoke covers all certificates of a node, or one by its fingerprint, even without a record of it', async () => {
   const context = await cluster();
-  await ctl(context, 'cert', 'revoke', '--node', 'n1', '--reason', 'stolen disk');
+  await ctl(context, 'cluster', 'cert', 'revoke', '--node', 'n1', '--reason', 'stolen disk');
   assert.deepEqual(
     (await revoked(context)).map((certificate) => certificate.subject).sort(),
     ['node/n1', 'service/old', 'service/web'].map(subject),
   );
   assert.match(context.printed.err, /was stolen, use --no-reissue/);
   const stray = 'f'.repeat(64);
-  await ctl(context, 'cert', 'revoke', '--fingerprint', `sha256:${stray.toUpperCase()}`, '--reason', 'not on record');
+  await ctl(
+    context,
+    'cluster',
+    'cert',
+    'revoke',
+    '--fingerprint',
+    `sha256:${stray.toUpperCase()}`,
+    '--reason',
+    'not on record',
+  );
   const found = (await revoked(context)).find(({ fingerprint_sha256 }) => fingerprint_sha256 === stray);
   assert.deepEqual(
     [found?.subject, found?.until, found?.node_id],
@@ -164,7 +173,7 @@ test('revoke covers all certificates of a node, or one by its fingerprint, even 
   );
   assert.equal(found?.reissue, false, 'who made it gets no real one for it');
   await assert.rejects(
-    ctl(context, 'cert', 'revoke', '--fingerprint', print('w').slice(0, 2), '--reason', 'x'),
+    ctl(context, 'cluster', 'cert', 'revoke', '--fingerprint', print('w').slice(0, 2), '--reason', 'x'),
     /fingerprint 77\w* matches \d certificates in cluster demo/,
   );
 });
@@ -179,14 +188,17 @@ test('revoke --no-reissue also revokes a certificate that is issued at the same 
     return audit.commit(group, acts);
   };
   const racing = { ...context, audit: { ...audit, commit, close: () => audit.close() } };
-  await ctl(racing, 'cert', 'revoke', 'service/web', '--reason', 'stolen', '--no-reissue');
+  await ctl(racing, 'cluster', 'cert', 'revoke', 'service/web', '--reason', 'stolen', '--no-reissue');
   assert.ok((await revoked(context)).some(({ fingerprint_sha256 }) => fingerprint_sha256 === print('newest')));
 });
 
 test('renew revokes after some minutes, so that owners get replacements first, and allows reissue again', async () => {
   const context = await cluster();
-  await ctl(context, 'cert', 'revoke', 'service/web', '--node', 'n1', '--reason', 'x', '--no-reissue');
-  await assert.rejects(ctl(context, 'cert', 'renew', 'service/web'), /no controller of cluster demo is running/);
+  await ctl(context, 'cluster', 'cert', 'revoke', 'service/web', '--node', 'n1', '--reason', 'x', '--no-reissue');
+  await assert.rejects(
+    ctl(context, 'cluster', 'cert', 'renew', 'service/web'),
+    /no controller of cluster demo is running/,
+  );
   assert.equal((await revoked(context)).length, 1, 'without a controller that signs, nothing is revoked');
   const controller = {
     controller_id: 'c-1',
@@ -199,12 +211,12 @@ test('renew revokes after some minutes, so that owners get replacements first, a
     version: '1',
   };
   await putAs(context, keyOf('demo', 'controller', 'c-1'), controller);
-  await ctl(context, 'cert', 'renew', 'service/web', '--node', 'n1');
+  await ctl(context, 'cluster', 'cert', 'renew', 'service/web', '--node', 'n1');
   assert.match(
     context.printed.out,
     /1 certificate renewed; the old ones stay revoked, and their owners get new ones again\n$/,
   );
-  await ctl(context, 'cert', 'renew', 'service/web');
+  await ctl(context, 'cluster', 'cert', 'renew', 'service/web');
   assert.match(context.printed.out, /revoked from 2026-12-01T00:10:00\.000Z on\n$/);
   context.printed.out = '';
   await ctl(context, 'get', 'revoked-certificate');
@@ -225,7 +237,7 @@ test('renew revokes after some minutes, so that owners get replacements first, a
     ],
   );
   context.printed.out = '';
-  await ctl(context, 'cert', 'list', 'web');
+  await ctl(context, 'cluster', 'cert', 'list', 'web');
   assert.deepEqual(
     table(context).map((cells) => cells[2]),
     ['revoked', 'due'],
@@ -245,15 +257,15 @@ test('verify checks a certificate as a peer does, and shows the reason', async (
     await writeFile(caFile, authorities.root.certPem);
     const verdict = async (): Promise<string> => {
       context.printed.out = '';
-      const code = await ctl(context, 'cert', 'verify', file, '--roots', caFile);
+      const code = await ctl(context, 'cluster', 'cert', 'verify', file, '--roots', caFile);
       return `${code} ${context.printed.out}`;
     };
     assert.match(await verdict(), /^0 accepted: spiffe:\/\/photoncloud\/demo\/service\/web, until 2027-03-01T/);
-    await ctl(context, 'cert', 'revoke', '--fingerprint', leaf.fingerprintSha256, '--reason', 'x');
+    await ctl(context, 'cluster', 'cert', 'revoke', '--fingerprint', leaf.fingerprintSha256, '--reason', 'x');
     assert.match(await verdict(), /^1 refused: revoked: the certificate [0-9a-f]{64} of /);
     await writeFile(file, leaf.certPem);
     assert.match(await verdict(), /^1 refused: issuer_missing: /);
-    await assert.rejects(ctl(context, 'cert', 'verify', file), /no running controller of cluster demo/);
+    await assert.rejects(ctl(context, 'cluster', 'cert', 'verify', file), /no running controller of cluster demo/);
   } finally {
     await rm(directory, { recursive: true });
   }

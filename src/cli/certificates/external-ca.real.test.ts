@@ -33,7 +33,7 @@ async function bed(...flags: string[]) {
   const context = testContext();
   // OpenSSL verifies with the real time.
   context.clock.jumpWall(Date.now() - context.clock.now());
-  await ctl(context, 'cert', 'init', '--ca-dir', caDir, ...flags);
+  await ctl(context, 'cluster', 'cert', 'init', '--ca-dir', caDir, ...flags);
   const api = ['https://10.0.0.1:8443', 'https://api.corp.example:8443'];
   const controller = {
     controller_id: 'c',
@@ -49,7 +49,7 @@ async function bed(...flags: string[]) {
   const rotate = async (...args: string[]): Promise<string> => {
     await context.clock.advance(1000);
     context.printed.out = '';
-    assert.equal(await ctl(context, 'cert', 'rotate-ca', '--ca-dir', caDir, ...flags, ...args), 0);
+    assert.equal(await ctl(context, 'cluster', 'cert', 'rotate-ca', '--ca-dir', caDir, ...flags, ...args), 0);
     return context.printed.out;
   };
   const request = async (): Promise<string> => rotate('--ca-csr', csrFile).then(() => readFileSync(csrFile, 'utf8'));

@@ -16,8 +16,8 @@ function withinMs(text: string): number {
 }
 
 /** Adds `cert` and its commands. */
-export function addCertCommands(program: Command, env: Environment): void {
-  const cert = program.command('cert');
+export function addCertCommands(cluster: Command, env: Environment): void {
+  const cert = cluster.command('cert');
   cert
     .command('list [holder]')
     .option('--expiring <duration>', 'only certificates that expire within this time, such as 30d', withinMs)

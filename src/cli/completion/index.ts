@@ -2,6 +2,7 @@
 import { Argument, type Command } from '@commander-js/extra-typings';
 import type { Terminal } from '#platform/terminal.ts';
 import type { Environment, GlobalFlags } from '#cli/core/options.ts';
+import { expandAliases } from '#cli/help/aliases.ts';
 import { idsOf, type Openers } from './ids.ts';
 import { continuationOf } from './line.ts';
 import { scripts } from './scripts.ts';
@@ -13,10 +14,10 @@ interface Completion extends Openers {
   parser: () => Command<[], GlobalFlags>;
 }
 
-/** Adds `completion`, and the hidden command that its scripts call. */
-export function addCompletionCommands(program: Command, completion: Completion): void {
+/** Adds `user completion`, and the hidden command that its scripts call. */
+export function addCompletionCommands(program: Command, users: Command, completion: Completion): void {
   const { out } = completion.terminal;
-  program
+  users
     .command('completion')
     .addArgument(new Argument('<shell>').choices(Object.keys(scripts)))
     .action((shell) => out(scripts[shell] ?? ''));
@@ -30,7 +31,7 @@ async function complete(line: readonly string[], { env, parser, ...openers }: Co
   const words = line.map((word) => word.replace(/^~(?=\/)/, env['HOME'] ?? '~'));
   let continuation;
   try {
-    continuation = continuationOf(program, words);
+    continuation = continuationOf(program, [...expandAliases(program, words.slice(0, -1)), ...words.slice(-1)]);
   } catch {
     // The line has an error before the current word: the command itself will explain it.
     return [];

@@ -33,7 +33,7 @@ const holder: Reference = { prefixed: ['service', 'node'], words: ['service/', '
 /** By the name of the value in the definition of the command, such as `<service>`. */
 const references: Readonly<Record<string, Reference>> = {
   service: only('service'),
-  instance: only('instance'),
+  'service|stack': { plain: 'service', prefixed: ['service', 'stack'], words: ['stack/'] },
   source: only('service'),
   target: only('service'),
   grant: only('grant'),
@@ -49,8 +49,8 @@ const references: Readonly<Record<string, Reference>> = {
   certificate: holder,
   subject: {
     plain: 'service',
-    prefixed: ['service', 'instance', 'node', 'job-run'],
-    words: ['instance/', 'node/', 'job-run/'],
+    prefixed: ['service', 'stack', 'instance', 'node', 'job-run'],
+    words: ['stack/', 'instance/', 'node/', 'job-run/'],
   },
   topic: { prefixed: [], words: [...Object.keys(topics), 'connection', ...allKinds] },
   kind: { prefixed: allKinds, words: allKinds },

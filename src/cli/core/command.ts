@@ -148,8 +148,3 @@ export function wholeNumber(value: string): number {
   if (!/^[0-9]{1,4}$/.test(value)) throw new InvalidArgumentError('Expected a whole number from 0 to 9999.');
   return Number(value);
 }
-
-/** Returns the options in a word of a command line: `-it` has two. */
-export function flagsIn(word: string): string[] {
-  return word.startsWith('--') ? [word] : Array.from(word.slice(1), (letter) => `-${letter}`);
-}

@@ -56,7 +56,16 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
     const reached = ['--endpoints', store, '--cluster', clusterId];
     const ctl: Ctl = (args, input) => machine.run('photoncloud-ctl', [...reached, ...args], input);
     if (!existsSync(config))
-      await ctl(['init', '--environment', 'dev', '--ca-dir', path.join(dir, 'ca'), '--write-config', config]);
+      await ctl([
+        'cluster',
+        'init',
+        '--environment',
+        'dev',
+        '--ca-dir',
+        path.join(dir, 'ca'),
+        '--write-config',
+        config,
+      ]);
     await givePorts(ctl, ports);
     await machine.start('photoncloud-controller', [...reached, ...controllerFlags(dir, ports)]);
     await machine.untilListening('photoncloud-controller', ports.api);
@@ -68,7 +77,7 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
     terminal.out(`routes      ${await routesIn(agentConfig)}\n`);
     // The journal would keep a link.
     const mayPrint = terminal.interactive || !process.env['JOURNAL_STREAM'];
-    const link = mayPrint ? await ctl(['dashboard']).catch(() => undefined) : undefined;
+    const link = mayPrint ? await ctl(['cluster', 'dashboard']).catch(() => undefined) : undefined;
     terminal.out(`dashboard   ${link?.trim() ?? 'to get a link, run photoncloud-ctl dashboard'}\n`);
     terminal.out(
       `logs        ${dir}/*.log\n\nIn another shell:\n${unsetOthers()}  export PHOTONCLOUD_CONFIG=${config}\n  photoncloud-ctl status\n\nIt runs until Ctrl-C.\n`,

@@ -7,8 +7,8 @@ import { follow } from '#ops/core/stream.ts';
 import { visible } from '#platform/terminal.ts';
 import { defaultDelayS } from '#plan/explain/problems/alerts.ts';
 
-export function addAlertCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
-  const group = program.command('alert');
+export function addAlertCommands(cluster: Command, stdin: () => Promise<Uint8Array>): void {
+  const group = cluster.command('alert');
   group
     .command('add <name>')
     .addOption(

@@ -21,14 +21,15 @@ export function addEventsCommand(program: Command): void {
     )
     .option(
       '--for <subject>',
-      'print only events of: web, service/web (with its instances), stack/shop, node/node-1, instance/web-0-k3f9x2, job-run/backup/nightly',
+      'print only events of: a service, a stack, service/web (with its instances), stack/shop, node/node-1, instance/web-0-k3f9x2, job-run/backup/nightly',
     )
     .option('--since <time>', 'begin at this time, or this long ago: 2026-12-01T22:00:00Z, 12h')
     .option('--until <time>', 'end at this time, or this long ago')
     .option('--notable', 'print only deployments, crashes, lost nodes, reboots, failures, and changes by users')
-    .run((context, { follow: isFollowed, for: subject, notable, since, until }) =>
-      isFollowed ? printNew(context, subject) : printListed(context, { subject, since, until, notable }),
-    );
+    .run(async (context, { follow: isFollowed, for: name, notable, since, until }) => {
+      const subject = name && (await context.ops.completeName({ name, orNode: true, orStack: true }));
+      return isFollowed ? printNew(context, subject) : printListed(context, { subject, since, until, notable });
+    });
 }
 
 function tableRecord(record: ListedEvent): TableRecord {

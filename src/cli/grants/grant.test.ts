@@ -88,7 +88,7 @@ test('a confirmed grant is written in the transaction of its service, and audite
   });
   assert.equal((await stored(context, 'grant'))?.modRevision, (await stored(context, 'service'))?.modRevision);
   await expect(
-    run(context, ['audit', 'list', '-o', 'wide']),
+    run(context, ['user', 'audit', 'list', '-o', 'wide']),
     0,
     /host_access_granted +grant\/web .*none → "write:\/run\/docker.sock"/,
   );
@@ -151,15 +151,19 @@ test("no command of an operator grants a deployer's record without showing it", 
   await refused(context, () => edit(context, 'echo "replicas: 2" >>'), /--allow-host-access/);
   await refused(context, () => run(context, ['rollout', 'resume', 'web']), /grant add web/);
   await refused(context, () => run(context, ['rollout', 'restart', 'web']), /grant add web/);
-  await refused(context, () => run(context, ['grant', 'add', 'web']), /- "evil".*GIT_ASKPASS: "a\\n\\u001b\[2Kb"/s);
+  await refused(
+    context,
+    () => run(context, ['cluster', 'grant', 'add', 'web']),
+    /- "evil".*GIT_ASKPASS: "a\\n\\u001b\[2Kb"/s,
+  );
   assert.deepEqual(await grantIn(context), before);
   await expect(
-    run(context, ['grant', 'list']),
+    run(context, ['cluster', 'grant', 'list']),
     0,
     /web +write:\/run\/docker.sock +one +pinned +anna@ops-1 .*outdated: other spec/,
   );
-  await expect(run(context, ['grant', 'add', 'web', allow]), 0, /grant\/web updated/);
-  await expect(run(context, ['grant', 'list']), 0, /covers/);
+  await expect(run(context, ['cluster', 'grant', 'add', 'web', allow]), 0, /grant\/web updated/);
+  await expect(run(context, ['cluster', 'grant', 'list']), 0, /covers/);
 });
 
 test('an undo asks before it returns to a revision that was never granted', async () => {
@@ -182,7 +186,7 @@ test('a record that changes during the question is not granted', async () => {
   const key = keyOf('demo', 'service', 'web');
   await putAs(context, key, web);
   const racing = answering(context, () => putAs(context, key, evil).then(() => 'y'));
-  await expect(run(racing, ['grant', 'add', 'web']), 4, /changed after it was listed/);
+  await expect(run(racing, ['cluster', 'grant', 'add', 'web']), 4, /changed after it was listed/);
   await putAs(context, key, web);
   await expect(edit(racing, 'echo "replicas: 2" >>'), 4, /changed meanwhile/);
   assert.equal(await grantIn(context), null);
@@ -208,14 +212,14 @@ test('a revocation needs a confirmation; after it, an unchanged service and a ru
   const context = await granted(job);
   await refused(
     context,
-    () => run(context, ['grant', 'revoke', 'web']),
+    () => run(context, ['cluster', 'grant', 'revoke', 'web']),
     /loses this access.*the Docker socket.*--yes/s,
   );
   await refused(context, () => run(context, ['delete', 'grant', 'web']), /grant revoke web/);
   await expect(run(deployerOf(context), ['grant', 'revoke', 'web', '--yes']), 1);
-  await expect(run(context, ['grant', 'revoke', 'web', '--yes']), 0, /grant\/web deleted/);
+  await expect(run(context, ['cluster', 'grant', 'revoke', 'web', '--yes']), 0, /grant\/web deleted/);
   await expect(
-    run(context, ['audit', 'list', '-o', 'wide']),
+    run(context, ['user', 'audit', 'list', '-o', 'wide']),
     0,
     /host_access_revoked +grant\/web .*"write:\/run\/docker.sock" → none/,
   );
@@ -232,7 +236,7 @@ test('a revocation needs a confirmation; after it, an unchanged service and a ru
 test("an operator's deletion of a service deletes its grant, and a deployer's does not", async () => {
   const context = await granted();
   await expect(run(deployerOf(context), ['delete', 'service', 'web']), 0, /its grant stays/);
-  await expect(run(context, ['grant', 'list']), 0, /unused/);
+  await expect(run(context, ['cluster', 'grant', 'list']), 0, /unused/);
   await expect(apply(deployerOf(context), [web]), 0);
   await expect(run(context, ['delete', 'service', 'web']), 0, /its grant is deleted too/);
   assert.equal(await grantIn(context), null);
@@ -402,9 +406,9 @@ test("a deployer's service is never granted along with the service whose volume 
     /^2,.*service\/mon-other uses name:updates.example; service\/plain uses data:data; nothing was written/s;
   assert.match((await apply(context, [both], allow)).join(), refused);
   await putAs(context, keyOf('demo', 'service', 'mon-web'), both);
-  assert.match((await run(context, ['grant', 'add', 'mon-web', allow])).join(), refused);
-  assert.equal((await run(context, ['grant', 'add', 'mon-web', 'mon-other', 'plain', allow]))[0], 0);
-  assert.equal((await run(context, ['grant', 'list']))[1].match(/ covers$/gm)?.length, 3);
+  assert.match((await run(context, ['cluster', 'grant', 'add', 'mon-web', allow])).join(), refused);
+  assert.equal((await run(context, ['cluster', 'grant', 'add', 'mon-web', 'mon-other', 'plain', allow]))[0], 0);
+  assert.equal((await run(context, ['cluster', 'grant', 'list']))[1].match(/ covers$/gm)?.length, 3);
 });
 
 test('only an operator frees a service from the grant of its alias', async () => {
@@ -490,7 +494,7 @@ test('run needs a grant of its own: a deployer gets no access by it, and an inte
   };
   const before = await keys();
   const interrupted = { ...context, signal: AbortSignal.abort() };
-  const audit = async (): Promise<string> => (await run(context, ['audit', 'list']))[1];
+  const audit = async (): Promise<string> => (await run(context, ['user', 'audit', 'list']))[1];
   for (const service of ['web', 'plain']) {
     const [code, text] = await settle(context, run(deployerOf(interrupted), ['run', allow, service, 'evil']));
     assert.deepEqual([code, /asks for access/.test(text)], [2, true], text);
@@ -546,7 +550,7 @@ test("in a cluster for development, an operator's file grants a process without 
   await refused(context, () => apply(context, [withRun({ user: 'root' }, tool)]), /--allow-host-access/);
   await refused(context, () => apply(context, [tool], '--later-revisions'), /--allow-host-access/);
   await putAs(context, keyOf('demo', 'service', 'other'), { ...tool, name: 'other' });
-  await refused(context, () => run(context, ['grant', 'add', 'other']), /--allow-host-access/);
+  await refused(context, () => run(context, ['cluster', 'grant', 'add', 'other']), /--allow-host-access/);
   await expect(apply(context, [tool]), 0, /grant\/tool/);
 });
 
@@ -560,6 +564,6 @@ test('for a record from etcdctl, why prints the key and the value of a grant tha
   );
   const [, key = '', value = ''] = /put the key (\S+)\n +with the value (.*)/.exec(text) ?? [];
   await putAs(context, key, JSON.parse(value) as Grant);
-  await expect(run(context, ['grant', 'list']), 0, /tool +process .*covers/);
+  await expect(run(context, ['cluster', 'grant', 'list']), 0, /tool +process .*covers/);
   assert.doesNotMatch(await expect(run(context, ['why', 'tool']), 0), /put the key/);
 });

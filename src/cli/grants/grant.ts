@@ -17,8 +17,8 @@ import { idOf } from '#ops/store/kinds.ts';
 import { viewOf } from '#cli/output/view.ts';
 
 /** Adds the commands below `grant`. */
-export function addGrantCommands(program: Command): void {
-  const grant = program.command('grant');
+export function addGrantCommands(cluster: Command): void {
+  const grant = cluster.command('grant');
   grant.command('list').run((context) => list(context));
   grant
     .command('add')

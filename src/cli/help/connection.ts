@@ -19,9 +19,9 @@ export const connectionHelp = `On the first machine of a cluster, root needs no 
 
 A CI pipeline sets these environment variables instead:
   PHOTONCLOUD_URL      address of a controller, such as https://10.0.0.1:8443
-  PHOTONCLOUD_TOKEN    the token that \`token create\` prints
-  PHOTONCLOUD_CA_FILE  file with the certificate that \`cert root\` prints; or
-                       set PHOTONCLOUD_CA_FINGERPRINT
+  PHOTONCLOUD_TOKEN    the token that \`user token create\` prints
+  PHOTONCLOUD_CA_FILE  file with the certificate that \`cluster cert root\`
+                       prints; or set PHOTONCLOUD_CA_FINGERPRINT
 
 Without either, commands connect to the store directly, with the settings in
 ~/.config/photoncloud/config.toml or /etc/photoncloud/config.toml. These

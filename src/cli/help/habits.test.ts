@@ -87,7 +87,7 @@ test('a habit that would stop or delete something, or an option from elsewhere, 
     'stack deploy shop --yes': /--allow-host-access/,
     'get pods -n shop': /no namespaces/,
     'scale deployment/web --replicas=3': /scale SERVICE=NUMBER/,
-    'audit list --user carl': /Use --actor/,
+    'user audit list --user carl': /Use --actor/,
   })) {
     const { ended, printed } = runHere(line.split(' '), { env: {} });
     assert.equal(await ended, 2, line);

@@ -3,7 +3,8 @@
 // delete a service only names our command, whose meaning may differ.
 import type { CommandUnknownOpts as Command } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
-import { flagsIn } from '#cli/core/command.ts';
+import { commandOf, readCommandLine, replaceWords, subcommand } from '#cli/core/command-line.ts';
+import { expandAliases, findAlias } from './aliases.ts';
 import { programName } from './texts.ts';
 
 /**
@@ -31,42 +32,43 @@ export const habits: Readonly<Record<string, Habit>> = {
   stats: { runs: 'top', ignores: ['--no-stream'] },
   'info|cluster-info': { runs: 'status' },
   version: { runs: '--version' },
-  whoami: { runs: 'auth whoami' },
+  whoami: { runs: 'user whoami' },
   'up|deploy': deploy,
   create: use('stack deploy STACK', 'apply -f FILE'),
   'down|rm|remove': remove,
   'stop|kill|pause': use('stack stop STACK [SERVICE]', 'scale SERVICE=0'),
   'start|unpause': use('stack start STACK [SERVICE]', 'scale SERVICE=1'),
   update,
-  rollback: use('stack rollback STACK', 'rollout undo SERVICE'),
+  rollback: use('rollout undo STACK', 'rollout undo SERVICE'),
   restore: use('backup restore SERVICE', 'db restore SERVER --at TIME'),
   import: use('exec -T SERVICE COMMAND < DUMP', 'cp PATH SERVICE:PATH'),
   pull: use('stack pull STACK [SERVICE]'),
-  push: use('image push IMAGE'),
+  push: use('cluster image push IMAGE'),
   build: use('stack deploy STACK --build'),
   attach: use('logs SERVICE --follow', 'exec SERVICE sh'),
-  port: use('stack status STACK', 'port-forward SERVICE PORT'),
-  config: use('compose convert', 'context list', 'edit cluster'),
+  port: use('stack status STACK', 'network port-forward SERVICE PORT'),
+  config: use('stack convert', 'user context list', 'edit cluster'),
   images: { runs: 'get services' },
   'image ls|list': { runs: 'get services' },
   'compose ls': { runs: 'stack list' },
-  'compose config': { runs: 'compose convert' },
+  'compose config': { runs: 'stack convert' },
   'compose up|build': deploy,
   'compose down|rm': use('stack delete STACK'),
   'compose ps': use('stack status STACK'),
+  'compose logs': use('logs --stack STACK [SERVICE]'),
+  'compose restart': use('rollout restart STACK [SERVICE]'),
   ...Object.fromEntries(
-    ['logs', 'pull', 'restart', 'start', 'stop'].map((verb) => [
-      `compose ${verb}`,
-      use(`stack ${verb} STACK [SERVICE]`),
-    ]),
+    ['pull', 'start', 'stop'].map((verb) => [`compose ${verb}`, use(`stack ${verb} STACK [SERVICE]`)]),
   ),
-  ...Object.fromEntries(['cp', 'exec', 'run'].map((verb) => [`compose|container ${verb}`, { runs: verb }])),
+  'compose pause|kill': use('stack stop STACK [SERVICE]'),
+  'compose|container cp': { runs: 'cp' },
+  'compose|container exec': { runs: 'exec' },
+  'compose|container run': { runs: 'job exec' },
   container: use('get instances', 'logs SERVICE', 'exec SERVICE COMMAND', 'stack --help'),
   'volume create': use('explain volumes'),
   'volume prune': use('volume list', 'volume delete VOLUME'),
   'network ls|list|create|inspect': use('explain service-discovery', 'get addresses'),
-  'env ls|list|get|show': use('stack env STACK [SERVICE]'),
-  'domain ls|list': { runs: 'tls list' },
+  'env get|show': use('env list SERVICE'),
   // Swarm
   'service|services ls|list': { runs: 'get services' },
   'service ps': instances,
@@ -82,11 +84,11 @@ export const habits: Readonly<Record<string, Habit>> = {
   'stack ps|services': { runs: 'stack status' },
   'stack up': deploy,
   'stack down': use('stack delete STACK'),
-  'stack config': use('compose convert', 'stack export STACK'),
+  'stack config': use('stack convert', 'stack export STACK'),
   'node inspect': { runs: 'describe node', ignores: ['--pretty'] },
   'node ps': use('describe node NODE'),
   'node update': use('node drain NODE', 'node uncordon NODE', 'node label NODE NAME=VALUE'),
-  'node promote|demote': use('control-plane add NODE', 'control-plane remove NODE'),
+  'node promote|demote': use('cluster control-plane add NODE', 'cluster control-plane delete NODE'),
   'node rm|remove': use('node leave NODE', 'node delete NODE'),
   'secret create * *': use('secret create NAME --from-file FILE'),
   'secret update|edit': use('secret set NAME'),
@@ -121,56 +123,28 @@ export const habits: Readonly<Record<string, Habit>> = {
   expose: use('domain add SERVICE HOST', 'explain ports'),
   'set|patch': update,
   'api-resources': { runs: 'explain' },
-  'config get-contexts|current-context': { runs: 'context list' },
-  'config use-context': { runs: 'context use' },
+  'config get-contexts|current-context': { runs: 'user context list' },
+  'config use-context': { runs: 'user context use' },
 };
 
-/** Groups differ in their verb for this. */
+/** A group has one of these verbs: it deletes records, revokes credentials, or logs out. */
 const removals = ['rm', 'remove', 'delete', 'revoke', 'end', 'logout'];
 
-const subcommand = (parent: Command, name: string | undefined): Command | undefined =>
-  parent.commands.find((command) => command.name() === name);
-
-/** Returns the positions of the words that are no options and no values of options, up to the first unknown option. */
-function leadingWords(program: Command, args: readonly string[]): number[] {
-  const found: number[] = [];
-  let command = program;
-  for (let at = 0; at < args.length; at++) {
-    const word = args[at] ?? '';
-    if (!/^-./.test(word)) {
-      found.push(at);
-      command = subcommand(command, word) ?? command;
-      continue;
-    }
-    const known = [...program.options, ...command.options];
-    const [name = '', value] = word.split('=');
-    // In `-it`, each letter is an option. In `-n5`, the rest is the value.
-    const flags = flagsIn(name);
-    const options = flags.map((flag) => known.find(({ long, short }) => [long, short].includes(flag)));
-    if (!options[0]) break;
-    const valued = options.findIndex(
-      (option) => option?.required || (option?.optional && !args[at + 1]?.startsWith('-')),
-    );
-    if (valued === flags.length - 1 && value === undefined) at++;
-  }
-  return found;
-}
-
-/** Returns the deepest command that the words name, and how many words that takes. */
-function commandOf(parent: Command, words: readonly string[], depth = 0): { command: Command; depth: number } {
-  const next = subcommand(parent, words[depth]);
-  return next ? commandOf(next, words, depth + 1) : { command: parent, depth };
-}
-
-/** Returns the habit that the words begin with, and the number of its words. */
-function habitOf(program: Command, words: readonly string[]): [length: number, Habit] | undefined {
+/** Returns the habit of the table that the words begin with, and the number of its words. */
+function listedHabitOf(words: readonly string[]): [length: number, Habit] | undefined {
   const [listed] = Object.entries(habits)
     .map(([pattern, habit]) => ({ parts: pattern.split(' '), habit }))
     .filter(({ parts }) =>
       parts.every((part, at) => at < words.length && (part === '*' || part.split('|').includes(words[at] ?? ''))),
     )
     .sort((a, b) => b.parts.length - a.parts.length);
-  if (listed) return [listed.parts.length, listed.habit];
+  return listed && [listed.parts.length, listed.habit];
+}
+
+/** Returns the habit that the words begin with, even `ls` or `rm` in any group, and the number of its words. */
+function habitOf(program: Command, words: readonly string[]): [length: number, Habit] | undefined {
+  const listed = listedHabitOf(words);
+  if (listed) return listed;
   const { command, depth } = commandOf(program, words);
   const own = words.slice(0, depth).join(' ');
   const word = words[depth] ?? '';
@@ -203,8 +177,8 @@ function subjectOf(command: string, word: string): string | undefined {
       ? 'instance'
       : undefined;
   if (ours === undefined) return undefined;
-  if (['get', 'describe', 'watch', 'why'].includes(command)) return `${ours}/${name}`;
-  return /^(logs|exec|port-forward|rollout \w+)$/.test(command) ? name : undefined;
+  if (['get', 'describe', 'why'].includes(command)) return `${ours}/${name}`;
+  return /^(logs|exec|network port-forward|rollout \w+)$/.test(command) ? name : undefined;
 }
 
 /**
@@ -213,22 +187,24 @@ function subjectOf(command: string, word: string): string | undefined {
  */
 function refuseUnknown(group: Command, own: readonly string[], word: string | undefined): void {
   if (word === undefined || group.commands.length === 0 || group.registeredArguments.length > 0) return;
-  if (group.commands.some((command) => command.aliases().includes(word))) return;
   throw new PhotonError('invalid_argument', `there is no command ${[...own, word].join(' ')}`, {
     next: `To list the commands: ${[programName, ...own, '--help'].join(' ')}`,
   });
 }
 
-/** Returns the arguments in our words. Throws `invalid_argument` with our command for a habit that does not run. */
-export function translateHabits(program: Command, args: readonly string[]): readonly string[] {
-  const places = leadingWords(program, args);
-  const words = places.map((at) => args[at] ?? '');
-  const { command, depth } = commandOf(program, words);
+/**
+ * Returns the arguments in our words of today. Throws `invalid_argument` with our command for a habit that does not run.
+ */
+export function translateHabits(program: Command, typedArgs: readonly string[]): readonly string[] {
+  // A habit such as `image ls` may begin with the word of an alias.
+  const isHabit = listedHabitOf(readCommandLine(program, typedArgs).words) !== undefined;
+  const args = isHabit ? typedArgs : expandAliases(program, typedArgs);
+  const { command, depth, places, words } = readCommandLine(program, args);
   if (words[depth] === 'help' && command.commands.length > 0) {
     const at = places[depth] ?? 0;
-    const isTopic =
-      depth === 0 && words.length > 1 && !subcommand(program, words[1]) && !habitOf(program, words.slice(1));
-    if (isTopic) return args.with(at, 'explain');
+    const asked = words.slice(1);
+    const isCommand = subcommand(program, asked[0]) ?? findAlias(asked) ?? habitOf(program, asked);
+    if (depth === 0 && asked.length > 0 && !isCommand) return args.with(at, 'explain');
     // Only the command's own words stay: after further ones, `--help` could be a value, or an argument of the program
     // that `exec` runs.
     const ours = translateHabits(program, words.toSpliced(depth, 1));
@@ -250,11 +226,9 @@ export function translateHabits(program: Command, args: readonly string[]): read
       next: `Use${habit.use.length > 1 ? ' one of:' : ':'}${lines.join('')}`,
     });
   }
-  const replaced = places.slice(0, length);
-  return args.flatMap((word, at) => {
-    if (at === replaced[0]) return habit.runs.split(' ');
-    return replaced.includes(at) || habit.ignores?.includes(word) ? [] : [word];
-  });
+  return replaceWords(args, places.slice(0, length), habit.runs.split(' ')).filter(
+    (word) => !habit.ignores?.includes(word),
+  );
 }
 
 const noNamespaces = 'There are no namespaces: the service web of the stack shop is named shop-web.';
@@ -268,12 +242,11 @@ const optionHints: Readonly<Record<string, string>> = {
   'stack deploy --remove-orphans': 'Use --prune.',
   'stack deploy --with-registry-auth': `Log the cluster in once: ${programName} registry login HOST --user NAME`,
   'stack delete -v|--volumes': `Volumes always stay. To delete one afterwards: ${programName} volume delete VOLUME`,
-  'get -w|--watch': `Use: ${programName} watch KIND`,
   'scale --replicas': `Use: ${programName} scale SERVICE=NUMBER`,
-  'run -d|--detach|-p|--publish|-v|--volume|--name|--image': `To start an app, write a compose file, and run: ${programName} stack deploy STACK`,
+  'job exec -d|--detach|-p|--publish|-v|--volume|--name|--image': `To start an app, write a compose file, and run: ${programName} stack deploy STACK`,
   'delete -f|--file': `Name the records: ${programName} delete KIND ID`,
   'logs -p': 'Use --previous.',
-  'audit list --user': 'Use --actor.',
+  'user audit list --user': 'Use --actor.',
 };
 
 /**
@@ -283,7 +256,8 @@ const optionHints: Readonly<Record<string, string>> = {
 export function optionHint(command: Command, words: string, error: string): string {
   const flag = /^error: unknown option '([^'=]+)/.exec(error)?.[1];
   if (flag === undefined || command.commands.length > 0) return '';
-  if (words === 'debug') return `If COMMAND has options, write -- before it: ${programName} debug INSTANCE -- ls -l\n`;
+  if (words === 'exec' && command.getOptionValue('debug'))
+    return `If COMMAND has options, write -- before it: ${programName} exec --debug INSTANCE -- ls -l\n`;
   if (['-y', '--yes'].includes(flag)) {
     const grants = command.options.some(({ long }) => long === '--allow-host-access');
     return grants

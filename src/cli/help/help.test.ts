@@ -92,24 +92,29 @@ test('only -y, --yes confirms, and --force overrides a safety check in these com
       assert.match(description, /\beven\b/, `${where} must name the check that it overrides: "even if …"`);
     }
   assert.deepEqual(withForce.sort(), [
+    'apply',
     'backup target add',
-    'backup target remove',
+    'backup target delete',
+    'cluster store copy',
+    'cluster store import',
     'delete',
     'edit',
     'node delete',
     'node drain',
-    'put',
     'stack hand-back',
-    'store copy',
-    'store import',
   ]);
 });
 
 test('the main help starts with first steps and the daily commands, and leaves out kinds and connection options', async () => {
   const { code, out } = await run('--help');
   assert.equal(code, 0);
-  assert.match(out, /Start here:.*Daily work:\n {2}stack .*Advanced:.*explain\sconnection.*docs\/index\.md/s);
+  assert.match(
+    out,
+    /Start here:.*Daily work:\n {2}stack .*Manifests and records:.*explain\sconnection.*docs\/index\.md/s,
+  );
   assert.doesNotMatch(out, /--cert-file|instance-report/);
+  assert.match(out.split('\n').slice(0, 23).join('\n'), /Daily work:.*\n\n/s, 'they fit a screen of 24 lines');
+  assert.ok(commands.filter(({ parent }) => parent === program).length <= 33);
   for (const line of out.split('\n')) assert.ok(line.length <= 80, line);
   assert.match((await run('explain', 'connection')).out, /PHOTONCLOUD_TOKEN.*--cert-file <file>/s);
 });

@@ -28,15 +28,13 @@ export const commandTexts: CommandTexts = {
   ...recordTexts,
 };
 
-const start = `Run apps on your own Linux machines with PhotonCloud. ${shortName} is the short name of this program.
+const start = `Run apps on your own Linux machines. ${shortName} is the short name of this program.
 
 Start here:
   ${programName} install                   make this machine a cluster
   ${programName} login URL                 or use one from your laptop
   ${programName} stack deploy shop         run compose.yaml as "shop"
-  ${programName} domain add shop-web HOST  publish its service "web"
-  ${programName} status                    see whether all is well
-  ${programName} why shop-web              find out why a service fails`;
+  ${programName} domain add shop-web HOST  publish its service "web"`;
 
 const end = `More help:
   ${programName} COMMAND --help      options and examples of a command
@@ -72,10 +70,17 @@ export function optionText(option: Option): string {
   return option.mandatory ? `${text} (required)` : text;
 }
 
+/** Moves the list of options to the end, so that the daily commands are on the first screen. */
+function withOptionsLast(help: string): string {
+  const sections = help.trimEnd().split('\n\n');
+  const options = sections.filter((section) => section.startsWith('Options:'));
+  return `${[...sections.filter((section) => !options.includes(section)), ...options].join('\n\n')}\n`;
+}
+
 function formatHelp(command: Command, help: Help): string {
   const wrap = (text: string): string => help.boxWrap(text, help.helpWidth ?? 80);
   const standard = Help.prototype.formatHelp.call(help, command, help);
-  if (!command.parent) return `${standard}\n${wrap(end)}\n`;
+  if (!command.parent) return `${withOptionsLast(standard)}\n${wrap(end)}\n`;
   // A wrapped line could not be copied.
   const examples = Object.entries(commandTexts[wordsOf(command)]?.examples ?? {}).map(
     ([purpose, line]) => `  # ${purpose}\n  ${exampleLine(line)}\n`,

@@ -3,24 +3,32 @@
 /** By the words of the parent, then by heading: the names of its subcommands. Other parents have a single list. */
 export const layouts: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   '': {
-    'Daily work': 'stack status get logs why exec scale rollout env domain top dashboard explain',
-    'More about apps': 'secret job run cp port-forward app catalog registry image grant',
-    Data: 'volume backup db',
-    'Monitoring and troubleshooting': 'problems events alert doctor debug log-forwarding',
-    'Machines and the cluster': 'install node rebalance control-plane upgrade cluster uninstall',
-    'Users and logins': 'login logout context user token audit auth session passkey',
-    Networking: 'tls policy mesh network peer',
-    'Manifests and records': 'apply diff describe edit delete watch put compose',
-    Advanced: 'cert store init dev completion',
+    'Daily work': 'stack status get logs why exec scale rollout env domain',
+    'Apps and their data': 'app secret job cp volume backup db',
+    Troubleshooting: 'top problems events doctor explain',
+    'Machines and users': 'install login node cluster network user',
+    'Manifests and records': 'apply describe edit delete',
   },
   stack: {
-    'Deploy and run': 'deploy list status logs pull restart stop start delete',
-    'Change and roll back': 'history rollback diff edit export env set-env unset-env hand-back',
+    'Deploy and run': 'deploy list status pull stop start delete',
+    'Work with its files': 'diff edit export convert hand-back',
     'With `stack deploy --from`': 'webhook pause resume approve disconnect',
+  },
+  cluster: {
+    Operate: 'dashboard upgrade rebalance control-plane alert log-forwarding',
+    'Images and host access': 'registry image grant',
+    'Back up and restore': 'backup recovery-key reconnect confirm-restore',
+    'Keys and certificates': 'seal unseal cert',
+    Advanced: 'store init dev',
+  },
+  user: {
+    Users: 'invite list set-roles disable delete audit',
+    Credentials: 'token session passkey',
+    'Your login and shell': 'whoami can-i context logout completion',
   },
   node: {
     'List and add': 'list add token join approve reject label',
     Maintain: 'drain cordon uncordon reboot update-os resume',
-    Remove: 'leave delete',
+    Remove: 'leave delete uninstall',
   },
 };

@@ -65,7 +65,7 @@ x-photoncloud:
     compose: web('environment:\n  LOG_LEVEL: info'),
     examples: {
       'Change one without the file': 'echo debug | env set shop-web LOG_LEVEL',
-      'Print them': 'stack env shop',
+      'Print them': 'env list shop',
     },
     guides: ['environment-variables'],
   },
@@ -155,7 +155,7 @@ depends_on:
   migrate:
     image: example/web:1
     command: [./manage.py, migrate]`,
-    examples: { 'Read its output': 'stack logs shop migrate', 'Run it again': 'job run shop-migrate' },
+    examples: { 'Read its output': 'logs --stack shop migrate', 'Run it again': 'job run shop-migrate' },
     guides: ['jobs'],
   },
   staging: {
@@ -163,7 +163,7 @@ depends_on:
     aliases: ['environments', 'preview'],
     text: 'Deploy the same files under another stack name. That stack has its own services, volumes, secrets and variables, and so its own database. Commit what differs as compose.staging.yaml: the routes, and `ports: !reset []` if a service publishes ports. `explain basic-auth` shows a route with a password.',
     examples: {
-      'Give it its own variables': 'stack set-env staging DB_PASSWORD',
+      'Give it its own variables': 'env set staging DB_PASSWORD',
       'Follow the branch staging':
         'stack deploy staging --from https://git.example.org/shop.git --ref staging -f compose.yaml -f compose.staging.yaml',
     },
@@ -194,7 +194,7 @@ x-photoncloud:
     examples: {
       'See when it runs next': 'job list',
       'Run it now': 'job run shop-report',
-      'Read its output': 'job logs shop-report',
+      'Read its output': 'logs --run shop-report',
     },
     fields: ['service.schedule', 'service.job'],
     guides: ['cron-jobs'],
@@ -211,7 +211,7 @@ x-photoncloud:
     - { host: www.example.org, redirect: { to: "https://example.org", permanent: true } }`),
     examples: {
       'Add a domain without the file': 'domain add shop-web shop.example.org',
-      'See the certificates': 'tls list',
+      'See the certificates': 'domain list',
     },
     fields: ['service.routes'],
     guides: ['routes', 'https'],
@@ -247,7 +247,7 @@ environment: prod
 source_service: blog-web
 target_service: shop-db
 access: allow`,
-    examples: { 'Check a call': 'policy explain blog-web shop-db' },
+    examples: { 'Check a call': 'network policy explain blog-web shop-db' },
     fields: ['policy'],
     guides: ['network-policies'],
   },
@@ -271,7 +271,7 @@ access: allow`,
 x-photoncloud:
   health: { type: http, path: /healthz }
   update: { deadline_s: 300 }`),
-    examples: { 'Roll back a stack by hand': 'stack rollback shop', 'Roll back one service': 'rollout undo shop-web' },
+    examples: { 'Roll back a stack by hand': 'rollout undo shop', 'Roll back one service': 'rollout undo shop-web' },
     fields: ['service.update'],
     guides: ['rollouts', 'canary'],
   },
@@ -283,7 +283,7 @@ x-photoncloud:
       'services:\n  db:\n    image: postgres:18\n    environment: { POSTGRES_USER: shop, POSTGRES_PASSWORD: "${DB_PASSWORD:-example}" }',
     examples: {
       'Open psql, and type \\password': 'exec shop-db psql -U shop',
-      'Give the stack the same password': 'stack set-env shop DB_PASSWORD',
+      'Give the stack the same password': 'env set shop DB_PASSWORD',
       'If a migration has failed in between, run it again': 'job run shop-migrate',
     },
     guides: ['secrets'],
@@ -316,7 +316,7 @@ roles:
     aliases: ['ha', 'failover', 'floating-address'],
     text: 'You need three nodes, a control plane on all of them, at least two replicas of each app, and a floating address for your domains. Data in a volume is on one node: use a replicated database, or backups.',
     examples: {
-      'Run the control plane on three machines': 'control-plane add 10.0.0.2 10.0.0.3',
+      'Run the control plane on three machines': 'cluster control-plane add 10.0.0.2 10.0.0.3',
       'Add a line such as floating_address: 10.0.0.100': 'edit cluster',
       'Run PostgreSQL with failover': 'db create postgres:17 main --replicas 3',
       'See what would still not survive': 'doctor availability',

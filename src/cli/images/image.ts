@@ -9,8 +9,8 @@ import { printStackEvent } from '#cli/output/stack.ts';
 import { follow } from '#ops/core/stream.ts';
 import { visible } from '#platform/terminal.ts';
 
-export function addImageCommands(program: Command, env: Environment): void {
-  program
+export function addImageCommands(cluster: Command, env: Environment): void {
+  cluster
     .command('image')
     .command('push <image>')
     .option('--node <node>', 'only to this node; may be given more than once', collect)

@@ -4,8 +4,8 @@ import { loginTitle } from '#ops/images/registries.ts';
 import { printResult, printTable, printText } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
 
-export function addRegistryCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
-  const group = program.command('registry');
+export function addRegistryCommands(cluster: Command, stdin: () => Promise<Uint8Array>): void {
+  const group = cluster.command('registry');
   group
     .command('login <host>')
     .requiredOption('-u, --user <name>', 'user name at the registry')

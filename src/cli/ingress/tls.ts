@@ -1,18 +1,18 @@
-// tls list|root: shows the certificates of routes.
+// domain list|root-ca: shows the certificates of routes.
 import type { Command } from '@commander-js/extra-typings';
 import type { HostCertificate } from '#plan/explain/why/https.ts';
 import { untilOf } from '#cli/output/columns.ts';
 import { printTable, printText } from '#cli/output/result.ts';
 import type { TableRow } from '#cli/output/table.ts';
 
-export function addTlsCommands(program: Command): void {
-  const tls = program.command('tls');
-  tls.command('list').run(async (context) => {
+/** Adds these commands below `domain`. */
+export function addTlsCommands(domain: Command): void {
+  domain.command('list').run(async (context) => {
     const header = ['HOST', 'NODE', 'TLS', 'STATE', 'EXPIRES', 'ISSUER', 'PROBLEM'];
     printTable(context, await context.ops.listHostCertificates(), header, (row) => cellsOf(row, context.clock.now()));
   });
-  tls
-    .command('root')
+  domain
+    .command('root-ca')
     .run(async (context) => printText(context, await context.ops.readInternalRoot(), ({ root_pem: pem }) => pem));
 }
 

@@ -13,8 +13,7 @@ import type { DirectContext } from '#cli/core/context.ts';
 
 const sshUser = ['--ssh-user <user>', 'user for SSH on nodes that `node add` did not add from here'] as const;
 
-export function addClusterCommands(program: Command, env: Environment, stdin: () => Promise<Uint8Array>): void {
-  const cluster = program.command('cluster');
+export function addClusterCommands(cluster: Command, env: Environment, stdin: () => Promise<Uint8Array>): void {
   const withCa = (name: string) =>
     cluster
       .command(name)

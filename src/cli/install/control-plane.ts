@@ -10,8 +10,8 @@ import { printResult } from '#cli/output/result.ts';
 import { describeSinglePoints } from '#cli/output/single-points.ts';
 import { renderTable } from '#cli/output/table.ts';
 
-export function addControlPlaneCommands(program: Command, host: InstallHost, stdin: () => Promise<Uint8Array>): void {
-  const parent = program.command('control-plane');
+export function addControlPlaneCommands(cluster: Command, host: InstallHost, stdin: () => Promise<Uint8Array>): void {
+  const parent = cluster.command('control-plane');
   const load = () => import('#install/control-plane/change.ts');
   const { env } = host;
   const overSsh = (name: string) =>
@@ -24,7 +24,7 @@ export function addControlPlaneCommands(program: Command, host: InstallHost, std
     .runDirect(async (context, machines, options) =>
       showChange(context, (await load()).addMembers({ ...context, env }, machines, options)),
     );
-  overSsh('remove')
+  overSsh('delete')
     .argument('<machine>', 'address, node id or SSH destination')
     .runDirect(async (context, machine, options) =>
       showChange(context, (await load()).removeMachine({ ...context, env }, machine, options)),

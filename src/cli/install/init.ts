@@ -46,8 +46,8 @@ export interface InitOptions extends CaOptions {
 }
 
 /** Adds `init`. */
-export function addInitCommand(program: Command, env: Environment): void {
-  caOptions(program.command('init'))
+export function addInitCommand(cluster: Command, env: Environment): void {
+  caOptions(cluster.command('init'))
     .requiredOption(
       '--environment <name>',
       'dev, stg, prod or test; determines the defaults of the service mesh; dev also grants processes without asking',

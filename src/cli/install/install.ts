@@ -12,7 +12,7 @@ import type { Peer } from '#model/core/generated.ts';
 import type { InstallHost } from '#install/context.ts';
 import { printExport } from '#cli/store/transfer.ts';
 
-export function addInstallCommands(program: Command<[], GlobalFlags>, host: InstallHost): void {
+export function addInstallCommands(program: Command<[], GlobalFlags>, node: Command, host: InstallHost): void {
   program
     .command('install')
     .option('--ip <address>', 'address at which other machines reach this one (default: that of the default route)')
@@ -66,7 +66,7 @@ export function addInstallCommands(program: Command<[], GlobalFlags>, host: Inst
         cluster: program.opts().cluster,
       });
     });
-  program
+  node
     .command('uninstall')
     .option('--purge', 'also delete its data: volumes, store, keys and settings', false)
     .addOption(yesFlag())

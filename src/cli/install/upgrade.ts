@@ -8,8 +8,8 @@ import type { Upgraded } from '#install/upgrade/upgrade.ts';
 import type { DirectContext } from '#cli/core/context.ts';
 import { printResult } from '#cli/output/result.ts';
 
-export function addUpgradeCommand(program: Command, env: Environment): void {
-  program
+export function addUpgradeCommand(cluster: Command, env: Environment): void {
+  cluster
     .command('upgrade')
     .argument('[files...]', 'packages of the release, one for each architecture')
     .addOption(new Option('--rollback', 'roll back to the previous release').conflicts('finish'))

@@ -196,7 +196,7 @@ test('logs prints one task unchanged, several with their numbers, or only the ta
   };
   const runKey = keyOf('demo', 'job-run', 'report', 'r');
   await putAs(context, runKey, run);
-  assert.equal(await ctl(context, 'job', 'logs', 'r'), 0);
+  assert.equal(await ctl(context, 'logs', '--run', 'r'), 0);
   assert.deepEqual(context.printed, { out: '', err: 'no output yet\n' });
   await putAs(context, outputKey('0'), output);
   await putAs(context, outputKey('0', 'n2'), {
@@ -205,7 +205,7 @@ test('logs prints one task unchanged, several with their numbers, or only the ta
     attempt: 9,
     text: 'from a node without this task',
   });
-  await ctl(context, 'job', 'logs', 'r');
+  await ctl(context, 'logs', '--run', 'r');
   assert.equal(context.printed.out, 'one\ntwo\n');
   await putAs(context, runKey, {
     ...run,
@@ -213,13 +213,13 @@ test('logs prints one task unchanged, several with their numbers, or only the ta
   });
   await putAs(context, outputKey('1'), { ...output, task: '1', text: 'other', cut: true });
   context.printed.out = '';
-  await ctl(context, 'job', 'logs', 'report/r');
+  await ctl(context, 'logs', '--run', 'report/r');
   assert.equal(context.printed.out, '[0] one\n[0] two\n[1] other\n');
   assert.match(context.printed.err, /task 1: earlier output is missing/);
   context.printed.out = '';
-  await ctl(context, 'job', 'logs', 'r', '--task', '1');
+  await ctl(context, 'logs', '--run', 'r', '--task', '1');
   assert.equal(context.printed.out, 'other\n');
-  await assert.rejects(ctl(context, 'job', 'logs', 'r', '--task', '5'), { code: 'invalid_argument' });
+  await assert.rejects(ctl(context, 'logs', '--run', 'r', '--task', '5'), { code: 'invalid_argument' });
   await putAs(context, keyOf('demo', 'job-run', 'report', 'a'), { ...run, run_id: 'a' });
   await putAs(context, reportedKeyOf('demo', 'n1', 'job-output', 'report', 'a', '0'), {
     ...output,
@@ -245,7 +245,7 @@ test('logs -f prints new output once, and ends with the run', async () => {
   const runKey = keyOf('demo', 'job-run', 'report', 'r');
   await putAs(context, runKey, run);
   await putAs(context, outputKey('0'), output);
-  const following = ctl(context, 'job', 'logs', 'r', '-f');
+  const following = ctl(context, 'logs', '--run', 'r', '-f');
   await context.clock.advance(500);
   await putAs(context, outputKey('0'), { ...output, text: 'one\ntwo\nthree\n' });
   await context.clock.advance(500);

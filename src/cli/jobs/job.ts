@@ -1,24 +1,19 @@
-// job run|list|logs|stop: starts, lists and stops runs of jobs, and prints their output.
-// Guarantees: prints output unchanged, with the task's number before each line if there are several tasks. Notes about
-// it go to stderr.
+// job run|list|stop: starts, lists and stops runs of jobs.
 import type { Command } from '@commander-js/extra-typings';
 import { scheduleOf } from '#model/jobs/defaults.ts';
 import { age, parseDuration } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import type { JobRun } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { follow } from '#ops/core/stream.ts';
-import type { OutputEvent, OutputQuery, RunEvent } from '#ops/jobs/output.ts';
 import { isOver, tasksText } from '#plan/jobs/progress.ts';
-import { idArgument, waitFlag, wholeNumber } from '#cli/core/command.ts';
+import { idArgument, waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { ageOf, stateCell } from '#cli/output/columns.ts';
-import { printChange, printEvent, printResult, printTable, progressContext } from '#cli/output/result.ts';
-import { followWait, printStoreEvent } from '#cli/output/wait.ts';
+import { printChange, printResult, printTable, progressContext } from '#cli/output/result.ts';
+import { followWait } from '#cli/output/wait.ts';
 
-/** Adds the commands below `job`. */
-export function addJobCommands(program: Command): void {
-  const job = program.command('job');
+/** Adds these commands below `job`. */
+export function addJobCommands(job: Command): void {
   job
     .command('run')
     .addArgument(idArgument('service', '<job>'))
@@ -31,13 +26,6 @@ export function addJobCommands(program: Command): void {
     .command('list')
     .addArgument(idArgument('service', '[job]'))
     .run((context, name) => (name === undefined ? printJobs(context) : printRuns(context, name)));
-  job
-    .command('logs <run>')
-    .option('--task <number>', 'print only the output of this task', wholeNumber)
-    .option('-f, --follow', 'also print new output, until the run has ended', false)
-    .runOnService((context, run, options) =>
-      (options.follow ? followLogs : printLogs)(context, { run, task: options.task }),
-    );
   job
     .command('stop <run>')
     .addOption(waitFlag())
@@ -121,44 +109,4 @@ async function printRuns(context: Context, job: string): Promise<void> {
       run.message ?? '',
     ];
   });
-}
-
-function printNewest({ terminal }: Context, { newest, run }: RunEvent): void {
-  if (newest) terminal.err(`the newest run: job-run/${run.service}/${run.run_id}\n`);
-}
-
-async function printLogs(context: Context, query: OutputQuery): Promise<void> {
-  let run!: JobRun;
-  const outputs = await follow(context.ops.readJobOutput(query), (event) => {
-    run = event.run;
-    printNewest(context, event);
-  });
-  printResult(context, outputs, () => {
-    if (outputs.length === 0) context.terminal.err(`no output${isOver(run) ? '' : ' yet'}\n`);
-    for (const { cut, task, text } of outputs)
-      printOutput(context, query, { task, text, tasks: run.tasks?.length ?? 0, missed: cut === true });
-  });
-}
-
-async function followLogs(context: Context, query: OutputQuery): Promise<void> {
-  await follow(context.ops.followJobOutput(query), (event) => {
-    if (event.type === 'run') return printNewest(context, event);
-    if (event.type === 'store') return printStoreEvent(context, event);
-    printEvent(context, event, () => {
-      if (event.retried) context.terminal.err(`task ${event.task}: attempt ${event.attempt ?? '?'}\n`);
-      printOutput(context, query, event);
-    });
-  });
-}
-
-function printOutput(
-  { terminal }: Context,
-  query: OutputQuery,
-  output: Pick<OutputEvent, 'task' | 'text' | 'tasks' | 'missed'>,
-): void {
-  const { missed, task, tasks, text } = output;
-  if (text === '') return;
-  if (missed) terminal.err(`task ${task}: earlier output is missing\n`);
-  const lines = text.endsWith('\n') ? text.slice(0, -1) : text;
-  terminal.out(`${tasks > 1 && query.task === undefined ? lines.replaceAll(/^/gm, `[${task}] `) : lines}\n`);
 }

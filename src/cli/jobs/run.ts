@@ -1,4 +1,4 @@
-// run SERVICE [COMMAND…]: runs a command once in a new container of a service, as `docker compose run --rm` does.
+// job exec SERVICE [COMMAND…]: runs a command once in a new container of a service, as `docker compose run --rm` does.
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
 import type { WebSocket } from 'ws';
 import { splitWords } from '#compose/command-line.ts';
@@ -16,8 +16,9 @@ import { commandOptions } from '#cli/apps/exec.ts';
 import { exitCodeOfRun } from './job.ts';
 import { LogPrinter } from '#cli/logs/print.ts';
 
-export function addRunCommand(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
-  const command = program.command('run').addArgument(idArgument('service', '<service>')).argument('[command...]');
+/** Adds `exec` below `job`. */
+export function addOneOffCommand(job: Command, { env, streams }: { env: Environment; streams: Streams }): void {
+  const command = job.command('exec').addArgument(idArgument('service', '<service>')).argument('[command...]');
   commandOptions(command, env)
     .option('--entrypoint <command>', 'replace the entrypoint', parseEntrypoint)
     .option('--no-deps', 'do not wait for the services that SERVICE depends on')

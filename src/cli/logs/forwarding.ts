@@ -4,8 +4,8 @@ import { printText, printWarnings } from '#cli/output/result.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { visible } from '#platform/terminal.ts';
 
-export function addLogForwardingCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
-  const group = program.command('log-forwarding');
+export function addLogForwardingCommands(cluster: Command, stdin: () => Promise<Uint8Array>): void {
+  const group = cluster.command('log-forwarding');
   group
     .command('enable <url>')
     .option('--login <user>', 'use basic authentication; read the password from the terminal or stdin')

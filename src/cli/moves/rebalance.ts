@@ -12,8 +12,8 @@ import { visible } from '#platform/terminal.ts';
 import { showWait } from '#cli/output/wait.ts';
 import { bandwidthFlag, deleteAfterFlag, moveInputOf, pathsFlag } from './volume-move.ts';
 
-export function addRebalanceCommand(program: Command): void {
-  program
+export function addRebalanceCommand(cluster: Command): void {
+  cluster
     .command('rebalance')
     .argument('[services...]', 'move only these services')
     .addOption(new Option('--dry-run', 'show the steps, and change nothing').conflicts('wait'))

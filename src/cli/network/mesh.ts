@@ -17,8 +17,8 @@ import { printResult } from '#cli/output/result.ts';
 import { type Cell, renderTable, type TableRow } from '#cli/output/table.ts';
 
 /** Adds `mesh endpoints`, `mesh policies` and `mesh connections`. */
-export function addMeshCommands(program: Command, env: Environment): void {
-  const mesh = program.command('mesh');
+export function addMeshCommands(network: Command, env: Environment): void {
+  const mesh = network.command('mesh');
   const verbs = [
     ['endpoints', meshEndpoints],
     ['policies', meshPolicies],

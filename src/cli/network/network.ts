@@ -11,9 +11,8 @@ import { showWait } from '#cli/output/wait.ts';
 const untested =
   'this command has tried no call between containers: the agents test the routed ones, and photoncloud-ctl problems shows a path that fails\n';
 
-export function addNetworkCommands(program: Command): void {
-  program
-    .command('network')
+export function addNetworkCommands(network: Command): void {
+  network
     .command('enable')
     .option('--wireguard-range <cidr>', `IPv4 network of the WireGuard mesh (default: ${defaultWireguardRange})`)
     .addOption(timeoutFlag('how long to wait for the nodes', '1m'))

@@ -9,8 +9,8 @@ import type { Context } from '#cli/core/context.ts';
 import { enforcementFlag, finishRevocation } from '#cli/output/enforcement.ts';
 import { printResult, printText } from '#cli/output/result.ts';
 
-export function addPeerCommands(program: Command): void {
-  const group = program.command('peer');
+export function addPeerCommands(network: Command): void {
+  const group = network.command('peer');
   group.command('add <name>').run((context, name) => add(context, name));
   group.command('list').run((context) => get(context, { kind: 'peer' }));
   group

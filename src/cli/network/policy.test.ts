@@ -71,7 +71,7 @@ describe('policy explain', () => {
     await placed('front', 'n1');
     for (const node of ['n2', 'n1']) {
       await placed('back', node);
-      await ctl(context, 'policy', 'explain', 'front', 'back');
+      await ctl(context, 'network', 'policy', 'explain', 'front', 'back');
     }
     assert.match(context.printed.out, /access +denied.*access +allowed by Docker's network proxy/s);
   });
@@ -91,7 +91,7 @@ describe('policy explain', () => {
           wireguard: { public_key, connected },
           conditions,
         });
-      await ctl(context, 'policy', 'explain', 'front', 'db');
+      await ctl(context, 'network', 'policy', 'explain', 'front', 'db');
       return context.printed.out.match(/(?<=remote +)\S.*/g)?.at(-1);
     };
     const outside = {
@@ -114,7 +114,7 @@ describe('policy explain', () => {
   it('shows how a call is secured, whether it is allowed, and both rules', async () => {
     await put('policy', 'all', { ...pair('all', '*', 'back'), mode: 'strict', mtls_required: true });
     await put('policy', 'no', { ...pair('no', 'front', 'back'), access: 'deny' });
-    await ctl(context, 'policy', 'explain', 'front', 'back');
+    await ctl(context, 'network', 'policy', 'explain', 'front', 'back');
     assert.equal(
       context.printed.out,
       [
@@ -128,23 +128,23 @@ describe('policy explain', () => {
       ].join('\n'),
     );
     context.printed.out = '';
-    await ctl(context, 'policy', 'explain', 'db', 'back');
+    await ctl(context, 'network', 'policy', 'explain', 'db', 'back');
     assert.match(context.printed.out, /access {4}allowed by mesh_access allow of the cluster\n/);
     context.output = 'json';
     context.printed.out = '';
-    await ctl(context, 'policy', 'explain', 'front', 'back');
+    await ctl(context, 'network', 'policy', 'explain', 'front', 'back');
     const { access, access_rule: rule } = JSON.parse(context.printed.out) as Record<string, unknown>;
     assert.deepEqual([access, rule], ['deny', 'policy no (front → back)']);
   });
 
   it('shows for users only whether they may reach the service', async () => {
     await putAs(context, keyOf('demo', 'cluster'), { ...meta, mesh_access: 'deny' });
-    await ctl(context, 'policy', 'explain', 'port-forward', 'db');
+    await ctl(context, 'network', 'policy', 'explain', 'port-forward', 'db');
     assert.equal(context.printed.out, 'port-forward → db in prod\n  access    allowed by the role operator\n');
     await put('policy', 'no', { ...pair('no', 'port-forward', 'db'), access: 'deny' });
     context.output = 'json';
     context.printed.out = '';
-    await ctl(context, 'policy', 'explain', 'port-forward', 'db');
+    await ctl(context, 'network', 'policy', 'explain', 'port-forward', 'db');
     const { access, access_rule: rule } = JSON.parse(context.printed.out) as Record<string, unknown>;
     assert.deepEqual([access, rule, context.printed.err], ['deny', 'policy no (port-forward → db)', '']);
   });
@@ -152,7 +152,7 @@ describe('policy explain', () => {
   it('says if a call is denied because its caller has no identity', async () => {
     await put('policy', 'open', { ...pair('open', '*', 'back'), mode: 'disabled', mtls_required: false });
     await put('policy', 'no', { ...pair('no', 'db', 'back'), access: 'deny' });
-    await ctl(context, 'policy', 'explain', 'front', 'back');
+    await ctl(context, 'network', 'policy', 'explain', 'front', 'back');
     assert.match(
       context.printed.out,
       /access {4}denied by policy no \(db → back\); with plain the caller has no identity\n/,
@@ -164,7 +164,7 @@ describe('policy suggest', () => {
   it('prints manifests that apply accepts, and with them deny by default refuses no call of the last day', async () => {
     await report(['front', 'back'], ['ingress', 'front']);
     await placed('back', 'n1');
-    assert.equal(await ctl(context, 'policy', 'suggest'), 0);
+    assert.equal(await ctl(context, 'network', 'policy', 'suggest'), 0);
     const { out, err } = context.printed;
     assert.equal(err, '');
     assert.match(
@@ -179,7 +179,7 @@ describe('policy suggest', () => {
 
     for (const { key, record } of manifests) await putAs(context, key, record);
     context.printed.err = '';
-    await ctl(context, 'policy', 'suggest');
+    await ctl(context, 'network', 'policy', 'suggest');
     assert.equal(context.printed.err, 'policies already allow all calls of the last day\n');
     for (const { key } of manifests) await context.store.transact([], [{ type: 'delete', key }]);
 
@@ -193,7 +193,7 @@ describe('policy suggest', () => {
   it('warns of callers that no policy can name, and of nodes that may have missed callers', async () => {
     await report(['*', 'back']);
     await placed('db', 'n2');
-    await ctl(context, 'policy', 'suggest');
+    await ctl(context, 'network', 'policy', 'suggest');
     const { out, err } = context.printed;
     assert.equal(out, '');
     assert.match(err, /warning: back has callers without an identity on n1, .* require mTLS for back/);

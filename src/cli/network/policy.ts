@@ -12,8 +12,8 @@ import { storeOfAgent } from '#cli/explain/doctor/agent.ts';
 import { explainLive } from './mesh.ts';
 
 /** Adds `policy explain` and `policy suggest`. */
-export function addPolicyCommands(program: Command, env: Environment): void {
-  const policy = program.command('policy');
+export function addPolicyCommands(network: Command, env: Environment): void {
+  const policy = network.command('policy');
   policy
     .command('explain')
     .addArgument(idArgument('service', '<source>'))

@@ -17,9 +17,8 @@ import { followWait, showWait } from '#cli/output/wait.ts';
 import { addJoinCommands, listPending } from './join.ts';
 import { addRebootCommand, addUpdateOsCommand } from '#cli/reboots/reboot.ts';
 
-/** Adds `node` and its commands. `join` runs photoncloud-agent join. */
-export function addNodeCommands(program: Command, env: Environment, join: () => Promise<void>): void {
-  const parent = program.command('node');
+/** Adds the commands below `node`. `join` runs photoncloud-agent join. */
+export function addNodeCommands(parent: Command, env: Environment, join: () => Promise<void>): void {
   parent
     .command('list')
     .option(

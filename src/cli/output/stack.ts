@@ -2,7 +2,7 @@
 import { describeFinding } from '#compose/file/findings.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { follow } from '#ops/core/stream.ts';
+import { follow, type MessageEvent } from '#ops/core/stream.ts';
 import type { ChangeEvent } from '#ops/stacks/events.ts';
 import type { ServiceState } from '#ops/stacks/state.ts';
 import { type Terminal, visible } from '#platform/terminal.ts';
@@ -89,4 +89,9 @@ export async function followCompose<R>(
     if (isRefused && thrown instanceof PhotonError) return undefined;
     throw thrown;
   });
+}
+
+/** Prints the messages of an operation on a stack, and returns its result. */
+export function followStack<R>(terminal: Terminal, operation: AsyncGenerator<MessageEvent, R>): Promise<R> {
+  return follow(operation, (event) => printStackEvent(terminal, event));
 }

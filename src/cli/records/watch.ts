@@ -1,23 +1,16 @@
-// watch KIND [ID…]: prints the records, then every change until interrupted.
-import type { Command } from '@commander-js/extra-typings';
 import { timestamp } from '#model/core/time.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { Selection } from '#ops/records/get.ts';
 import { kindOf } from '#ops/store/kinds.ts';
 import type { RecordChange } from '#ops/records/watch.ts';
-import { splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { recordTable } from '#cli/output/columns.ts';
 import { printEvent, printsData } from '#cli/output/result.ts';
 import { growingTable, viewOf } from '#cli/output/view.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 
-/** Adds `watch`. */
-export function addWatchCommand(program: Command): void {
-  program.command('watch <kind> [ids...]').run((context, kind, ids) => watch(context, splitKind(kind, ids)));
-}
-
-async function watch(context: Context, selection: Selection): Promise<void> {
+/** Prints the selected records, and then each change. */
+export async function watch(context: Context, selection: Selection): Promise<void> {
   const { clock, output, terminal } = context;
   const printRows = growingTable(terminal);
   const printRow = ({ type, id, record, status, valid = false, lease = '0' }: RecordChange): void => {

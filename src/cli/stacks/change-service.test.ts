@@ -93,7 +93,7 @@ test('a domain beside a protected one is named as open, and one of the files is 
     0,
     /b.example.org is open to every client/,
   );
-  await expect(run(context, ['domain', 'remove', 'shop-web', 'a.example.org']), 2, /was not added in the cluster/);
+  await expect(run(context, ['domain', 'delete', 'shop-web', 'a.example.org']), 2, /was not added in the cluster/);
 });
 
 test('a refused domain is not named as open, with and without a stack', async (t) => {

@@ -1,12 +1,11 @@
-// env set|unset and domain add|remove|check: change one service so that later deployments of its stack keep it.
-// Guarantees: the value of an environment variable never comes from the arguments.
+// domain add|delete|check: changes one service so that later deployments of its stack keep the change.
 import type { Command } from '@commander-js/extra-typings';
 import { deploymentFlags, positiveNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag } from '#cli/output/host-access.ts';
 import { printText } from '#cli/output/result.ts';
 import { deploy } from './deployment.ts';
-import { deployFlags, type Flags, readValue, type StackHost } from './redeploy.ts';
+import { deployFlags, type Flags } from './redeploy.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import type { ChangeInput } from '#ops/stacks/change-service.ts';
 
@@ -23,31 +22,9 @@ export async function changeServiceFrom(context: Context, input: ChangeInput, fl
 
 const command = (group: Command, name: string) =>
   deploymentFlags(group.command(name).argument('<service>').addOption(allowFlag()));
-const removing = (keys: readonly string[]): Record<string, null> => Object.fromEntries(keys.map((key) => [key, null]));
 
-export function addChangeCommands(program: Command, stdin: StackHost['stdin']): void {
-  const env = program.command('env');
-  command(env, 'set')
-    .argument('<name>')
-    // Commander would print them.
-    .allowExcessArguments()
-    .run(async (context, service, name, flags, { args }) => {
-      const value = await readValue(context, {
-        args,
-        isName: true,
-        name,
-        stdin,
-        usage: `photoncloud-ctl env set ${service} NAME`,
-      });
-      return changeServiceFrom(context, { service, variables: { [name]: value } }, flags);
-    });
-  command(env, 'unset')
-    .argument('<name...>')
-    .run((context, service, names, flags) =>
-      changeServiceFrom(context, { service, variables: removing(names) }, flags),
-    );
-
-  const domain = program.command('domain');
+/** Adds these commands below `domain`. */
+export function addDomainCommands(domain: Command): void {
   command(domain, 'add')
     .argument('<host>')
     .option(
@@ -61,10 +38,10 @@ export function addChangeCommands(program: Command, stdin: StackHost['stdin']): 
       if (code === exitCodes.done) context.terminal.err(`${(await context.ops.checkDomain({ host })).message}\n`);
       return code;
     });
-  command(domain, 'remove')
+  command(domain, 'delete')
     .argument('<host>')
     .run((context, service, host, flags) =>
-      changeServiceFrom(context, { service, domains: removing([host.toLowerCase()]) }, flags),
+      changeServiceFrom(context, { service, domains: { [host.toLowerCase()]: null } }, flags),
     );
   domain.command('check <host>').run(async (context, host) => {
     const check = await context.ops.checkDomain({ host: host.toLowerCase() });

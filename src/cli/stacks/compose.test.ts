@@ -64,7 +64,7 @@ test('compose convert prints documents for apply, and its findings to stderr', a
     file,
     'services:\n  web: { image: "web:$TAG", ports: ["80:8080"], uts: host }\n  job: { image: a, healthcheck: { disable: true }, entrypoint: a }\n',
   );
-  const run = (...args: string[]) => runHere(['compose', 'convert', '-f', file, ...args], { env: { TAG: '1' } });
+  const run = (...args: string[]) => runHere(['stack', 'convert', '-f', file, ...args], { env: { TAG: '1' } });
   const { ended, printed } = run();
   assert.equal(await ended, 0);
   assert.match(printed.err, /compose.yaml:2: web: uts is ignored: .*\n.*compose.yaml:3: job: no port is known/);
@@ -86,7 +86,7 @@ test('compose convert prints documents for apply, and its findings to stderr', a
   assert.equal(await refused.ended, 2);
   assert.equal(refused.printed.out, '');
   assert.match(refused.printed.err, /compose.yaml:2: web: runtime is refused/);
-  const missing = runHere(['compose', 'convert', '-f', join(directory, 'none.yaml')], { env: {} });
+  const missing = runHere(['stack', 'convert', '-f', join(directory, 'none.yaml')], { env: {} });
   assert.equal(await missing.ended, 2);
   assert.match(missing.printed.err, /none.yaml:1: .* is refused: the file does not exist/);
 });

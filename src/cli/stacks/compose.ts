@@ -1,4 +1,4 @@
-// compose convert: prints the records for compose files.
+// stack convert: prints the records for compose files.
 import { type Command, Option } from '@commander-js/extra-typings';
 import { exitCodes } from '#model/core/errors.ts';
 import { collect } from '#cli/core/command.ts';
@@ -28,13 +28,9 @@ export function composeOptions<Arguments extends unknown[]>(command: Command<Arg
     .option('--profile <name>', 'also use the services of this profile; may be given more than once', collect);
 }
 
-/** Adds the commands below `compose`, which need no store.  */
-export function addComposeCommands(
-  program: Command,
-  { env, terminal }: { env: Environment; terminal: Terminal },
-): void {
-  const compose = program.command('compose');
-  composeOptions(compose.command('convert'))
+/** Adds `convert` below `stack`. It needs no store. */
+export function addConvertCommand(stacks: Command, { env, terminal }: { env: Environment; terminal: Terminal }): void {
+  composeOptions(stacks.command('convert'))
     .option('--stack <name>', 'print the records of this stack, with the names that stack deploy gives them')
     .runAlone(async ({ stack, ...flags }) => {
       // Loaded on demand: the schema of compose files is large.
@@ -44,7 +40,7 @@ export function addComposeCommands(
       ]);
       const bundle = await collectBundle(flags, env, stack);
       const documents = await followCompose(terminal, convertBundle({}, { bundle, stack }));
-      const { output = 'table' }: GlobalFlags = program.opts();
+      const { output = 'table' }: GlobalFlags = stacks.optsWithGlobals();
       if (documents) printResult({ output, terminal }, documents, () => terminal.out(renderData('yaml', documents)));
       return documents ? exitCodes.done : exitCodes.invalid;
     });

@@ -1,39 +1,16 @@
-// stack history|diff|export: shows the kept deployments of a stack.
+// stack diff|export: shows the kept deployments of a stack.
 import type { Command } from '@commander-js/extra-typings';
-import { age } from '#model/core/duration.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { listed } from '#model/core/phrases.ts';
 import { shellWord } from '#model/core/shell-word.ts';
 import type { Compared } from '#ops/stacks/history.ts';
 import { paint, type Terminal, visible } from '#platform/terminal.ts';
 import { positiveNumber } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
-import { ageOf } from '#cli/output/columns.ts';
-import { printResult, printTable, printText, printWarnings } from '#cli/output/result.ts';
+import { printResult, printText, printWarnings } from '#cli/output/result.ts';
 import { composeOptions } from './compose.ts';
 
 /** Adds these commands below `stack`. */
 export function addStackHistory(stacks: Command, env: Environment): void {
-  stacks.command('history <stack>').run(async (context, stack) => {
-    printTable(
-      context,
-      await context.ops.stackHistory({ stack }),
-      ['NUMBER', 'AGE', 'BY', 'STATE', 'TOOK', 'FROM', 'CHANGED'],
-      (deployment) => [
-        String(deployment.number),
-        ageOf(deployment.created_at, context.clock.now()),
-        deployment.created_by,
-        [
-          deployment.state,
-          ...(deployment.is_current ? ['current'] : []),
-          ...(deployment.version === undefined ? ['not kept'] : []),
-        ].join(', '),
-        deployment.duration_s === undefined ? '-' : age(1000 * deployment.duration_s),
-        deployment.description,
-        listed((deployment.changed ?? []).map((name) => name.replace(`${stack}-`, ''))),
-      ],
-    );
-  });
   composeOptions(stacks.command('diff <stack>'))
     .argument('[from]', 'the number of a deployment; by default the one before the current one', positiveNumber)
     .argument('[to]', 'the number of another one; by default the current one', positiveNumber)

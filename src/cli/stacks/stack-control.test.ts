@@ -59,7 +59,7 @@ test('a stopped stack has no replicas, and gets its previous ones with start, re
   const context = await shop();
   const again = [
     () => ctl(context, 'stack', 'start', 'shop'),
-    () => ctl(context, 'stack', 'restart', 'shop'),
+    () => ctl(context, 'rollout', 'restart', 'stack/shop'),
     () => deploy(context),
   ];
   for (const start of again) {
@@ -80,20 +80,20 @@ test('a stopped stack has no replicas, and gets its previous ones with start, re
 test('if one rollout of a stack is paused, restart changes no service', async () => {
   const context = await shop();
   await ctl(context, 'rollout', 'pause', 'web');
-  await assert.rejects(ctl(context, 'stack', 'restart', 'shop'), { code: 'conflict' });
-  await ctl(context, 'stack', 'restart', 'shop', 'db');
+  await assert.rejects(ctl(context, 'rollout', 'restart', 'stack/shop'), { code: 'conflict' });
+  await ctl(context, 'rollout', 'restart', 'stack/shop', 'db');
   assert.deepEqual(await both(context, ({ restart }) => restart), [1, undefined]);
 });
 
 test('rollback undoes only the last deployment that updated a service, and only once', async () => {
   const context = await shop();
-  await assert.rejects(ctl(context, 'stack', 'rollback', 'shop'), /has no previous deployment/);
+  await assert.rejects(ctl(context, 'rollout', 'undo', 'stack/shop'), /has no previous deployment/);
   await deploy(context, { db: 2 });
   await deploy(context, { db: 2, web: 2 });
   await deploy(context, { db: 2, web: 2 });
-  await ctl(context, 'stack', 'restart', 'shop');
+  await ctl(context, 'rollout', 'restart', 'stack/shop');
   for (const text of [/rolls back to deployment 2\n[^]*image: web:2 → web:1\n/, /rolls back to deployment 2 again/]) {
-    await ctl(context, 'stack', 'rollback', 'shop');
+    await ctl(context, 'rollout', 'undo', 'stack/shop');
     assert.match(context.printed.out, text);
     assert.deepEqual(await both(context, ({ run }) => run?.image), ['db:2', 'web:1']);
   }
@@ -135,7 +135,7 @@ test('stack logs merges the output of a stack, and logs takes a short name', asy
     const instance = { service, instance_id: `${service}-0`, node_id: 'n1', ip: '10.0.0.1', port: 80, state: 'ready' };
     await putAs(context, keyOf('demo', 'instance', service, instance.instance_id), instance);
   }
-  await settle(context, ctl(context, 'stack', 'logs', 'shop'));
+  await settle(context, ctl(context, 'logs', '--stack', 'shop'));
   await settle(context, ctl(context, 'logs', '-t', 'db'));
   assert.equal(
     context.printed.out,
@@ -150,7 +150,7 @@ test('stack logs has the output of a job that has ended', async () => {
   const [{ key, value } = assert.fail()] = (await context.store.list(prefixOf('demo', 'job-run'))).kvs;
   const tasks = [{ index: 0, state: 'succeeded', attempts: 1, instance_id: 'task', node_id: 'n1' }];
   await putAs(context, key, { ...(JSON.parse(value) as object), state: 'succeeded', tasks });
-  await settle(context, ctl(context, 'stack', 'logs', 'shop'));
+  await settle(context, ctl(context, 'logs', '--stack', 'shop'));
   assert.equal(context.printed.out, 'task | migrated\n');
 });
 
@@ -162,7 +162,7 @@ test("Compose's names for the commands of a stack lead to ours", async () => {
 test('run gives a deployer no input, and says so', async () => {
   const agents = new MemoryAgents();
   const context = await shop({ openAgents: agents.openAgents });
-  await settle(context, ctl({ ...deployerOf(context), signal: AbortSignal.abort() }, 'run', 'db', 'sh'));
+  await settle(context, ctl({ ...deployerOf(context), signal: AbortSignal.abort() }, 'job', 'exec', 'db', 'sh'));
   assert.match(
     context.printed.err,
     /the command runs, but gets no input and no terminal: this needs the role operator/,
@@ -194,7 +194,7 @@ async function runFailing(failure: PhotonError) {
     await nextJob(false);
     stop.abort();
   };
-  const running = ctl(context, 'run', 'db', 'sh')
+  const running = ctl(context, 'job', 'exec', 'db', 'sh')
     .catch((thrown: PhotonError) => thrown)
     .finally(() => stop.abort());
   const [result] = await settle(context, Promise.all([running, act()]));

@@ -94,11 +94,11 @@ test('a moved tag is deployed; a database and a granted service keep their image
   assert.match(said, /it has a grant; proxy is now sha256:2{12}/);
   assert.deepEqual(running('web', 'db', 'proxy'), ['2', '1', '1']);
   await deploy(mixed('user: other'));
-  await run('stack', 'restart', 'shop');
+  await run('rollout', 'restart', 'stack/shop');
   assert.deepEqual(running('web', 'db', 'proxy'), ['2', '1', '1'], 'also in new revisions');
   await run('stack', 'pull', 'shop', 'shop-db');
   assert.deepEqual(running('web', 'db', 'proxy'), ['2', '2', '1']);
-  await run('stack', 'rollback', 'shop');
+  await run('rollout', 'undo', 'stack/shop');
   assert.deepEqual(running('web', 'db', 'proxy'), ['2', '1', '1']);
   registry.tag = 3;
   await run('stack', 'pull', 'shop');
@@ -273,7 +273,7 @@ test('after update.follow has left the pin, no new revision returns to it, unles
   registry.tag = 3;
   cluster.pass(86_400);
   await reconcile();
-  await run('stack', 'restart', 'shop');
+  await run('rollout', 'restart', 'stack/shop');
   assert.deepEqual(running('web'), ['3']);
 });
 
@@ -282,7 +282,7 @@ test('stack restart keeps the image of a database that has no pin, also with a g
   const { deploy, registry, run, running } = await shop(file);
   for (const name of ['db', 'granted']) await run('rollout', 'restart', `shop-${name}`);
   registry.tag = 2;
-  await run('stack', 'restart', 'shop');
+  await run('rollout', 'restart', 'stack/shop');
   assert.deepEqual(running('db', 'granted'), ['1', '1']);
   assert.doesNotMatch(await deploy(), /^~/m);
   assert.deepEqual(running('db', 'granted'), ['1', '1']);

@@ -69,7 +69,7 @@ async function printedBy(context: TestContext, command: () => Promise<number>): 
 }
 
 const variables = (context: TestContext): Promise<string> =>
-  printedBy(context, () => ctl(context, 'stack', 'env', 'shop'));
+  printedBy(context, () => ctl(context, 'env', 'list', 'stack/shop'));
 
 test('the store has no value, a deployer reads them, and the same variables in another order change no service', async () => {
   const context = await cluster();
@@ -102,7 +102,7 @@ test('a dry run and the audit log name each changed variable, and a rollback ret
   await deploy(context, next);
   await record(context, 2);
   assert.match(JSON.stringify(await context.store.list('deployer/')), /secrets\[0\]\.variables\.OTHER/);
-  assert.equal(await ctl(context, 'stack', 'rollback', 'shop'), 0);
+  assert.equal(await ctl(context, 'rollout', 'undo', 'stack/shop'), 0);
   assert.equal(await variables(context), '# shop-web\nGONE=a\nOTHER=first\nSAME=a\n');
   assert.match(
     await printedBy(context, () => deploy(context, web('init: true'))),
@@ -194,9 +194,9 @@ test('an operator who is asked to grant a stored service sees the values of its 
   await deploy(context, web('environment: { LD_PRELOAD: /evil.so }'));
   const service = await stored(context);
   await putAs(context, serviceKey, { ...service, run: { ...service.run, privileged: true } });
-  await assert.rejects(ctl(context, 'grant', 'add', 'shop-web'), /is not granted/);
+  await assert.rejects(ctl(context, 'cluster', 'grant', 'add', 'shop-web'), /is not granted/);
   assert.match(context.printed.err, /LD_PRELOAD: "\/evil.so"/);
   context.printed.err = '';
-  assert.equal(await ctl(context, 'grant', 'add', 'shop-web', '--allow-host-access'), 0);
+  assert.equal(await ctl(context, 'cluster', 'grant', 'add', 'shop-web', '--allow-host-access'), 0);
   assert.match(context.printed.err, /LD_PRELOAD: "[0-9a-f]{16}"/);
 });

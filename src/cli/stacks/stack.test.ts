@@ -471,7 +471,7 @@ test('stack stop pauses a cron job until start, restart or the next deployment',
     assert.equal(await resume(), 0, context.printed.err);
     assert.equal(await isPaused(), false);
   }
-  await assert.rejects(ctl(context, 'stack', 'restart', 'shop', 'report'), /is a job/);
+  await assert.rejects(ctl(context, 'rollout', 'restart', 'stack/shop', 'report'), /is a job/);
 });
 
 test('stack stop --wait waits until the task of a cron job has ended', async () => {

@@ -11,20 +11,20 @@ import type { Context } from '#cli/core/context.ts';
 import { allowFlag, laterFlag, withConfirmation } from '#cli/output/host-access.ts';
 import { printResult, printTable, progressContext } from '#cli/output/result.ts';
 import { printPublished, printStackEvent } from '#cli/output/stack.ts';
-import { type Tone, visible } from '#platform/terminal.ts';
+import { type Terminal, type Tone, visible } from '#platform/terminal.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
-import { composeOptions } from './compose.ts';
+import { addConvertCommand, composeOptions } from './compose.ts';
 import { finishDeletion } from '#cli/records/delete.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 import { deploy, preview } from './deployment.ts';
 import { addFollowingCommands, deployFrom, gitOptions, printCommitNotes, refuseGitFlags } from './following.ts';
 import { addStackHistory } from './history.ts';
 import { withNeededBuild } from './rebuild.ts';
-import { addStackRedeploy, deployFlags, type StackHost } from './redeploy.ts';
+import { addStackEdit, deployFlags, type StackHost } from './redeploy.ts';
 import { addStackControl } from './stack-control.ts';
 
 /** Adds the commands below `stack`. Those that read compose files load their code on demand: its schema is large. */
-export function addStackCommands(program: Command, host: StackHost): void {
+export function addStackCommands(program: Command, host: StackHost & { terminal: Terminal }): void {
   const { env } = host;
   const stacks = program.command('stack');
   addDeploy(stacks, host);
@@ -32,7 +32,8 @@ export function addStackCommands(program: Command, host: StackHost): void {
   stacks.command('list').run((context) => list(context));
   stacks.command('status <stack>').run((context, stack) => status(context, stack));
   addStackHistory(stacks, env);
-  addStackRedeploy(stacks, host);
+  addStackEdit(stacks, env);
+  addConvertCommand(stacks, host);
   addFollowingCommands(stacks);
   addStackControl(stacks);
   stacks

@@ -12,8 +12,8 @@ import { type DirectRole, directRoles } from '#plan/access/access-roles.ts';
  * Adds `store`. Loads its commands on demand: they need the etcd client, which is most of ctl's code and not needed for
  * --help.
  */
-export function addStoreCommands(program: Command, env: Environment): void {
-  const store = program.command('store');
+export function addStoreCommands(cluster: Command, env: Environment): void {
+  const store = cluster.command('store');
   addMovingCommands(store);
   addUpkeepCommands(store, env);
   caOptions(store.command('secure'))

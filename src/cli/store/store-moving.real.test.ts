@@ -107,10 +107,10 @@ test('a store is copied into an empty one, and into a used one only with --force
   expected.delete('leader');
   assert.deepEqual(await inside(chainfire), expected);
   assert.match(
-    (await ctl(etcd, 'store', 'copy', '--to', etcd.url, '--force')).err,
+    (await ctl(etcd, 'cluster', 'store', 'copy', '--to', etcd.url, '--force')).err,
     /the source and the target are the same store/,
   );
-  const again = await ctl(etcd, 'store', 'copy', '--to', chainfire.url);
+  const again = await ctl(etcd, 'cluster', 'store', 'copy', '--to', chainfire.url);
   assert.deepEqual([again.code, /the store is not empty/.test(again.err)], [4, true]);
   await done(etcd, 'store', 'copy', '--to', chainfire.url, '--force');
   assert.deepEqual(await inside(chainfire), expected);
@@ -120,16 +120,16 @@ test('an export is restored from a file, and from a directory that users can rea
   const file = join(dir, 'all.jsonl');
   const directory = join(dir, 'all/');
   assert.match(
-    await done(chainfire, 'store', 'export', file),
+    await done(chainfire, 'cluster', 'store', 'export', file),
     /^\d+ keys written to .*all\.jsonl as of revision \d+, sha256 /,
   );
-  await done(chainfire, 'store', 'export', directory);
+  await done(chainfire, 'cluster', 'store', 'export', directory);
   const record = readFileSync(join(directory, 'photoncloud/clusters/demo/services/web.json'), 'utf8');
   assert.equal(record, '{\n  "name": "web",\n  "replicas": 2\n}\n');
   const expected = await inside(chainfire);
   for (const path of [file, directory]) {
     const other = await startChainfire();
-    await done(other, 'store', 'import', path);
+    await done(other, 'cluster', 'store', 'import', path);
     assert.deepEqual(await inside(other), expected, path);
     await other.stop();
   }
@@ -137,7 +137,7 @@ test('an export is restored from a file, and from a directory that users can rea
 
 test('a truncated or changed export is refused, and nothing is written', async (t) => {
   const file = join(dir, 'damaged.jsonl');
-  await done(chainfire, 'store', 'export', file);
+  await done(chainfire, 'cluster', 'store', 'export', file);
   const text = readFileSync(file, 'utf8');
   const other = await startChainfire();
   t.after(() => other.stop());
@@ -147,11 +147,11 @@ test('a truncated or changed export is refused, and nothing is written', async (
   ];
   for (const damaged of [text.slice(0, -200), ...changes, 'hello\n', '']) {
     writeFileSync(file, damaged);
-    const { code, err } = await ctl(other, 'store', 'import', file);
+    const { code, err } = await ctl(other, 'cluster', 'store', 'import', file);
     assert.notEqual(code, 0);
     assert.match(err, /^photoncloud-ctl: .*damaged\.jsonl: /);
   }
-  const missing = await ctl(other, 'store', 'import', join(dir, 'missing.jsonl'));
+  const missing = await ctl(other, 'cluster', 'store', 'import', join(dir, 'missing.jsonl'));
   assert.deepEqual([missing.code, /missing\.jsonl: could not use this file/.test(missing.err)], [2, true], missing.err);
   assert.equal((await inside(other)).size, 0);
 });
@@ -160,10 +160,10 @@ test('an empty store can be restored; an incomplete export directory is refused'
   const empty = await startChainfire();
   t.after(() => empty.stop());
   const directory = join(dir, 'empty/');
-  await done(empty, 'store', 'export', directory);
-  await done(empty, 'store', 'import', directory);
+  await done(empty, 'cluster', 'store', 'export', directory);
+  await done(empty, 'cluster', 'store', 'import', directory);
   rmSync(join(directory, '%export'));
-  const { code, err } = await ctl(empty, 'store', 'import', directory);
+  const { code, err } = await ctl(empty, 'cluster', 'store', 'import', directory);
   assert.deepEqual([code, /the export is incomplete or invalid/.test(err)], [2, true], err);
 });
 
@@ -177,7 +177,7 @@ test("an export that can't be written names the path, and creates no unrequested
     join(dir, 'x'.repeat(300)),
   ];
   for (const path of paths) {
-    const { code, err } = await ctl(chainfire, 'store', 'export', path);
+    const { code, err } = await ctl(chainfire, 'cluster', 'store', 'export', path);
     assert.equal(code, 2, `${path}: ${err}`);
     assert.ok(err.includes(`${path}: could not use this file`), err);
   }
@@ -200,10 +200,10 @@ test('after an import or copy the epoch of every cluster is raised, and records 
       await put(prefix + path, { epoch: 4, text: path });
   client.close();
   const paths = [join(dir, 'clusters.jsonl'), join(dir, 'clusters/')];
-  for (const path of paths) await done(source, 'store', 'export', path);
+  for (const path of paths) await done(source, 'cluster', 'store', 'export', path);
   const [copied, ...imported] = targets;
   assert.match(
-    await done(source, 'store', 'copy', '--to', copied?.url ?? ''),
+    await done(source, 'cluster', 'store', 'copy', '--to', copied?.url ?? ''),
     /\ncluster one: its epoch is raised.*\ncluster two: its epoch/,
   );
   for (const [at, path] of paths.entries()) await done(imported[at] ?? source, 'store', 'import', path);
@@ -272,13 +272,13 @@ test('an imported or copied store keeps the permissions of its users: read-only 
   const paths = [join(dir, 'secured.jsonl'), join(dir, 'secured/')];
   for (const path of paths)
     assert.match(
-      await secured(source, 'store', 'export', path),
+      await secured(source, 'cluster', 'store', 'export', path),
       /\nusers and their rights are included, passwords are not\n/,
     );
   const restored = /\nusers and their rights are restored, and authentication is on\n/;
-  assert.match(await secured(imported, 'store', 'import', paths[0] ?? ''), restored);
-  assert.match(await secured(imported, 'store', 'import', paths[1] ?? '', '--force'), restored);
-  assert.match(await secured(source, 'store', 'copy', '--to', copied.endpoints.join()), restored);
+  assert.match(await secured(imported, 'cluster', 'store', 'import', paths[0] ?? ''), restored);
+  assert.match(await secured(imported, 'cluster', 'store', 'import', paths[1] ?? '', '--force'), restored);
+  assert.match(await secured(source, 'cluster', 'store', 'copy', '--to', copied.endpoints.join()), restored);
   for (const server of [source, imported, copied]) {
     assert.deepEqual(await tryAs(server, reader), ['done', 'store_denied']);
     assert.deepEqual(await tryAs(server, root), ['done', 'done']);
@@ -289,7 +289,7 @@ test('an imported or copied store keeps the permissions of its users: read-only 
   const open = await startChainfire();
   t.after(() => open.stop());
   assert.match(
-    await done(open, 'store', 'import', paths[0] ?? ''),
+    await done(open, 'cluster', 'store', 'import', paths[0] ?? ''),
     /authentication is off, so every client has full access: run photoncloud-ctl store secure/,
   );
 });
@@ -301,14 +301,14 @@ test('the import of a backup over a newer store does not set back the audit chai
   const backup = join(dir, 'previous.jsonl');
   await done(server, ...cluster, 'init', '--environment', 'test', '--ca-dir', join(dir, 'ca'));
   const revoke = (digit: string): Promise<string> =>
-    done(server, ...cluster, 'cert', 'revoke', '--fingerprint', digit.repeat(64), '--reason', 'stolen');
+    done(server, ...cluster, 'cluster', 'cert', 'revoke', '--fingerprint', digit.repeat(64), '--reason', 'stolen');
   await revoke('a');
-  await done(server, 'store', 'export', backup);
+  await done(server, 'cluster', 'store', 'export', backup);
   await revoke('b');
-  await done(server, 'store', 'import', backup, '--force');
+  await done(server, 'cluster', 'store', 'import', backup, '--force');
   await revoke('c');
   assert.match(
-    await done(server, ...cluster, 'audit', 'verify'),
+    await done(server, ...cluster, 'user', 'audit', 'verify'),
     /^[4-9] records in 1 chain: complete and unchanged\n$/,
   );
 });
@@ -325,18 +325,18 @@ test('an unresponsive store is reported after the time of --timeout', async () =
 });
 
 test('an invalid revision is refused', async () => {
-  const { code, err } = await ctl(chainfire, 'store', 'compact', 'abc');
+  const { code, err } = await ctl(chainfire, 'cluster', 'store', 'compact', 'abc');
   assert.deepEqual([code, /'abc' is invalid .* Expected a revision/.test(err)], [2, true], err);
 });
 
 test('status, compact and defrag', async () => {
   for (const server of [etcd, chainfire]) {
     assert.match(
-      await done(server, 'store', 'status'),
+      await done(server, 'cluster', 'store', 'status'),
       /ENDPOINT +VERSION +SIZE +REVISION +ROLE +STATE\n.*leader +good/,
     );
-    assert.match(await done(server, 'store', 'compact'), /^compacted up to revision \d+/);
-    assert.match(await done(server, 'store', 'defrag'), / → /);
+    assert.match(await done(server, 'cluster', 'store', 'compact'), /^compacted up to revision \d+/);
+    assert.match(await done(server, 'cluster', 'store', 'defrag'), / → /);
     assert.ok((await inside(server)).size >= items.length);
   }
   assert.ok(existsSync(dir));

@@ -73,9 +73,9 @@ describe('store secure', () => {
   }
 
   test('a plaintext store gets TLS, then access control', async () => {
-    await ok(ctl('init', '--environment', 'test', ...ca()));
+    await ok(ctl('cluster', 'init', '--environment', 'test', ...ca()));
     await etcd.etcdctl('user', 'add', 'friend', '--no-password');
-    const plain = await ctl('store', 'secure', ...ca());
+    const plain = await ctl('cluster', 'store', 'secure', ...ca());
     assert.match(plain.err, /needs a store with TLS.*--endpoints https:\S+ store secure/);
     assert.equal(plain.code, 2);
     assert.match(await ok(secure('--dry-run')), /does not use TLS yet/);
@@ -103,12 +103,12 @@ describe('store secure', () => {
     assert.match(text, /^# mine\n\[cluster\]\n/);
     assert.match(text, /endpoints = \[ "https:/);
     assert.equal(statSync(join(dir, '.config/photoncloud/demo.key')).mode & 0o777, 0o600);
-    assert.match((await ctl('audit', 'list')).out, /store_secured/);
+    assert.match((await ctl('user', 'audit', 'list')).out, /store_secured/);
   });
 
   test('a second run fixes differences, changes nothing else, and leaves other users alone', async () => {
     assert.match(await ok(secure('--dry-run')), /^no changes are needed\n/);
-    await ok(ctl('put', 'node', '-f', join(nodeFile())));
+    await ok(ctl('apply', 'node', '-f', join(nodeFile())));
     const added = JSON.parse(await ok(secure('-o', 'json'))) as {
       changes: { step: string }[];
       config_file?: string;
@@ -151,7 +151,7 @@ describe('store secure', () => {
 
   test('each operator can have separate credentials, which can be revoked', async () => {
     const out = join(dir, 'anna');
-    await ok(ctl('store', 'credentials', ...ca(), '--name', 'anna', '--out', out, '--ttl', '30d'));
+    await ok(ctl('cluster', 'store', 'credentials', ...ca(), '--name', 'anna', '--out', out, '--ttl', '30d'));
     const asAnna = ['--config', join(out, 'config.toml')];
     await ok(ctl(...asAnna, 'get', 'node'));
     const endpoint = String(etcd.endpoints[0]).replace('http:', 'https:');
@@ -169,19 +169,28 @@ describe('store secure', () => {
       });
     assert.match((await backUp()).stderr, /permission denied/);
     for (const verb of [['compact'], ['defrag'], ['export', join(dir, 'all.jsonl')]]) {
-      const { code, err } = await ctl(...asAnna, 'store', ...verb);
+      const { code, err } = await ctl(...asAnna, 'cluster', 'store', ...verb);
       assert.equal(code, 1, `${verb.join(' ')}: ${err}`);
       assert.match(err, /expected the role admin\. .*store credentials --name NAME --role admin --out DIR/);
     }
-    await ok(ctl('store', 'credentials', ...ca(), '--name', 'anna', '--out', out, '--role', 'admin'));
+    await ok(ctl('cluster', 'store', 'credentials', ...ca(), '--name', 'anna', '--out', out, '--role', 'admin'));
     assert.equal((await backUp()).code, 0);
-    await ok(ctl(...asAnna, 'store', 'export', join(dir, 'all.jsonl')));
-    await ok(ctl('store', 'credentials', ...ca(), '--name', 'anna', '--revoke'));
+    await ok(ctl(...asAnna, 'cluster', 'store', 'export', join(dir, 'all.jsonl')));
+    await ok(ctl('cluster', 'store', 'credentials', ...ca(), '--name', 'anna', '--revoke'));
     const { code, err } = await ctl(...asAnna, 'get', 'node');
     assert.equal(code, 1);
     assert.match(err, /etcd denied permission|the user does not exist in etcd/);
     await ok(ctl('get', 'node'));
-    const again = await ctl('store', 'credentials', ...ca(), '--name', 'anna', '--out', join(dir, 'anna-new'));
+    const again = await ctl(
+      'cluster',
+      'store',
+      'credentials',
+      ...ca(),
+      '--name',
+      'anna',
+      '--out',
+      join(dir, 'anna-new'),
+    );
     assert.match(again.err, /etcd would accept the revoked certificates of operator-anna@\S+ again/);
     assert.equal((await ctl(...asAnna, 'get', 'node')).code, 1);
   });
@@ -212,12 +221,12 @@ test('if authentication is already on, its administrator adds the cluster once; 
     await etcd.etcdctl('auth', 'enable');
     writeFileSync(join(dir, 'password'), 'secret', { mode: 0o600 });
     assert.match(
-      await ctl('store', 'secure'),
+      await ctl('cluster', 'store', 'secure'),
       /authentication is already on in etcd.*--username NAME --password-file FILE/,
     );
     const asRoot = ['--username', 'root', '--password-file', join(dir, 'password')];
-    assert.match(await ctl(...asRoot, 'store', 'secure'), /^the store is secured\n/);
-    assert.match(await ctl('store', 'secure'), /^the store is secured\n.*unchanged\n/);
+    assert.match(await ctl(...asRoot, 'cluster', 'store', 'secure'), /^the store is secured\n/);
+    assert.match(await ctl('cluster', 'store', 'secure'), /^the store is secured\n.*unchanged\n/);
     assert.match(await etcd.etcdctl('user', 'list', '--user=root:secret'), /^friend$/m);
     assert.match(await etcd.etcdctl('get', 'a', '--user=root:secret', '-w', 'json'), /revision/);
   } finally {
@@ -329,7 +338,7 @@ for (const [name, start] of Object.entries(stores)) {
     };
     const store = openEtcd({ endpoints: [url] });
     try {
-      await ctl('init', '--environment', 'test', '--ca-dir', join(dir, 'ca'));
+      await ctl('cluster', 'init', '--environment', 'test', '--ca-dir', join(dir, 'ca'));
       assert.doesNotMatch((await ctl('status')).out, /out of space/);
       const fill = async (): Promise<void> => {
         for (let at = 0; at < 40; at++)
@@ -347,9 +356,9 @@ for (const [name, start] of Object.entries(stores)) {
       assert.match(doctor.out, advice);
       const node = join(dir, 'node.json');
       writeFileSync(node, JSON.stringify({ node_id: 'node-1', ip: '10.0.0.1' }));
-      assert.match((await ctl('put', 'node', '-f', node)).err, advice);
-      for (const verb of ['compact', 'defrag']) assert.equal((await ctl('store', verb)).code, 0);
-      assert.equal((await ctl('put', 'node', '-f', node)).code, 0);
+      assert.match((await ctl('apply', 'node', '-f', node)).err, advice);
+      for (const verb of ['compact', 'defrag']) assert.equal((await ctl('cluster', 'store', verb)).code, 0);
+      assert.equal((await ctl('apply', 'node', '-f', node)).code, 0);
       assert.doesNotMatch((await ctl('status')).out, /out of space/);
     } finally {
       await store.close();

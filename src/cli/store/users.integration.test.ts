@@ -38,7 +38,7 @@ async function done(principal: string | undefined, ...args: string[]): Promise<s
 
 const ca = (): string[] => ['--ca-dir', join(dir, 'ca')];
 const credentials = (name: string, ...more: string[]): Promise<string> =>
-  done(undefined, 'store', 'credentials', ...ca(), '--name', name, '--out', join(dir, name), ...more);
+  done(undefined, 'cluster', 'store', 'credentials', ...ca(), '--name', name, '--out', join(dir, name), ...more);
 
 function fileOf(name: string, text: string): string {
   writeFileSync(join(dir, name), text);
@@ -58,7 +58,7 @@ before(async () => {
     `[cluster]\ncluster_id = "demo"\nendpoints = ["${server.url}"]\n${files}\n`,
   );
   await done(undefined, 'init', '--environment', 'test', ...ca());
-  assert.match(await done(undefined, 'store', 'secure', ...ca()), /^the store is secured\n/);
+  assert.match(await done(undefined, 'cluster', 'store', 'secure', ...ca()), /^the store is secured\n/);
   for (const role of directRoles) await credentials(role, '--role', role);
 });
 
@@ -84,6 +84,7 @@ test('a viewer or a deployer gets no credentials for the store, and learns how t
   for (const role of ['viewer', 'deployer']) {
     const { code, err } = await ctl(
       undefined,
+      'cluster',
       'store',
       'credentials',
       ...ca(),
@@ -97,7 +98,7 @@ test('a viewer or a deployer gets no credentials for the store, and learns how t
     assert.deepEqual([code, existsSync(join(dir, role))], [2, false]);
     assert.match(err, /is not a role with direct access to the store.*user invite/s);
   }
-  assert.doesNotMatch(await done(undefined, 'store', 'credentials', '--list', ...ca()), /viewer|deployer/);
+  assert.doesNotMatch(await done(undefined, 'cluster', 'store', 'credentials', '--list', ...ca()), /viewer|deployer/);
 });
 
 test('an existing user without a known role gets one only with --role', async () => {
@@ -108,6 +109,7 @@ test('an existing user without a known role gets one only with --role', async ()
   await access.apply([{ step: 'add_user', user: 'operator-carl@demo' }]).finally(() => access.close());
   const { code, err } = await ctl(
     undefined,
+    'cluster',
     'store',
     'credentials',
     ...ca(),
@@ -122,7 +124,7 @@ test('an existing user without a known role gets one only with --role', async ()
 });
 
 test('only an admin uses the commands for the whole store', async () => {
-  for (const role of directRoles) assert.match(await done(role, 'auth', 'whoami'), new RegExp(` ${role} +\\(all\\)`));
+  for (const role of directRoles) assert.match(await done(role, 'user', 'whoami'), new RegExp(` ${role} +\\(all\\)`));
   assert.match((await ctl('operator', 'store', 'compact')).err, /expected the role admin/);
   await done('admin', 'store', 'compact');
 });
@@ -138,8 +140,8 @@ test('a user keeps the role until an administrator names another; doctor and sto
   assert.match(await credentials('anna', '--role', 'operator'), /^operator-anna@demo has the role operator until/);
   assert.match((await ctl('anna', 'store', 'compact')).err, /expected the role admin/);
   assert.match(await credentials('anna'), /^operator-anna@demo has the role operator until/);
-  assert.match(await done(undefined, 'store', 'secure', ...ca()), /^the store is secured/);
-  const operators = await done(undefined, 'store', 'credentials', '--list', ...ca());
+  assert.match(await done(undefined, 'cluster', 'store', 'secure', ...ca()), /^the store is secured/);
+  const operators = await done(undefined, 'cluster', 'store', 'credentials', '--list', ...ca());
   assert.match(operators, /^operator-anna@demo +operator$/m);
   assert.match(operators, /^operator-admin@demo +admin$/m);
   assert.match(operators, /^operator@demo +operator$/m);
@@ -153,10 +155,10 @@ test('a user keeps the role until an administrator names another; doctor and sto
     return all.filter(({ user }) => user === 'operator-anna@demo').map(({ role }) => role);
   };
   assert.deepEqual(await listed(), ['operator', 'operator', 'operator']);
-  await done(undefined, 'store', 'credentials', '--name', 'anna', '--revoke', ...ca());
+  await done(undefined, 'cluster', 'store', 'credentials', '--name', 'anna', '--revoke', ...ca());
   assert.deepEqual(await listed(), []);
-  assert.doesNotMatch(await done(undefined, 'store', 'credentials', '--list', ...ca()), /anna/);
-  const audit = await done(undefined, 'audit', 'list', '--subject', 'operator-anna@demo');
+  assert.doesNotMatch(await done(undefined, 'cluster', 'store', 'credentials', '--list', ...ca()), /anna/);
+  const audit = await done(undefined, 'user', 'audit', 'list', '--subject', 'operator-anna@demo');
   assert.match(
     audit,
     /access_granted .* admin .*\n.*access_granted .* operator .*\n.*access_granted .* operator .*\n.*access_revoked/,
@@ -173,9 +175,9 @@ test('a revoked certificate stays refused after its name has got a new one', asy
   };
   await readWithoutRecord();
   await done('erik', 'get', 'node');
-  await done(undefined, 'store', 'credentials', '--name', 'erik', '--revoke', ...ca());
+  await done(undefined, 'cluster', 'store', 'credentials', '--name', 'erik', '--revoke', ...ca());
   const renewed = ['--name', 'erik', '--role', 'admin', '--out', join(dir, 'erik-new')];
-  await done(undefined, 'store', 'credentials', ...ca(), ...renewed);
+  await done(undefined, 'cluster', 'store', 'credentials', ...ca(), ...renewed);
   await done('erik-new', 'get', 'node');
   assert.notEqual((await ctl('erik', 'get', 'node')).code, 0);
   await assert.rejects(readWithoutRecord());
@@ -210,8 +212,8 @@ test('forged records of certificates do not keep the name of a user from being r
   await credentials('finn');
   await listManyCertificates('finn', 'operator');
 
-  await done(undefined, 'store', 'credentials', '--name', 'finn', '--revoke', ...ca());
-  await done(undefined, 'store', 'credentials', ...ca(), '--name', 'finn', '--out', join(dir, 'finn-new'));
+  await done(undefined, 'cluster', 'store', 'credentials', '--name', 'finn', '--revoke', ...ca());
+  await done(undefined, 'cluster', 'store', 'credentials', ...ca(), '--name', 'finn', '--out', join(dir, 'finn-new'));
 
   assert.notEqual((await ctl('finn', 'get', 'node')).code, 0);
 });
@@ -247,7 +249,7 @@ test('revoking or lowering a certificate ends its invitations, and a renewal kee
   const value = JSON.stringify({ ...invitation, created_at: '2026-01-01T00:00:00Z' });
   const survives = async (name: string, ...flags: string[]): Promise<boolean> => {
     await store.transact([], [{ type: 'put', key, value }]);
-    const { code, err } = await ctl(undefined, 'store', 'credentials', ...ca(), '--name', name, ...flags);
+    const { code, err } = await ctl(undefined, 'cluster', 'store', 'credentials', ...ca(), '--name', name, ...flags);
     const isKept = (await store.get(key)).kv !== undefined;
     assert.deepEqual([code, err.includes('Invite these users again: mallory')], [0, !isKept], err);
     return isKept;

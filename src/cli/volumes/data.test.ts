@@ -33,7 +33,7 @@ async function cluster({ deployed = true } = {}): Promise<TestContext> {
 
 const input = (change: object) => ({ input: JSON.stringify({ kind: 'Service', ...service, ...change }) });
 const diff = (context: TestContext, stdin: { input: string }): Promise<number> =>
-  ctlWith(context, stdin, 'diff', '-f', '-');
+  ctlWith(context, stdin, 'apply', '--diff', '-f', '-');
 
 test('diff shows where data remains after a scale-down or a volume change, and when it is used again', async () => {
   const notesOn = async (change: object, options?: { deployed: boolean }): Promise<string> => {

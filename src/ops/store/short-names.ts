@@ -7,12 +7,13 @@ import { keyIdsOf, recordsIn } from '#plan/core/entries.ts';
 
 /**
  * Returns the full name of a service: `shop-db` for `db`; the name itself if a service has it, even an invalid one, or
- * no stack. `orNode`: a node's id has precedence too. Throws `invalid_argument` if several stacks have the name.
+ * no stack. `orNode`: a node's id has precedence too. `orStack`: returns `stack/shop` for `shop`, if that is neither the
+ * full nor the short name of a service. Throws `invalid_argument` if several stacks have a service of the name.
  * @role viewer for stacks
  */
 export async function completeName(
   context: OpContext,
-  { name, orNode }: { name: string; orNode?: boolean },
+  { name, orNode, orStack }: { name: string; orNode?: boolean; orStack?: boolean },
 ): Promise<string> {
   if (!/^[\w.-]+$/.test(name)) return name;
   const all = await listKind(context, 'service');
@@ -20,6 +21,7 @@ export async function completeName(
   const services = recordsIn(all);
   const names = servicesNamed(services, name).map((service) => service.name);
   const [first] = names;
+  if (first === undefined && orStack === true && services.some(({ stack }) => stack === name)) return `stack/${name}`;
   if (first === undefined || (orNode === true && (await readOne(context, 'node', [name])))) return name;
   if (names.length === 1) return first;
   throw new PhotonError('invalid_argument', `several stacks have a service ${name}`, {

@@ -26,7 +26,7 @@ test('a hook that deletes all rows and keep.last of 1 leave the good backup of a
     `docker tag ${postgres(15)} ${image}; mkdir /srv/backups; photoncloud-ctl backup target add near /srv/backups`,
   );
   const token = /photoncloud_token_\S+/.exec(
-    await on.ctl(['token', 'create', '--role=deployer', '--stack=shop', '--ttl=1d']),
+    await on.ctl(['user', 'token', 'create', '--role=deployer', '--stack=shop', '--ttl=1d']),
   )?.[0];
   await first.write('/srv/ca.pem', admin.identity.ca);
   const login = `PHOTONCLOUD_URL=https://${first.ip}:8443 PHOTONCLOUD_TOKEN=${token} PHOTONCLOUD_CA_FILE=/srv/ca.pem`;

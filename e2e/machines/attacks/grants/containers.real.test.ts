@@ -408,7 +408,7 @@ describe('a container on the host network', () => {
 
   test('a shell beside it calls as the app, and has no more rights on the machine', async () => {
     const shell = (service: string, line: string): Promise<Output> =>
-      cluster.admin.ctl(['debug', service, '--', 'sh', '-c', line]);
+      cluster.admin.ctl(['exec', '--debug', service, '--', 'sh', '-c', line]);
     assert.equal(nameIn(await shell('home', callerAt('shop'))), 'home');
     assert.match((await shell('home', viaControl(await controlOf('meter'), 'shop'))).stderr, /refused/);
     const { stdout, stderr } = await shell(

@@ -65,7 +65,8 @@ async function must(running: Promise<Output>): Promise<string> {
   return stdout + stderr;
 }
 
-const grant = (service: string): Promise<string> => must(cluster.admin.ctl(['grant', 'add', service, allow]));
+const grant = (service: string): Promise<string> =>
+  must(cluster.admin.ctl(['cluster', 'grant', 'add', service, allow]));
 const exists = async (path: string): Promise<boolean> => (await cluster.first.run(`test -e ${quote(path)}`)).code === 0;
 const containersOf = (service: string): Promise<string> =>
   cluster.first.must(`docker ps --all --quiet --filter label=photoncloud.service=${service}`);
@@ -241,14 +242,14 @@ test("a deployer's change of image, command, hook or placement of a granted serv
 
 test('a revoked grant stops the instances that use it', async () => {
   const [{ instance_id: id } = assert.fail()] = await readyInstances(cluster, 'keeper', 1);
-  const unconfirmed = await cluster.admin.ctl(['grant', 'revoke', 'keeper']);
+  const unconfirmed = await cluster.admin.ctl(['cluster', 'grant', 'revoke', 'keeper']);
   assert.equal(unconfirmed.code, 2);
   assert.match(unconfirmed.stderr, new RegExp(`This stops 1 instance:\n  - ${id} on node-1`));
   assert.notEqual(await containersOf('keeper'), '');
   await must(onTerminal('grant revoke keeper', 'yes'));
   await waitFor('the container to be gone', async () => (await containersOf('keeper')) === '');
   assert.match(await must(deployer.ctl(['status'])), /service\/keeper.*grant_missing/);
-  assert.match(await must(deployer.ctl(['audit', 'list', '--action=host_access_revoked'])), /grant\/keeper/);
+  assert.match(await must(deployer.ctl(['user', 'audit', 'list', '--action=host_access_revoked'])), /grant\/keeper/);
 });
 
 test('a deployer writes nothing to a volume that a granted service executes', async () => {
@@ -325,7 +326,7 @@ test('a deployer joins no namespace of a granted service, and gets no file of th
   );
   assert.equal(await containersOf('pod-writer'), '');
   assert.match(
-    await must(cluster.admin.ctl(['run', 'pod-spy', '--entrypoint', 'cat', '--', '/proc/1/cmdline'])),
+    await must(cluster.admin.ctl(['job', 'exec', 'pod-spy', '--entrypoint', 'cat', '--', '/proc/1/cmdline'])),
     /sleep.9999/,
   );
 
@@ -338,7 +339,7 @@ test('a deployer joins no namespace of a granted service, and gets no file of th
   await waitFor('the granted container', async () => (await inContainer('pod-main', 'cat /vault/key')).code === 0);
   await waitFor('the previous joiner to end', async () => (await containersOf('pod-spy')) === '');
 
-  await must(cluster.admin.ctl(['grant', 'add', 'pod-spy', 'pod-main', allow]));
+  await must(cluster.admin.ctl(['cluster', 'grant', 'add', 'pod-spy', 'pod-main', allow]));
   const readsKey = async (): Promise<boolean> =>
     (await inContainer('pod-spy', 'cat /proc/1/root/vault/key')).stdout === 'secret\n';
   await waitFor('the granted joiner to read the key', readsKey);

@@ -77,7 +77,7 @@ test("a deployer's service, job and change of an admin's service run on Podman o
     await deployer.tryApply([{ name: 'new', run: hostile }]),
     await deployer.tryApply([{ kind: 'Job', name: 'new', run: hostile }]),
     await deployer.tryApply([{ name: 'own', run: hostile }]),
-    await deployer.ctl(['run', 'own', '--', 'true']),
+    await deployer.ctl(['job', 'exec', 'own', '--', 'true']),
   ];
   for (const { stderr } of refused) assert.match(stderr, /default\s+with\s+Podman.*policy\.deployers/s);
 
@@ -108,7 +108,10 @@ test("a symlink in an image's working directory stays in the container of a serv
   await assertMachineUntouched();
   assert.equal(await inside('linked', 'pwd -P'), '/srv/of-image\n');
   assert.match(await outputOfJob('task', 'pwd -P', { image: linked, tmpfs: [{ path: '/link' }] }), /\/srv\/of-image/);
-  assert.equal(await machine.must(`photoncloud-ctl debug linked --image ${linked} -- pwd -P`), '/srv/of-image\n');
+  assert.equal(
+    await machine.must(`photoncloud-ctl exec --debug linked --image ${linked} -- pwd -P`),
+    '/srv/of-image\n',
+  );
   await assertMachineUntouched();
 });
 

@@ -118,7 +118,7 @@ test("a deployer's process runs as a user with sudo only with a grant, and then 
   const run = { driver: 'process', user: 'helper', command: ['sh', '-c', `${script}; true`] };
   await cluster.admin.apply([{ kind: 'Job', name: 'task', run }], '--allow-host-access');
   await deployer.ctl(['job', 'run', 'task']);
-  outputs.push((await deployer.ctl(['job', 'logs', 'task'])).stdout);
+  outputs.push((await deployer.ctl(['logs', '--run', 'task'])).stdout);
   for (const output of outputs) assert.match(output, /"no new privileges" flag is set/);
 });
 

@@ -106,7 +106,7 @@ function waitForRefusalCause(id: string, address: string): Promise<unknown> {
 }
 
 const moves = async (): Promise<string> =>
-  (await cluster.admin.ctl(['audit', 'list', '--action', 'node_moved', '-o', 'wide'])).stdout;
+  (await cluster.admin.ctl(['user', 'audit', 'list', '--action', 'node_moved', '-o', 'wide'])).stdout;
 
 test('a node cannot move to loopback or to the address of another machine, in any spelling, even with a relay there', async () => {
   const { first } = cluster;

@@ -70,7 +70,7 @@ async function restartHonestAgent(): Promise<void> {
 const doctor = async (): Promise<string> => (await cluster.admin.ctl(['doctor', 'store'])).stdout;
 
 async function storeBytes(): Promise<number> {
-  const [member] = JSON.parse((await cluster.admin.ctl(['store', 'status', '-o', 'json'])).stdout) as {
+  const [member] = JSON.parse((await cluster.admin.ctl(['cluster', 'store', 'status', '-o', 'json'])).stdout) as {
     bytes: number;
   }[];
   return member?.bytes ?? assert.fail();

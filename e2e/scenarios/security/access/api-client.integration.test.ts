@@ -217,7 +217,7 @@ test('a pipeline needs only variables, and a token logs in from stdin', async ()
   const token = (await api.token([{ role: 'viewer', stack: 'shop' }])).authorization.replace('Bearer ', '');
   const HOME = join(scratch.dir, 'pipeline');
   const own = { HOME, PHOTONCLOUD_CA_FINGERPRINT: fingerprint(), PHOTONCLOUD_TIMEOUT: '5m' };
-  const asked = runHere(['auth', 'whoami'], { env: { ...own, PHOTONCLOUD_URL: api.url(), PHOTONCLOUD_TOKEN: token } });
+  const asked = runHere(['user', 'whoami'], { env: { ...own, PHOTONCLOUD_URL: api.url(), PHOTONCLOUD_TOKEN: token } });
   assert.deepEqual([await asked.ended, existsSync(HOME)], [0, false], asked.printed.err);
   assert.match(asked.printed.out, /viewer +shop/);
   for (const args of [

@@ -28,13 +28,13 @@ async function ctl(token: string, line: string) {
 }
 
 const recordsOf = async (filter: string): Promise<AuditRecord[]> =>
-  JSON.parse((await ctl(admin, `audit list ${filter} -o json`)).out);
+  JSON.parse((await ctl(admin, `user audit list ${filter} -o json`)).out);
 
 before(async () => {
   [api, scratch] = await Promise.all([startTestApi(), createScratch('audit')]);
   writeFileSync(join(scratch.dir, 'ca.pem'), api.authorities.root.certPem);
   admin = (await api.token([{ role: 'admin' }], 'anna')).authorization.slice('Bearer '.length);
-  bob = (await ctl(admin, 'token create --role deployer --stack staging --name bob')).out.trim();
+  bob = (await ctl(admin, 'user token create --role deployer --stack staging --name bob')).out.trim();
   for (const stack of ['shop', 'staging']) {
     const service = `${stack}-web`;
     await api.put(
@@ -109,14 +109,14 @@ test('a deployer cannot read the git token, and the audit log distinguishes its 
 });
 
 test('a token is revoked by its name, unless several have it', async () => {
-  const { id } = JSON.parse((await ctl(admin, 'token create --role viewer --name twice -o json')).out) as {
+  const { id } = JSON.parse((await ctl(admin, 'user token create --role viewer --name twice -o json')).out) as {
     id: string;
   };
   const key = keyOf('demo', 'credential', 'token', id);
   const record = JSON.parse((await api.store.get(key)).kv?.value ?? '') as object;
   await api.put(keyOf('demo', 'credential', 'token', 'f'.repeat(16)), { ...record, id: 'f'.repeat(16), user: 'carl' });
-  assert.match((await ctl(admin, 'token revoke twice')).err, /2 tokens have the name twice; none was revoked/);
-  assert.equal((await ctl(admin, 'token revoke pipeline/twice')).out, `token ${id} revoked\n`);
-  assert.match((await ctl(admin, 'token revoke bob')).err, /audit list --actor pipeline\/bob/);
+  assert.match((await ctl(admin, 'user token revoke twice')).err, /2 tokens have the name twice; none was revoked/);
+  assert.equal((await ctl(admin, 'user token revoke pipeline/twice')).out, `token ${id} revoked\n`);
+  assert.match((await ctl(admin, 'user token revoke bob')).err, /audit list --actor pipeline\/bob/);
   assert.match((await ctl(bob, 'stack list')).err, /unknown, expired or revoked/);
 });

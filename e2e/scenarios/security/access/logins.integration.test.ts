@@ -21,7 +21,7 @@ async function must(args: string[], input?: string): Promise<string> {
 }
 
 const credentials = (...flags: string[]) =>
-  must(['store', 'credentials', '--ca-dir', join(cluster.dir, 'ca'), ...flags]);
+  must(['cluster', 'store', 'credentials', '--ca-dir', join(cluster.dir, 'ca'), ...flags]);
 
 function post(url: URL, body: object, headers = {}): Promise<IncomingMessage> {
   const options = {
@@ -67,7 +67,7 @@ test("a viewer's link has the viewer's role, and its session ends with the token
     /needs the role operator/,
   );
   const [token] = await cluster.ctlJson<CredentialSummary[]>(['token', 'list']);
-  await must(['token', 'revoke', token?.id ?? '']);
+  await must(['user', 'token', 'revoke', token?.id ?? '']);
   assert.equal(await status(), 401);
 });
 
@@ -91,7 +91,7 @@ test("an admin's session ends if its certificate gets the role operator, and an 
 
 test('the built controller converts compose files in its worker, and outlives one that exhausts it', async () => {
   const url = new URL(operationPath('convertBundle'), await must(['dashboard']));
-  const authorization = `Bearer ${await must(['token', 'create', '--role', 'viewer', '--name', 'reader'])}`;
+  const authorization = `Bearer ${await must(['user', 'token', 'create', '--role', 'viewer', '--name', 'reader'])}`;
   const files = { '/a.yaml': { kind: 'file', text: 'services: {a: {image: a}}' } };
   const statusOf = async (bundle: object) => (await post(url, { bundle }, { authorization })).statusCode;
   assert.deepEqual([await statusOf(doublingBundle), await statusOf({ ...doublingBundle, files })], [413, 200]);
@@ -99,10 +99,10 @@ test('the built controller converts compose files in its worker, and outlives on
 
 test('the first operator creates and revokes a token, applies the OIDC settings, and loses its session with its access', async () => {
   const status = await browse([]);
-  const authorization = `Bearer ${await must(['token', 'create', '--role', 'deployer', '--ttl', '1h', '--name', 'ci'])}`;
-  const [, id = ''] = /^(\w+) .* deployer +ci /m.exec(await must(['token', 'list'])) ?? [];
+  const authorization = `Bearer ${await must(['user', 'token', 'create', '--role', 'deployer', '--ttl', '1h', '--name', 'ci'])}`;
+  const [, id = ''] = /^(\w+) .* deployer +ci /m.exec(await must(['user', 'token', 'list'])) ?? [];
   assert.deepEqual([await status(), await status({ authorization })], [200, 200]);
-  await must(['token', 'revoke', id]);
+  await must(['user', 'token', 'revoke', id]);
   assert.equal(await status({ authorization }), 401);
   const settings = {
     kind: 'OidcSettings',

@@ -105,7 +105,7 @@ test('a revoked certificate is refused, also on open connections, and is then re
   assert.ok(await letsIn(stolen));
   const live = await upgraded();
   assert.match(
-    await ctl('cert', 'revoke', 'service/t', '--reason', 'key copied'),
+    await ctl('cluster', 'cert', 'revoke', 'service/t', '--reason', 'key copied'),
     /^service\/t: \d+ certificates? revoked/,
   );
   await eventually(cluster, 'the live connection to be closed', () => live.destroyed);
@@ -117,13 +117,13 @@ test('a revoked certificate is refused, also on open connections, and is then re
   assert.deepEqual(failures(await calls.stop(), 200), []);
   assert.equal(await letsIn(stolen), false);
   assert.ok(await letsIn(held(node(1), 't')));
-  assert.match(await ctl('audit', 'list', '--action', 'certificate_revoked'), /service\/t .*key copied/);
+  assert.match(await ctl('user', 'audit', 'list', '--action', 'certificate_revoked'), /service\/t .*key copied/);
 });
 
 test('no call fails while a service certificate is renewed', async () => {
   const before = held(node(1), 't');
   const calls = steadyCalls(control, 't');
-  await ctl('cert', 'renew', 'service/t');
+  await ctl('cluster', 'cert', 'renew', 'service/t');
   await eventually(cluster, 'another certificate', () => held(node(1), 't').fingerprint !== before.fingerprint);
   await calls.more(20);
   const samples = await calls.stop();
@@ -136,7 +136,7 @@ test('without a controller, a revoked certificate is refused and reported until 
   assert.ok(controller);
   await controller.kill();
   const stolen = held(node(1), 't');
-  await ctl(...direct, 'cert', 'revoke', 'service/t', '--reason', 'out of order', '--no-reissue');
+  await ctl(...direct, 'cluster', 'cert', 'revoke', 'service/t', '--reason', 'out of order', '--no-reissue');
   await eventually(cluster, 'the certificate to be refused', async () => !(await letsIn(stolen)));
   await eventually(cluster, 'calls to be refused', async () => (await callT()) !== 200);
   const barred = async (): Promise<boolean> => {
@@ -151,11 +151,11 @@ test('without a controller, a revoked certificate is refused and reported until 
   controller.start();
   // A later request of the same agent shows that the controller signs again.
   const identity = held(node(1)).fingerprint;
-  await ctl(...direct, 'cert', 'renew', 'node/node-2');
+  await ctl(...direct, 'cluster', 'cert', 'renew', 'node/node-2');
   await eventually(cluster, 'another node certificate', () => held(node(1)).fingerprint !== identity);
   assert.notEqual(await callT(), 200);
   assert.equal(held(node(1), 't').fingerprint, stolen.fingerprint);
-  await ctl('cert', 'renew', 'service/t');
+  await ctl('cluster', 'cert', 'renew', 'service/t');
   await eventually(cluster, 'calls to be answered again', async () => (await callT()) === 200);
   await eventually(cluster, 'the condition to go', async () => !(await barred()));
 });
@@ -170,7 +170,7 @@ test('when a node certificate is revoked, the controller refuses it and the node
   };
   const stolen = held(node(0));
   assert.equal(await tell(stolen), 204);
-  await ctl('cert', 'revoke', 'node/node-1', '--reason', 'disk lost');
+  await ctl('cluster', 'cert', 'revoke', 'node/node-1', '--reason', 'disk lost');
   await eventually(cluster, 'it to be refused', async () => (await tell(stolen)) === 401);
   await eventually(cluster, 'another certificate', () => held(node(0)).fingerprint !== stolen.fingerprint);
   assert.equal(await tell(held(node(0))), 204);
@@ -178,7 +178,7 @@ test('when a node certificate is revoked, the controller refuses it and the node
 
 test('without the store, a restarted sidecar still refuses revoked certificates and reports the outage', async () => {
   const stolen = held(node(1), 't');
-  await ctl('cert', 'revoke', '--fingerprint', stolen.fingerprint, '--reason', 'key copied');
+  await ctl('cluster', 'cert', 'revoke', '--fingerprint', stolen.fingerprint, '--reason', 'key copied');
   await eventually(
     cluster,
     'calls to be answered again',

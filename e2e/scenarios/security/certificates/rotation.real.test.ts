@@ -72,7 +72,7 @@ interface Status {
   rotation?: { step: string; to: string; waits: { message: string }[] };
 }
 
-const status = (): Promise<Status> => cluster.ctlJson(['cert', 'rotate-ca', '--status']);
+const status = (): Promise<Status> => cluster.ctlJson(['cluster', 'cert', 'rotate-ca', '--status']);
 
 interface Authority {
   ca_id: string;
@@ -100,7 +100,7 @@ async function rotate(): Promise<string> {
   const caDir = `${cluster.dir}/ca`;
   const { signing: previous } = await status();
   const { ca_id: next } = await cluster.ctlJson<{ ca_id: string }>(['cert', 'rotate-ca', '--ca-dir', caDir]);
-  const second = await cluster.ctl(['cert', 'rotate-ca', '--ca-dir', caDir]);
+  const second = await cluster.ctl(['cluster', 'cert', 'rotate-ca', '--ca-dir', caDir]);
   assert.equal(second.code, 4, `two at once: ${second.stdout}${second.stderr}`);
   await killLeader();
   await eventually(cluster, `${next} to sign`, async () =>

@@ -60,7 +60,7 @@ test('with the suggested policies, mesh_access: deny refuses only calls that wer
   await eventually(cluster, 'the report of the call', async () => (await seenCalls()).length > 0);
   assert.deepEqual(await seenCalls(), ['front → back on node-2']);
 
-  const suggested = await cluster.ctl(['policy', 'suggest']);
+  const suggested = await cluster.ctl(['network', 'policy', 'suggest']);
   assert.match(suggested.stdout, /^# seen by node-2\nkind: MTLSPolicy\npolicy_id: front-to-back\n/, suggested.stderr);
   assert.match(suggested.stderr, /not reported them for a whole day: node-1 \(front, other\), node-2 \(back\)/);
   const applied = await cluster.ctl(['apply', '-f', '-'], suggested.stdout);
@@ -74,6 +74,6 @@ test('with the suggested policies, mesh_access: deny refuses only calls that wer
   });
   await eventually(cluster, 'calls of other to be refused', async () => (await callBack('other')) === 403);
   assert.equal(await callBack('front'), 200);
-  const why = await cluster.ctl(['policy', 'explain', 'other', 'back']);
+  const why = await cluster.ctl(['network', 'policy', 'explain', 'other', 'back']);
   assert.match(why.stdout, /access {4}denied by mesh_access deny of the cluster/);
 });

@@ -380,7 +380,7 @@ test("photoncloud-ctl shows the endpoints, policies and connections of a node's 
     [way?.endpoint, way?.transport, way?.failures],
     [`${target.instance_id}@${target.ip}:${target.mesh_port}`, 'mtls', 0],
   );
-  const shown = await cluster.ctl(['mesh', 'policies', 't', ...here]);
+  const shown = await cluster.ctl(['network', 'mesh', 'policies', 't', ...here]);
   assert.match(shown.stdout, /^a +t +uses mtls +policy \S+ \(\* → t\) +-$/m, shown.stderr);
   const live = await cluster.ctl([
     'policy',
@@ -392,9 +392,16 @@ test("photoncloud-ctl shows the endpoints, policies and connections of a node's 
     join(cluster.dir, 'node-2.toml'),
   ]);
   assert.match(live.stdout, /^\* +t +accepts mtls +policy/m, live.stderr);
-  const connections = await cluster.ctl(['mesh', 'connections', 't', ...here]);
+  const connections = await cluster.ctl(['network', 'mesh', 'connections', 't', ...here]);
   assert.match(connections.stdout, /^outbound +a +t +mtls/m, connections.stderr);
-  const none = await cluster.ctl(['mesh', 'endpoints', 't', '--agent-config', join(cluster.dir, 'nosuch.toml')]);
+  const none = await cluster.ctl([
+    'network',
+    'mesh',
+    'endpoints',
+    't',
+    '--agent-config',
+    join(cluster.dir, 'nosuch.toml'),
+  ]);
   assert.deepEqual([none.code, none.stdout], [2, ''], none.stderr);
 });
 

@@ -113,7 +113,7 @@ test('during a rotation, every secret can be set and read', async () => {
     [[current], [[current], [current]]],
   );
   assert.match(
-    (await cluster.ctl(['store', 'export', join(cluster.dir, 'export.jsonl')])).stderr,
+    (await cluster.ctl(['cluster', 'store', 'export', join(cluster.dir, 'export.jsonl')])).stderr,
     /master key is not in the export/,
   );
   assert.match(readFileSync(join(cluster.dir, 'export.jsonl'), 'utf8'), /"secrets\/clusters\/[^"]*\/token\//);
@@ -165,7 +165,7 @@ test('after seal, the key is in no file of the controllers, the node or an expor
     writeMasterKey(master),
     ...shares,
   ];
-  await done(['store', 'export', join(cluster.dir, 'export.jsonl')]);
+  await done(['cluster', 'store', 'export', join(cluster.dir, 'export.jsonl')]);
   for (const path of filesBelow(cluster.dir)) {
     const content = contentOf(path);
     assert.ok(!forms.some((form) => content?.includes(form)), path);
@@ -199,7 +199,7 @@ test('after all controllers were killed, apps continue, and a new instance waits
   await allHaveIt();
   await running('later');
   assert.deepEqual([await show('token'), await running('web')], ['swordfish', instance]);
-  assert.match(await done(['audit', 'list']), /master_key_share_given/);
+  assert.match(await done(['user', 'audit', 'list']), /master_key_share_given/);
 });
 
 test('only rotate-key --to-disk ends the shares', async () => {

@@ -140,7 +140,7 @@ test('a value is in its instance, and in no store, export, log, process list or 
     '--ca-dir',
     join(cluster.dir, 'ca'),
   ]);
-  await must(['store', 'export', join(cluster.dir, 'export'), '--config', join(admin, 'config.toml')]);
+  await must(['cluster', 'store', 'export', join(cluster.dir, 'export'), '--config', join(admin, 'config.toml')]);
   const stored = filesBelow(cluster.etcd.dataDir);
   const searched = [...stored, ...filesBelow(cluster.dir), ...globSync('/proc/*/cmdline'), ...memoryOf(two)];
   assert.deepEqual(filesWith(searched, ofShop), []);
@@ -167,7 +167,7 @@ test('a viewer gets no value from any record, event, log or audit record, and no
   let seen = '';
   for (const args of [...reads, ...allKinds.map((kind) => ['get', kind])])
     seen += (await asViewer(...args, '-o', 'json')).stdout;
-  const audit = await must(['audit', 'list', '-o', 'json']);
+  const audit = await must(['user', 'audit', 'list', '-o', 'json']);
   assert.deepEqual(
     [contains(seen, [plain]), contains(seen + audit, ofShop), seen.includes('ciphertext')],
     [true, false, false],

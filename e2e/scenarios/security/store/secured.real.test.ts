@@ -115,7 +115,7 @@ test('restarted programs configured with http reach the secured store, and a tas
   await apply(cluster, { kind: 'Job', name: 'once', run });
   const done = await cluster.ctl(['job', 'run', 'once', '--wait=300s']);
   assert.equal(done.code, 0, done.stdout + done.stderr);
-  assert.match((await cluster.ctl(['job', 'logs', 'once'])).stdout, /from a task/);
+  assert.match((await cluster.ctl(['logs', '--run', 'once'])).stdout, /from a task/);
   const events = await cluster.ctl(['events', '--for', 'service/back']);
   assert.notEqual(events.stdout.trim(), '', 'agents and controllers write events');
   assert.deepEqual(denials(since), []);
@@ -155,7 +155,7 @@ async function rotate(...flags: string[]): Promise<void> {
     cluster,
     'the rotation to be over',
     async () => {
-      await cluster.ctl(['cert', 'rotate-ca', '--finish']);
+      await cluster.ctl(['cluster', 'cert', 'rotate-ca', '--finish']);
       return (await status()).rotation === undefined;
     },
     patienceMs + 200 * leafS,
@@ -172,7 +172,7 @@ test('a CA rotation waits until etcd trusts the new CA, reports what to do, and 
   const pki = new CompanyPki();
   t.after(() => pki.close());
   const request = join(cluster.dir, 'ca.csr');
-  await cluster.ctlJson(['cert', 'rotate-ca', '--ca-dir', `${cluster.dir}/ca`, '--ca-csr', request]);
+  await cluster.ctlJson(['cluster', 'cert', 'rotate-ca', '--ca-dir', `${cluster.dir}/ca`, '--ca-csr', request]);
   const answer = pki.answer(readFileSync(request, 'utf8'));
   await t.test('to an external CA', () => rotate('--signed-ca', ...answer));
   await t.test('etcd then refuses the other certificates of that PKI', async () => {

@@ -74,7 +74,7 @@ test('a node that overwrites a key without end loses its permission before etcd 
   const doctor = await printed('doctor', 'store');
   assert.match(doctor, /^FAIL {2}store_space +node node-2: /m);
   assert.match(doctor, worded(/wrote more than its share/));
-  assert.match(await printed('audit', 'list'), /node_suspended +node\/node-2/);
+  assert.match(await printed('user', 'audit', 'list'), /node_suspended +node\/node-2/);
   await eventually(cluster, 'the event', async () => (await keysBelow('events/node/node-2/suspended')) === 1);
 });
 
@@ -89,7 +89,7 @@ test('a node that writes new keys without end is suspended too, and compaction t
   await flood((at) => `reports/node-2/junk/${at}`);
   const asAdmin = ['credentials', '--role', 'admin', '--ca-dir', `${cluster.dir}/ca`];
   for (const args of [asAdmin, ['compact'], ['defrag']]) {
-    const { code, stderr } = await cluster.ctl(['store', ...args]);
+    const { code, stderr } = await cluster.ctl(['cluster', 'store', ...args]);
     assert.equal(code, 0, stderr);
   }
   const { bytes } = first(await cluster.ctlJson<{ bytes: number }[]>(['store', 'status']));

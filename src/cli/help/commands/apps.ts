@@ -2,6 +2,7 @@
 import type { CommandTexts } from './text.ts';
 
 const run = 'id of the run, from `job list JOB`';
+const ofStack = { service: 'after a stack: its services, as the compose file names them; by default all' };
 const registry = { host: 'host name of the registry, as in the names of its images' };
 
 export const appTexts: CommandTexts = {
@@ -12,9 +13,9 @@ export const appTexts: CommandTexts = {
     guides: ['scaling'],
   },
   rollout: {
-    summary: 'restart a service, or follow and roll back its update',
-    text: 'A rollout replaces the instances of a service with those of a new revision, one at a time. Each change of the image or the settings starts one.',
-    guides: ['rollouts'],
+    summary: 'restart, follow or roll back a service or a stack',
+    text: 'A rollout replaces the instances of a service with those of a new revision, one at a time. Each change of the image or the settings starts one. For a stack, these commands act on all its services, and its history is that of its deployments.',
+    guides: ['rollouts', 'stack-history'],
   },
   'rollout status': {
     summary: 'show the progress of a rollout',
@@ -22,21 +23,31 @@ export const appTexts: CommandTexts = {
     examples: { 'Wait for the end of an update': 'rollout status shop-web --wait' },
   },
   'rollout restart': {
-    summary: 'restart a service, one instance at a time',
-    text: 'Replace all instances without changing the service. If its image has only a tag, they run the image that the tag names now, even for a database, unless you add --keep-image. A database server whose tag names no version, such as latest, needs that option. Files outside of volumes are lost.',
-    examples: { 'Restart a service': 'rollout restart shop-web --keep-image --wait' },
+    summary: 'restart a service or a stack, one instance at a time',
+    text: 'Replace all instances without changing their settings. Files outside of volumes are lost.\nIf you name a stack, its services keep their images. If you name a service whose image has only a tag, it runs the image that the tag names now, even for a database, unless you add --keep-image. A database server whose tag names no version, such as latest, needs that option.',
+    args: ofStack,
+    examples: {
+      'Restart a service': 'rollout restart shop-web --keep-image --wait',
+      'Restart a stack': 'rollout restart shop --wait',
+    },
+    guides: ['verbs'],
   },
   'rollout undo': {
-    summary: 'roll back to the previous revision',
-    text: 'Roll back a service to its previous revision. In a stack, the next deployment of its files undoes this: to restore the files too, use `stack rollback`.',
+    summary: 'roll back a stack or a service',
+    text: 'For a stack, deploy the files and images of a previous deployment, by default of the last one that succeeded before the last change, and wait for the outcome. Data stays as it is, and so do the environment variables that are set in the cluster. A changed job runs again in its previous version, which does not undo a schema migration.\nFor a service, roll back to its previous revision, and wait only with --wait. The next deployment of its stack undoes this.',
     examples: {
-      'Undo a bad update': 'rollout undo shop-web --wait',
-      'Roll back to revision 3': 'rollout undo shop-web --to-revision 3',
+      'Undo the last deployment of a stack': 'rollout undo shop',
+      'Roll back to deployment 3': 'rollout undo shop --to 3',
+      'Undo the update of one service': 'rollout undo shop-web --wait',
     },
   },
   'rollout history': {
-    summary: 'list the revisions of a service, newest first',
-    examples: { 'See which images have run': 'rollout history shop-web' },
+    summary: 'list the deployments of a stack, or revisions of a service',
+    text: 'List the last 20 deployments of a stack, or the revisions of a service, newest first.',
+    examples: {
+      'See which user deployed what, and its outcome': 'rollout history shop',
+      'See which images a service has run': 'rollout history shop-web',
+    },
   },
   'rollout pause': {
     summary: 'pause a rollout',
@@ -54,21 +65,19 @@ export const appTexts: CommandTexts = {
   },
   exec: {
     summary: 'run a command or a shell in a running container',
-    text: 'Run a command in the container of a service, like `docker compose exec`, and exit with its exit code. Options after the service belong to the command. If the image has no shell, use `debug`.',
-    args: { service: 'name of the service, or id of an instance', command: 'the command with its arguments' },
+    text: 'Run a command in the container of a service, like `docker compose exec`, and exit with its exit code. Options after the service belong to the command.\nIf the image has no shell, add --debug: the command then runs in a container with tools beside the app, whose files are below /proc/1/root. Write -- before such a command, and choose one of several instances with its id or with --index.',
+    args: {
+      service: 'name of the service, or id of an instance',
+      command: 'the command with its arguments; with --debug, by default a shell',
+    },
     examples: {
       'Open a shell': 'exec shop-web sh',
       'Save a dump on this machine': 'exec shop-db pg_dump -U postgres shop > shop.sql',
       'Import an SQL dump': 'exec -T shop-db psql -U postgres shop < shop.sql',
+      'Open a shell beside an app that has none': 'exec --debug shop-web',
+      'List the files of that app': 'exec --debug shop-web -- ls /proc/1/root',
     },
-    guides: ['verbs'],
-  },
-  run: {
-    summary: 'run a one-off command in a new container',
-    text: 'Run a command once in a new container with the image, environment variables and volumes of a service, like `docker compose run --rm`, and exit with its exit code. To start an app from an image, use `stack deploy`.',
-    args: { command: 'the command with its arguments; by default that of the service' },
-    examples: { 'Run a database migration': 'run shop-web ./manage.py migrate' },
-    guides: ['verbs'],
+    guides: ['verbs', 'debug'],
   },
   cp: {
     summary: 'copy files from or to a container',
@@ -84,43 +93,44 @@ export const appTexts: CommandTexts = {
     },
     guides: ['verbs'],
   },
-  debug: {
-    summary: 'open a shell beside a container that has none',
-    text: 'Open a shell with tools beside a running instance, even if its image has no shell. The files of the app are below /proc/1/root.',
-    args: { instance: 'id of the instance, from `get instances`', command: 'a command instead of the shell, after --' },
-    examples: {
-      'Open a shell': 'debug shop-web-0-3ad1f0',
-      'List the files of the app': 'debug shop-web-0-3ad1f0 -- ls /proc/1/root',
-    },
-    guides: ['debug'],
-  },
-  'port-forward': {
+  'network port-forward': {
     summary: 'reach a service at a port of this machine',
     text: 'Forward ports of this machine to a service, until you interrupt the command.',
     args: {
       service: 'name of the service, or id of an instance',
       ports: 'LOCAL, LOCAL:REMOTE or :REMOTE; without LOCAL, any free port is used',
     },
-    examples: { 'Reach a database at localhost:15432': 'port-forward shop-db 15432:5432' },
+    examples: { 'Reach a database at localhost:15432': 'network port-forward shop-db 15432:5432' },
     guides: ['port-forward'],
   },
   env: {
-    summary: 'set the environment variables of a service',
-    text: 'Change the environment variables of one service. To print those of a stack, use `stack env`.',
+    summary: 'list and set environment variables',
+    text: 'A variable of a service goes directly to its containers. A variable of a stack acts like a line of .env, so its compose file must use it.',
     guides: ['environment-variables'],
   },
+  'env list': {
+    summary: 'print the environment variables of a stack or its service',
+    text: 'Print the environment variables of the services of a stack, with their values. This needs the role deployer, and is recorded in the audit log.',
+    args: ofStack,
+    examples: { 'Print those of all services': 'env list shop', 'Print those of one service': 'env list shop-web' },
+  },
   'env set': {
-    summary: 'set an environment variable, and update the service',
-    text: 'Set an environment variable of a service, and roll it out. In a stack, it is encrypted, overrides the compose file, and stays for later deployments. Outside a stack, every viewer can read it.\nThe value comes from a prompt or from stdin, so that it stays out of the history of your shell.',
+    summary: 'set an environment variable, and deploy the change',
+    text: [
+      'For a service, give its containers an environment variable. In a stack, it is encrypted, overrides the compose file, and stays for later deployments. Outside a stack, every viewer can read it.',
+      'For a stack, store the variable in the cluster. It acts like a line of .env, so the compose file must use it.',
+      'The value comes from a prompt or from stdin, so that it stays out of the history of your shell. A database keeps its old password: see `explain database-password`.',
+    ].join('\n'),
     args: { name: 'name of the environment variable' },
     examples: {
-      'Type the value at a prompt': 'env set shop-web API_KEY',
-      'Set it in a script': 'echo debug | env set shop-web LOG_LEVEL',
+      'Type the value for a service at a prompt': 'env set shop-web API_KEY',
+      'Set a variable that the compose file uses': 'echo 1.4.2 | env set shop TAG',
+      'Set one of a service in a script': 'echo debug | env set shop-web LOG_LEVEL',
     },
   },
   'env unset': {
     summary: 'remove environment variables',
-    text: 'Remove environment variables. A service of a stack gets the values of its compose file again.',
+    text: 'Remove environment variables of `env set`, and deploy the change. The values of the compose file and of .env apply again.',
     args: { name: 'names of the environment variables' },
     examples: { 'Undo `env set`': 'env unset shop-web LOG_LEVEL' },
   },
@@ -178,9 +188,16 @@ export const appTexts: CommandTexts = {
     guides: ['master-key'],
   },
   job: {
-    summary: 'run one-off jobs and cron jobs, and read their logs',
-    text: 'A job is a service that runs to completion, on request or on a schedule. `explain cron-job` shows how to define one.',
+    summary: 'run one-off commands, jobs and cron jobs',
+    text: 'A job is a service that runs to completion, on request or on a schedule. `explain cron-job` shows how to define one, and `logs --run` prints the output of a run.',
     guides: ['jobs', 'cron-jobs'],
+  },
+  'job exec': {
+    summary: 'run a one-off command in a new container',
+    text: 'Run a command once in a new container with the image, environment variables and volumes of a service, like `docker compose run --rm`, and exit with its exit code. To start an app from an image, use `stack deploy`.',
+    args: { command: 'the command with its arguments; by default that of the service' },
+    examples: { 'Run a database migration': 'job exec shop-web ./manage.py migrate' },
+    guides: ['verbs'],
   },
   'job run': {
     summary: 'start a run of a job, and wait for its end',
@@ -192,62 +209,59 @@ export const appTexts: CommandTexts = {
     args: { job: 'list the runs of this job' },
     examples: { 'See when each job runs next': 'job list', 'List the runs of a job': 'job list shop-report' },
   },
-  'job logs': {
-    summary: 'print the output of a run',
-    args: { run: `${run}; or the name of a job, for its newest run` },
-    examples: { 'Print the output of the newest run': 'job logs shop-report' },
-  },
   'job stop': {
     summary: 'stop a run',
     args: { run },
     examples: { 'Stop a run that hangs': 'job stop shop-report-20261220-084729-8b93' },
   },
-  image: { summary: 'send a local image to the nodes, without a registry', guides: ['local-images'] },
-  'image push': {
+  'cluster image': { summary: 'send a local image to the nodes, without a registry', guides: ['local-images'] },
+  'cluster image push': {
     summary: "send an image of this machine's Docker to the nodes",
     text: "Send an image of this machine's Docker to the nodes, and print the id by which a manifest names it in `run.image`. For a compose file, use `stack deploy --build`.",
     args: { image: 'name of the image in Docker' },
-    examples: { 'Send an image to all nodes': 'image push hello:1' },
+    examples: { 'Send an image to all nodes': 'cluster image push hello:1' },
   },
-  registry: { summary: 'log the cluster in to private image registries', guides: ['registries'] },
-  'registry login': {
+  'cluster registry': { summary: 'log the cluster in to private image registries', guides: ['registries'] },
+  'cluster registry login': {
     summary: 'check and save a login for all nodes',
     text: 'Check and save the login with which the nodes pull from a private registry. The password or token comes from a prompt or from stdin.',
     args: registry,
-    examples: { 'Log in with a token in a file': 'registry login registry.example.org --user anna < token.txt' },
+    examples: {
+      'Log in with a token in a file': 'cluster registry login registry.example.org --user anna < token.txt',
+    },
   },
-  'registry list': {
+  'cluster registry list': {
     summary: 'list the logins, without user names and passwords',
-    examples: { 'List them': 'registry list' },
+    examples: { 'List them': 'cluster registry list' },
   },
-  'registry test': {
+  'cluster registry test': {
     summary: 'check that the registry still accepts a login',
     args: registry,
-    examples: { 'Check a login': 'registry test registry.example.org' },
+    examples: { 'Check a login': 'cluster registry test registry.example.org' },
   },
-  'registry logout': {
+  'cluster registry logout': {
     summary: 'delete a login',
     args: registry,
-    examples: { 'Delete a login': 'registry logout registry.example.org' },
+    examples: { 'Delete a login': 'cluster registry logout registry.example.org' },
   },
-  grant: {
+  'cluster grant': {
     summary: 'allow host access: bind mounts, devices, host network',
     text: "A service needs an operator's grant for access to its machine: bind mounts, devices, the Docker socket, the host network or `privileged`. `stack deploy` and `apply` ask for it.",
     guides: ['grants'],
   },
-  'grant list': {
+  'cluster grant list': {
     summary: 'list the grants, and whether they cover their services',
-    examples: { 'See which services have host access': 'grant list' },
+    examples: { 'See which services have host access': 'cluster grant list' },
   },
-  'grant add': {
+  'cluster grant add': {
     summary: 'grant the host access that services wait for',
     text: 'Show what services execute and which host access they ask for, and grant it.',
     args: { services: 'names of the services' },
-    examples: { 'Review and grant the access of a service': 'grant add edge-traefik' },
+    examples: { 'Review and grant the access of a service': 'cluster grant add edge-traefik' },
   },
-  'grant revoke': {
+  'cluster grant revoke': {
     summary: 'revoke a grant, and stop the instances that use it',
     args: { grant: 'name of the service that has the grant' },
-    examples: { 'Revoke it without a question': 'grant revoke edge-traefik --yes' },
+    examples: { 'Revoke it without a question': 'cluster grant revoke edge-traefik --yes' },
   },
 };

@@ -5,9 +5,8 @@ const holder = 'service/NAME or node/ID';
 
 export const clusterTexts: CommandTexts = {
   cluster: {
-    summary: "back up the cluster's configuration, or seal it",
-    text: 'Back up or seal the cluster, and reconnect its nodes after a restore. To change its settings, use `edit cluster`; `explain cluster` lists them.',
-    guides: ['cluster-backup'],
+    summary: 'upgrade, back up and configure the cluster itself',
+    text: 'Manage what all apps of the cluster share. To change its settings, use `edit cluster`; `explain cluster` lists them.',
   },
   'cluster backup': {
     summary: 'write the configuration and keys to an encrypted file',
@@ -19,6 +18,7 @@ export const clusterTexts: CommandTexts = {
     summary: 'replace the key that decrypts new backups',
     text: 'Replace the recovery key, and print it once. Earlier backups need the previous key.',
     examples: { 'Replace a lost key': 'cluster recovery-key' },
+    guides: ['cluster-backup'],
   },
   'cluster reconnect': {
     summary: 'point all nodes at the first machine again',
@@ -27,6 +27,7 @@ export const clusterTexts: CommandTexts = {
       'Continue after install --restore': 'cluster reconnect --ssh-user root',
       'Move the cluster to a new address': 'cluster reconnect --ip 10.0.0.8',
     },
+    guides: ['cluster-backup'],
   },
   'cluster confirm-restore': {
     summary: 'continue with the restored state',
@@ -46,98 +47,98 @@ export const clusterTexts: CommandTexts = {
     examples: { 'Type your share': 'cluster unseal' },
     guides: ['master-key'],
   },
-  cert: {
+  'cluster cert': {
     summary: 'manage the internal certificates and the CA',
-    text: 'Manage the certificates with which nodes and services know each other. For the certificates of domains, see `tls`.',
+    text: 'Manage the certificates with which nodes and services know each other. For the certificates of domains, see `domain list`.',
     guides: ['certificates', 'external-ca'],
   },
-  'cert list': {
+  'cluster cert list': {
     summary: 'list certificates and CAs, with holder and expiry',
     args: { holder: `only those of ${holder}` },
-    examples: { 'List those that expire within a month': 'cert list --expiring 30d' },
+    examples: { 'List those that expire within a month': 'cluster cert list --expiring 30d' },
   },
-  'cert show': {
+  'cluster cert show': {
     summary: 'show all details of certificates, previous ones included',
     args: { certificate: 'service/NAME, node/ID or a fingerprint' },
-    examples: { 'Show those of a node': 'cert show node/node-2' },
+    examples: { 'Show those of a node': 'cluster cert show node/node-2' },
   },
-  'cert root': {
+  'cluster cert root': {
     summary: 'print the root certificate of the API and the dashboard',
-    examples: { 'Save it for a browser or a CI pipeline': 'cert root > ca.pem' },
+    examples: { 'Save it for a browser or a CI pipeline': 'cluster cert root > ca.pem' },
   },
-  'cert renew': {
+  'cluster cert renew': {
     summary: 'replace certificates now',
-    text: 'Replace certificates, and revoke the old ones ten minutes later. For services, this undoes `cert revoke --no-reissue`.',
+    text: 'Replace certificates, and revoke the old ones ten minutes later. For services, this undoes `cluster cert revoke --no-reissue`.',
     args: { holder },
-    examples: { 'Renew those of a service': 'cert renew service/shop-web' },
+    examples: { 'Renew those of a service': 'cluster cert renew service/shop-web' },
   },
-  'cert revoke': {
+  'cluster cert revoke': {
     summary: 'revoke certificates; their owners get new ones',
     args: { holder },
     examples: { 'Revoke a leaked key': "cert revoke service/shop-web --node node-2 --reason 'key in a backup'" },
   },
-  'cert verify': {
+  'cluster cert verify': {
     summary: 'check a certificate as a peer would',
     text: 'Check a certificate with its chain as a peer would. The exit code is 1 if it is refused.',
     args: { file: 'PEM file with the certificate and its chain' },
-    examples: { 'Check a file': 'cert verify web.pem' },
+    examples: { 'Check a file': 'cluster cert verify web.pem' },
   },
-  'cert rotate-ca': {
+  'cluster cert rotate-ca': {
     summary: 'replace the CA without interrupting calls',
     examples: {
-      'Start a rotation': 'cert rotate-ca',
-      'Show its progress': 'cert rotate-ca --status',
-      'Write a request for your own PKI': 'cert rotate-ca --ca-csr ca.csr',
-      'Start a rotation with its answer': 'cert rotate-ca --signed-ca cluster-ca.crt company-root.crt',
-      'Leave that PKI': 'cert rotate-ca --self-signed',
+      'Start a rotation': 'cluster cert rotate-ca',
+      'Show its progress': 'cluster cert rotate-ca --status',
+      'Write a request for your own PKI': 'cluster cert rotate-ca --ca-csr ca.csr',
+      'Start a rotation with its answer': 'cluster cert rotate-ca --signed-ca cluster-ca.crt company-root.crt',
+      'Leave that PKI': 'cluster cert rotate-ca --self-signed',
     },
     guides: ['certificates', 'external-ca'],
   },
-  'cert init': {
+  'cluster cert init': {
     summary: 'create the CA of a cluster that has none',
-    examples: { 'Create it in the default directory': 'cert init' },
+    examples: { 'Create it in the default directory': 'cluster cert init' },
   },
-  store: {
+  'cluster store': {
     summary: 'secure, export and maintain the store',
     text: 'The store is the database with the configuration and the state of the cluster: the embedded one, or etcd. These commands connect to it directly, so run them on a node.',
     guides: ['store', 'embedded-store'],
   },
-  'store status': {
+  'cluster store status': {
     summary: 'show version, size and state of each endpoint',
-    examples: { 'See how full the store is': 'store status' },
+    examples: { 'See how full the store is': 'cluster store status' },
   },
-  'store compact': {
+  'cluster store compact': {
     summary: 'delete the history of the store',
     text: 'Delete the history before a revision, by default all of it. The current records stay. It needs the role admin, or the CA directory.',
-    examples: { 'Make room in a full store': 'store compact' },
+    examples: { 'Make room in a full store': 'cluster store compact' },
   },
-  'store defrag': {
+  'cluster store defrag': {
     summary: 'return free space to the disk, one endpoint after another',
     text: 'Return free space to the disk, one endpoint after another. It needs the role admin, or the CA directory.',
-    examples: { 'Shrink the file after `store compact`': 'store defrag' },
+    examples: { 'Shrink the file after `cluster store compact`': 'cluster store defrag' },
   },
-  'store export': {
+  'cluster store export': {
     summary: 'write all keys to a file or a directory',
     args: { path: 'a file, or a directory in which each record becomes a file' },
-    examples: { 'Export the store': 'store export backup.jsonl' },
+    examples: { 'Export the store': 'cluster store export backup.jsonl' },
   },
-  'store import': {
+  'cluster store import': {
     summary: 'restore an export into an empty store',
-    args: { path: 'the file or directory of `store export`' },
-    examples: { 'Import an export': 'store import backup.jsonl' },
+    args: { path: 'the file or directory of `cluster store export`' },
+    examples: { 'Import an export': 'cluster store import backup.jsonl' },
   },
-  'store copy': {
+  'cluster store copy': {
     summary: 'copy all keys of a store into an empty one',
-    examples: { 'Move to etcd': 'store copy --to https://10.0.0.5:2379' },
+    examples: { 'Move to etcd': 'cluster store copy --to https://10.0.0.5:2379' },
   },
-  'store secure': {
+  'cluster store secure': {
     summary: 'require client certificates for the store',
     text: 'Require client certificates, and give each client only the rights that it needs. Run it again to repair them.',
-    examples: { 'Show what would change': 'store secure --dry-run' },
+    examples: { 'Show what would change': 'cluster store secure --dry-run' },
   },
-  'store credentials': {
+  'cluster store credentials': {
     summary: 'give an operator direct access to the store',
     text: "Create or renew an operator's certificate for the store, and the configuration file that names it. Most users need `user invite` instead.",
-    examples: { 'Write the files for an operator': 'store credentials --name anna --out anna' },
+    examples: { 'Write the files for an operator': 'cluster store credentials --name anna --out anna' },
   },
 };

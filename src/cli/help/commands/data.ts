@@ -116,19 +116,21 @@ export const dataTexts: CommandTexts = {
     args: target,
     examples: { 'Check a target': 'backup target test offsite' },
   },
-  'backup target remove': {
-    summary: 'remove a target and its keys; its files stay',
+  'backup target delete': {
+    summary: 'delete a target and its keys; its files stay',
     args: target,
-    examples: { 'Remove an unused target': 'backup target remove local' },
+    examples: { 'Delete an unused target': 'backup target delete local' },
   },
   'backup run': {
-    summary: 'back up a service now, and wait for the result',
-    args: { service: replica },
+    summary: 'back up a service or a stack now, and wait for the result',
+    args: { 'service|stack': `${replica}; or a stack, for its services that \`backup list\` shows` },
     examples: { 'Make a backup before a risky change': 'backup run shop-db' },
   },
   'backup list': {
     summary: 'list the backups',
-    args: { service: 'list each backup of this service; by default, a summary of all services' },
+    args: {
+      'service|stack': 'list each backup of this service, or a summary of this stack; by default, of all services',
+    },
     examples: { 'See what is backed up': 'backup list', 'List the backups of a service': 'backup list shop-db' },
   },
   'backup restore': {

@@ -19,18 +19,18 @@ export const machineTexts: CommandTexts = {
     },
     guides: ['firewall', 'sites', 'external-ca', 'disaster-recovery'],
   },
-  uninstall: {
+  'node uninstall': {
     summary: 'remove PhotonCloud from this machine',
     text: 'Stop PhotonCloud on this machine, and remove its units, firewall rules and containers. Volumes and settings stay, unless you add --purge.',
-    examples: { 'Stop it, and keep the data': 'uninstall', 'Also delete all data': 'uninstall --purge' },
+    examples: { 'Stop it, and keep the data': 'node uninstall', 'Also delete all data': 'node uninstall --purge' },
     guides: ['uninstall'],
   },
-  upgrade: {
+  'cluster upgrade': {
     summary: 'upgrade PhotonCloud on all machines',
     text: 'Install a release of PhotonCloud on all machines over SSH, one machine at a time. No app restarts.',
     examples: {
-      'Install a new release': 'upgrade ./photoncloud_2.1.0_amd64.deb',
-      'Roll back to the previous one': 'upgrade --rollback',
+      'Install a new release': 'cluster upgrade ./photoncloud_2.1.0_amd64.deb',
+      'Roll back to the previous one': 'cluster upgrade --rollback',
     },
     guides: ['upgrade'],
   },
@@ -105,7 +105,7 @@ export const machineTexts: CommandTexts = {
   },
   'node uncordon': {
     summary: 'use a node again after a cordon or a drain',
-    text: 'Let a node take new instances again. Running instances move to it only with `rebalance`.',
+    text: 'Let a node take new instances again. Running instances move to it only with `cluster rebalance`.',
     examples: { 'End the maintenance': 'node uncordon node-2' },
     guides: ['drain'],
   },
@@ -136,7 +136,7 @@ export const machineTexts: CommandTexts = {
   },
   'node leave': {
     summary: 'drain a running machine, and remove it',
-    text: 'Move the instances of a node to other nodes, with their volumes. A service with a volume runs during the copy, and stops briefly at its end. Then revoke the certificates of the node, and delete it. Unused volumes and outdated copies stay on the machine, and the command names them. To move bind mounts too, first run `node drain NODE --with-paths --wait`. Afterwards, run `uninstall` on the machine.',
+    text: 'Move the instances of a node to other nodes, with their volumes. A service with a volume runs during the copy, and stops briefly at its end. Then revoke the certificates of the node, and delete it. Unused volumes and outdated copies stay on the machine, and the command names them. To move bind mounts too, first run `node drain NODE --with-paths --wait`. Afterwards, run `node uninstall` on the machine.',
     examples: { 'Remove a server from the cluster': 'node leave node-3' },
     guides: ['remove-machine'],
   },
@@ -146,46 +146,47 @@ export const machineTexts: CommandTexts = {
     examples: { 'Remove a machine that is lost': 'node delete node-3' },
     guides: ['remove-machine'],
   },
-  rebalance: {
+  'cluster rebalance': {
     summary: 'spread running instances over new nodes',
     text: 'Move instances to nodes that have joined or returned, one instance of a service at a time.',
-    examples: { 'Show what would move': 'rebalance --dry-run', 'Move it': 'rebalance --wait' },
+    examples: { 'Show what would move': 'cluster rebalance --dry-run', 'Move it': 'cluster rebalance --wait' },
     guides: ['drain'],
   },
-  'control-plane': {
+  'cluster control-plane': {
     summary: 'make the cluster itself highly available',
     text: 'Run etcd and a controller on three or five machines, so that the cluster survives the loss of one. `explain high-availability` lists the other steps.',
     guides: ['control-plane', 'high-availability'],
   },
-  'control-plane add': {
+  'cluster control-plane add': {
     summary: 'add nodes to the control plane',
     text: 'Add nodes to the control plane over SSH, as ingress nodes. The first time, this moves the embedded store to etcd.',
-    examples: { 'Grow from one machine to three': 'control-plane add 10.0.0.2 10.0.0.3' },
+    examples: { 'Grow from one machine to three': 'cluster control-plane add 10.0.0.2 10.0.0.3' },
   },
-  'control-plane list': {
+  'cluster control-plane list': {
     summary: 'list its machines, and the single points of failure',
     text: 'List the machines of the control plane, and what would not survive the loss of one machine.',
-    examples: { 'Check the control plane': 'control-plane list' },
+    examples: { 'Check the control plane': 'cluster control-plane list' },
   },
-  'control-plane remove': {
-    summary: 'remove a machine from the control plane',
+  'cluster control-plane delete': {
+    summary: 'delete a member of the control plane; it stays a node',
     text: "Remove a machine from the control plane, and delete the CA's keys there. It stays a node.",
-    examples: { 'Remove a member': 'control-plane remove 10.0.0.1' },
+    examples: { 'Delete a member': 'cluster control-plane delete 10.0.0.1' },
   },
-  'control-plane sync': {
+  'cluster control-plane sync': {
     summary: 'give all members the current CA and certificates',
-    examples: { 'Run it after `cert rotate-ca`': 'control-plane sync' },
+    examples: { 'Run it after `cluster cert rotate-ca`': 'cluster control-plane sync' },
   },
-  dev: {
+  'cluster dev': {
     summary: 'run a local cluster for trying things out',
     text: 'Run a store, a controller and an agent on this Linux machine, until you interrupt the command.',
-    examples: { 'Keep its data in a directory of your choice': 'dev --dir /tmp/photoncloud' },
+    examples: { 'Keep its data in a directory of your choice': 'cluster dev --dir /tmp/photoncloud' },
   },
-  init: {
+  'cluster init': {
     summary: 'create a cluster by hand, without `install`',
     text: 'Create a cluster in a store that you run yourself: its record, its CA, and the certificates and access rights of the store. Most users need `install` instead.',
     examples: {
-      'Create a cluster in your own etcd': 'init --endpoints https://10.0.0.1:2379 --cluster prod --environment prod',
+      'Create a cluster in your own etcd':
+        'cluster init --endpoints https://10.0.0.1:2379 --cluster prod --environment prod',
     },
     guides: ['install-by-hand'],
   },

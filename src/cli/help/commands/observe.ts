@@ -17,13 +17,15 @@ export const observeTexts: CommandTexts = {
     guides: ['troubleshooting'],
   },
   logs: {
-    summary: 'print and search the logs of services',
-    text: 'Print the logs of all replicas of a service, on all nodes, merged by time. For a node, it prints the logs of PhotonCloud itself.',
-    args: { subject: 'SERVICE, INSTANCE, stack/NAME, job-run/JOB/RUN or node/ID' },
+    summary: 'print and search the logs of services, stacks and jobs',
+    text: 'Print the logs of all replicas of a service or a stack, on all nodes, merged by time. For a node, it prints the logs of PhotonCloud itself.\nThe cluster also saves the output of each run of a job, and of each build from git: see --run and --build.',
+    args: { subject: 'SERVICE, STACK, INSTANCE, stack/NAME, job-run/JOB/RUN or node/ID' },
     examples: {
       'Follow the logs': 'logs shop-web -f --tail 20',
-      'Search the last hour of a stack': 'logs stack/shop --since 1h --grep error',
+      'Search the last hour of a stack': 'logs shop --since 1h --grep error',
       'See the last output of replaced instances': 'logs shop-web --previous --tail 50',
+      'Print the output of the newest run of a job': 'logs --run shop-report',
+      'Print the log of the last build from git': 'logs --stack shop --build',
     },
     guides: ['logs'],
   },
@@ -61,49 +63,53 @@ export const observeTexts: CommandTexts = {
     },
     guides: ['troubleshooting'],
   },
-  alert: {
+  'cluster alert': {
     summary: 'send alerts to Slack, ntfy, e-mail or a webhook',
     text: 'Get a notification for each warning and critical problem that `problems` lists, such as a crashing service, a lost node or a failed backup.',
     guides: ['alerts'],
   },
-  'alert add': {
+  'cluster alert add': {
     summary: 'add or replace a channel for alerts',
     text: 'Add or replace a channel. Its URL comes from a prompt or from stdin: that of a webhook or an ntfy topic, or smtp://USER:PASSWORD@HOST for e-mail. With --format heartbeat, the URL gets a request every minute instead, so that an outside monitor alerts you if the cluster is down.',
     args: { name: 'a name of your choice' },
     examples: {
-      'Send alerts to Slack; the command asks for the URL of the webhook': 'alert add ops --format slack',
-      'Send them to a webhook as JSON': 'echo https://hooks.example.org/alerts | alert add hook',
-      'Send them by e-mail': 'alert add mail --format email --from cluster@example.org --to ops@example.org',
-      'Send a heartbeat to a monitor outside the cluster': 'alert add monitor --format heartbeat',
+      'Send alerts to Slack; the command asks for the URL of the webhook': 'cluster alert add ops --format slack',
+      'Send them to a webhook as JSON': 'echo https://hooks.example.org/alerts | cluster alert add hook',
+      'Send them by e-mail': 'cluster alert add mail --format email --from cluster@example.org --to ops@example.org',
+      'Send a heartbeat to a monitor outside the cluster': 'cluster alert add monitor --format heartbeat',
     },
   },
-  'alert list': { summary: 'list the channels, without their URLs', examples: { 'List them': 'alert list' } },
-  'alert test': {
+  'cluster alert list': {
+    summary: 'list the channels, without their URLs',
+    examples: { 'List them': 'cluster alert list' },
+  },
+  'cluster alert test': {
     summary: 'send a test alert',
     args: channel,
-    examples: { 'Check that alerts arrive': 'alert test ops' },
+    examples: { 'Check that alerts arrive': 'cluster alert test ops' },
   },
-  'alert delete': {
+  'cluster alert delete': {
     summary: 'delete a channel and its URL',
     args: channel,
-    examples: { 'Delete a channel': 'alert delete ops' },
+    examples: { 'Delete a channel': 'cluster alert delete ops' },
   },
-  'log-forwarding': { summary: 'send all logs to Loki or VictoriaLogs', guides: ['log-forwarding'] },
-  'log-forwarding enable': {
+  'cluster log-forwarding': { summary: 'send all logs to Loki or VictoriaLogs', guides: ['log-forwarding'] },
+  'cluster log-forwarding enable': {
     summary: 'set or replace the receiver of the logs',
     text: 'Set or replace the receiver of all logs, after it has accepted a test line.',
     args: { url: "URL of Loki's push API at the receiver" },
     examples: {
-      'Send the logs to Loki': 'log-forwarding enable https://logs.example.org/loki/api/v1/push --login cluster',
+      'Send the logs to Loki':
+        'cluster log-forwarding enable https://logs.example.org/loki/api/v1/push --login cluster',
     },
   },
-  'log-forwarding status': {
+  'cluster log-forwarding status': {
     summary: 'show the receiver, and whether the logs arrive',
     text: 'Show the receiver, and the nodes whose lines are missing or late. The exit code is 1 if there are any.',
-    examples: { 'Check the forwarding': 'log-forwarding status' },
+    examples: { 'Check the forwarding': 'cluster log-forwarding status' },
   },
-  'log-forwarding disable': {
+  'cluster log-forwarding disable': {
     summary: "stop sending logs, and delete the receiver's login",
-    examples: { 'Keep logs only on the nodes': 'log-forwarding disable' },
+    examples: { 'Keep logs only on the nodes': 'cluster log-forwarding disable' },
   },
 };

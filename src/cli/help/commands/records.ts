@@ -21,6 +21,7 @@ export const recordTexts: CommandTexts = {
       'List all services': 'get services',
       'List the containers of a service, with their nodes': 'get instances shop-web',
       'Print all settings of a service': 'get service shop-web -o yaml',
+      'Watch the instances during an update': 'get instances shop-web --watch',
     },
   },
   describe: {
@@ -28,24 +29,19 @@ export const recordTexts: CommandTexts = {
     text: 'Print records with their status, events and related records.',
     examples: { 'Show everything about a service': 'describe service shop-web' },
   },
-  watch: {
-    summary: 'print records, and then each change',
-    text: 'Print records, and then each change, until you interrupt the command.',
-    examples: { 'Watch the instances during an update': 'watch instances shop-web' },
-  },
   apply: {
     summary: 'create or update records from manifests',
-    text: 'Create or update records from YAML or JSON files. All documents are checked before the first is written. `explain manifest` shows an example. For a compose file, use `stack deploy`.',
+    text: 'Create or update records from YAML or JSON files. All documents are checked before the first is written. `explain manifest` shows an example. For a compose file, use `stack deploy`.\nWith KIND, write exactly one record, by default from stdin. This is for scripts and repairs.',
+    args: {
+      kind: 'kind of the only record, which its document may then omit',
+      id: 'id of that record; by default the one in the document',
+    },
     examples: {
       'Deploy a service, and wait until it is ready': 'apply -f hello.yaml --wait',
       'Apply a directory': 'apply -f manifests/',
+      'Preview a change, and what the controller would then do': 'apply -f hello.yaml --diff',
+      'Write a record unless it has changed since you read it': 'apply service hello -f hello.json --expect 1042',
     },
-    guides: ['deploy'],
-  },
-  diff: {
-    summary: 'show what `apply` would change',
-    text: 'Show what `apply` would change, and what the controller would then do. The exit code is 1 if there is a difference.',
-    examples: { 'Preview a change': 'diff -f hello.yaml' },
     guides: ['deploy'],
   },
   edit: {
@@ -63,21 +59,13 @@ export const recordTexts: CommandTexts = {
     args: { ids: 'ids of the records' },
     examples: { 'Delete a service, and wait until it has stopped': 'delete service hello --wait' },
   },
-  put: {
-    summary: 'write a single record, for scripts',
-    text: 'Write one record from a file or from stdin. Most users need `apply` instead.',
-    args: { id: 'id of the record; by default the one in the file' },
-    examples: {
-      'Write a record unless it has changed since you read it': 'put service hello -f hello.json --expect 1042',
-    },
-  },
-  completion: {
+  'user completion': {
     summary: 'print the script for Tab completion in a shell',
     text: 'Print the script that completes commands, options and names in a shell. The .deb and the .rpm install it.',
     args: { shell: 'the shell' },
     examples: {
-      'Turn it on in fish': 'completion fish > ~/.config/fish/conf.d/photoncloud-ctl.fish',
-      'Print it for bash': 'completion bash',
+      'Turn it on in fish': 'user completion fish > ~/.config/fish/conf.d/photoncloud-ctl.fish',
+      'Print it for bash': 'user completion bash',
     },
   },
 };

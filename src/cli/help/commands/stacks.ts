@@ -6,7 +6,7 @@ const ofStack = { service: 'services of the stack, as the compose file names the
 export const stackTexts: CommandTexts = {
   stack: {
     summary: 'deploy a compose file, and manage its services',
-    text: 'A stack is the set of services of one compose file, like a project of Docker Compose. The service `web` of the stack `shop` is named `shop-web` in other commands.',
+    text: 'A stack is the set of services of one compose file, like a project of Docker Compose. The service `web` of the stack `shop` is named `shop-web` in other commands. `logs`, `why`, `env` and `rollout` take a stack too: use them to read its logs, set its variables, restart it and roll it back.',
     examples: {
       'Deploy compose.yaml of this directory': 'stack deploy shop',
       'See whether it runs': 'stack status shop',
@@ -15,7 +15,7 @@ export const stackTexts: CommandTexts = {
   },
   'stack deploy': {
     summary: 'create or update a stack from compose files or from git',
-    text: 'Create or update the services of a stack, like `docker compose up -d --wait`. It reads compose.yaml or docker-compose.yml in this directory, their override file, and .env. Run it again after each change: changed services get a rolling update. If that fails, the stack rolls back, unless the new version may have changed data. The cluster continues if you interrupt the command.\nWith --from, the cluster looks for a new commit every minute. -f and --env-file then name files in the repository: store passwords with `stack set-env`. Options that you leave out stay as they are.\nMigrations, health checks, resource limits, volumes and backup schedules are set in the compose file: `explain` shows how.',
+    text: 'Create or update the services of a stack, like `docker compose up -d --wait`. It reads compose.yaml or docker-compose.yml in this directory, their override file, and .env. Run it again after each change: changed services get a rolling update. If that fails, the stack rolls back, unless the new version may have changed data. The cluster continues if you interrupt the command.\nWith --from, the cluster looks for a new commit every minute. -f and --env-file then name files in the repository: store passwords with `env set STACK`. Options that you leave out stay as they are.\nMigrations, health checks, resource limits, volumes and backup schedules are set in the compose file: `explain` shows how.',
     examples: {
       'Deploy, and wait until all services are ready': 'stack deploy shop',
       'Show what would change': 'stack deploy shop -f compose.yaml -f compose.prod.yaml --dry-run',
@@ -37,16 +37,6 @@ export const stackTexts: CommandTexts = {
     text: 'Show the state, the image and the published ports of each service of a stack, like `docker compose ps`. Also show the progress or the outcome of its latest deployment, and the services that have drifted from its files.',
     examples: { 'See whether the stack is ready': 'stack status shop' },
   },
-  'stack logs': {
-    summary: 'print the logs of a stack, merged by time',
-    args: ofStack,
-    examples: {
-      'Follow the logs of all services': 'stack logs shop -f --tail 20',
-      'Search the last hour of one service': 'stack logs shop web --since 1h --grep timeout',
-      'Print the log of the last build from git': 'stack logs shop --build',
-    },
-    guides: ['logs'],
-  },
   'stack pull': {
     summary: 'update services to the newest image of their tag',
     text: 'Update services to the images that their tags name now. Unlike `stack deploy`, this also updates databases and services with host access. It needs no compose file. To deploy the latest commit of a repository at once, use `stack resume`.',
@@ -66,32 +56,11 @@ export const stackTexts: CommandTexts = {
     args: ofStack,
     examples: { 'Start them, and wait until they are ready': 'stack start shop --wait' },
   },
-  'stack restart': {
-    summary: 'restart the services of a stack',
-    text: 'Replace the containers of a stack in a rolling update. They keep their images. Files outside of volumes are lost.',
-    args: ofStack,
-    examples: { 'Restart one service': 'stack restart shop web --wait' },
-    guides: ['verbs'],
-  },
   'stack delete': {
     summary: 'delete the services of a stack, and keep their data',
     text: 'Stop and delete the services of a stack, like `docker compose down`. The data in their volumes stays: `volume delete` deletes it. The command lists what it would delete, and asks.',
     examples: { 'Delete the stack without a question': 'stack delete shop --yes --wait' },
     guides: ['compose'],
-  },
-  'stack history': {
-    summary: 'list the last 20 deployments of a stack',
-    examples: { 'See which user deployed what, and its outcome': 'stack history shop' },
-    guides: ['stack-history'],
-  },
-  'stack rollback': {
-    summary: 'roll back to a previous deployment',
-    text: 'Deploy the files and images of a previous deployment, by default of the last one that succeeded before the last change. Data stays as it is, and so do the environment variables that are set in the cluster. A changed job runs again in its previous version, which does not undo a schema migration.',
-    examples: {
-      'Undo the last deployment': 'stack rollback shop',
-      'Roll back to deployment 3': 'stack rollback shop --to 3',
-    },
-    guides: ['stack-history'],
   },
   'stack diff': {
     summary: 'show what has changed between deployments',
@@ -114,29 +83,6 @@ export const stackTexts: CommandTexts = {
     args: { dir: 'the new directory; by default the name of the stack' },
     examples: { 'Get the deployed files': 'stack export shop ./shop' },
     guides: ['stack-history'],
-  },
-  'stack env': {
-    summary: 'print the environment variables of the services',
-    text: 'Print the environment variables of a stack with their values. This needs the role deployer, and is recorded in the audit log.',
-    args: ofStack,
-    examples: { 'Print those of one service': 'stack env shop web' },
-    guides: ['environment-variables'],
-  },
-  'stack set-env': {
-    summary: 'set a variable of the compose file, as in .env',
-    text: 'Store an environment variable in the cluster, and deploy the stack with it. It acts like a line of .env, so the compose file must use it. To give it directly to one service, use `env set`.\nThe value comes from a prompt or from stdin, so that it stays out of the history of your shell.\nA database keeps its old password: see `explain database-password`.',
-    args: { name: 'name of the environment variable' },
-    examples: {
-      'Type the value at a prompt': 'stack set-env shop SMTP_PASSWORD',
-      'Set it in a script': 'echo 1.4.2 | stack set-env shop TAG',
-    },
-    guides: ['environment-variables'],
-  },
-  'stack unset-env': {
-    summary: 'remove variables of `stack set-env`',
-    text: 'Remove environment variables that `stack set-env` has stored, and deploy the stack without them.',
-    args: { name: 'names of the environment variables' },
-    examples: { 'Use the value of .env again': 'stack unset-env shop TAG' },
   },
   'stack webhook': {
     summary: 'print the URL and secret for a git webhook',
@@ -174,19 +120,15 @@ export const stackTexts: CommandTexts = {
     examples: { 'Run the project with Docker Compose again': 'stack hand-back shop' },
     guides: ['take-over'],
   },
-  compose: {
-    summary: 'convert a compose file to manifests',
-    text: 'Convert compose files. To run one, use `stack deploy`.',
-  },
-  'compose convert': {
+  'stack convert': {
     summary: 'print the manifests for a compose file',
     text: 'Print the records that a compose file becomes, as manifests for `apply`, and list the keys that are ignored or refused. This needs no cluster. The output has the values of all environment variables.',
-    examples: { 'Check compose.yaml of this directory': 'compose convert --stack shop' },
+    examples: { 'Check compose.yaml of this directory': 'stack convert --stack shop' },
     guides: ['compose'],
   },
   app: {
     summary: 'install a ready-made app from a catalog',
-    text: 'Install apps such as WordPress from templates. First add a catalog of templates with `catalog add`.',
+    text: 'Install apps such as WordPress from templates. First add a catalog of templates with `app catalog add`.',
     guides: ['catalogs'],
   },
   'app search': {
@@ -208,29 +150,29 @@ export const stackTexts: CommandTexts = {
   },
   'app update': {
     summary: 'update an app to the newest template',
-    text: 'Show and deploy the changes of the template of an app, and keep your own changes. Run `catalog update` first.',
+    text: 'Show and deploy the changes of the template of an app, and keep your own changes. Run `app catalog update` first.',
     examples: { 'Show the changes': 'app update wordpress --dry-run', 'Deploy them': 'app update wordpress' },
   },
-  catalog: { summary: 'manage the catalogs of app templates', guides: ['catalogs'] },
-  'catalog add': {
+  'app catalog': { summary: 'manage the catalogs of app templates', guides: ['catalogs'] },
+  'app catalog add': {
     summary: 'add a git repository with templates',
     text: "Add a public git repository with templates of apps in Dokploy's format.",
     args: { url: 'URL of the repository' },
-    examples: { "Add Dokploy's templates": 'catalog add https://github.com/Dokploy/templates' },
+    examples: { "Add Dokploy's templates": 'app catalog add https://github.com/Dokploy/templates' },
   },
-  'catalog list': {
+  'app catalog list': {
     summary: 'list the catalogs, with their owners and licences',
-    examples: { 'List them': 'catalog list' },
+    examples: { 'List them': 'app catalog list' },
   },
-  'catalog update': {
+  'app catalog update': {
     summary: 'fetch the newest templates',
     text: 'Fetch the newest commit of a catalog. No app changes until you run `app update`.',
     args: { name: 'name of the catalog; by default all' },
-    examples: { 'Update all catalogs': 'catalog update' },
+    examples: { 'Update all catalogs': 'app catalog update' },
   },
-  'catalog remove': {
-    summary: 'remove a catalog; its apps keep running',
-    args: { name: 'name of the catalog, from `catalog list`' },
-    examples: { 'Remove one': 'catalog remove templates' },
+  'app catalog delete': {
+    summary: 'delete a catalog; its apps keep running',
+    args: { name: 'name of the catalog, from `app catalog list`' },
+    examples: { 'Delete one': 'app catalog delete templates' },
   },
 };

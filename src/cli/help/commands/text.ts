@@ -23,7 +23,7 @@ export type CommandTexts = Readonly<Record<string, CommandText>>;
 
 /** What an argument of this name is in most commands. */
 export const commonArguments: Readonly<Record<string, string>> = {
-  context: 'name of the login, from `context list`',
+  context: 'name of the login, from `user context list`',
   ids: 'ids of records; by default all of the kind',
   job: 'name of the job',
   kind: 'kind of record, such as service or node; `explain` lists the kinds',
@@ -31,5 +31,6 @@ export const commonArguments: Readonly<Record<string, string>> = {
   secret: 'name of the secret',
   server: 'name of the database server, from `db list`',
   service: 'name of the service, such as shop-web for `web` of the stack `shop`',
+  'service|stack': 'name of a service or a stack; if both have the name, stack/NAME means the stack',
   stack: 'name of the stack',
 };

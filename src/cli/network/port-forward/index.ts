@@ -8,8 +8,8 @@ import { Forwarder } from './forwarder.ts';
 import { type PortPair, parsePorts } from './ports.ts';
 import { withTunnels } from './tunnels.ts';
 
-export function addPortForwardCommand(program: Command): void {
-  program
+export function addPortForwardCommand(network: Command): void {
+  network
     .command('port-forward <service> [ports...]')
     .runOnService((context, subject, ports) =>
       portForward(context, subject, ports.length === 0 ? [{ local: 0 }] : ports.map(parsePorts)),

@@ -165,17 +165,17 @@ test('undo accepts a revision by number, id or unique prefix, and restores its r
   await putRevision(context, 'app:2', 2);
   for (const requested of ['1', first, first.slice(0, 6)]) {
     await putAs(context, serviceKey, web('app:2', { resources: { cpu_millicores: 100 } }));
-    assert.equal(await ctl(context, 'rollout', 'undo', 'web', '--to-revision', requested), 0);
+    assert.equal(await ctl(context, 'rollout', 'undo', 'web', '--to', requested), 0);
     assert.deepEqual(await recordOf(context), { ...web('app:1'), ...spec });
   }
   assert.doesNotMatch(context.printed.out, /failed/);
   await putRevision(context, 'app:5', 5, { failed: true });
-  assert.equal(await ctl(context, 'rollout', 'undo', 'web', '--to-revision', '5'), 0);
+  assert.equal(await ctl(context, 'rollout', 'undo', 'web', '--to', '5'), 0);
   assert.match(context.printed.out, /rolls back to revision 5 .*; its last rollout failed, and is tried again/);
   // Digits mean the number of a revision, even if an id begins with them.
   await putRevision(context, 'app:3', 3, { revision: '4'.repeat(16) });
   for (const requested of ['7', '4', '4444444', first.slice(0, 5)]) {
-    await assert.rejects(ctl(context, 'rollout', 'undo', 'web', '--to-revision', requested), (thrown: PhotonError) => {
+    await assert.rejects(ctl(context, 'rollout', 'undo', 'web', '--to', requested), (thrown: PhotonError) => {
       assert.equal(thrown.exitCode, 2);
       assert.match(thrown.explain(), new RegExp(`has no revision "${requested}".*1 \\([0-9a-f]{16}\\)`, 's'));
       return true;

@@ -1,0 +1,106 @@
+// env list|set|unset: reads and changes the environment variables of a service, or those of a stack's compose files.
+// Guarantees: the value of an environment variable never comes from the arguments.
+import type { Command } from '@commander-js/extra-typings';
+import { PhotonError } from '#model/core/errors.ts';
+import { isVariableName } from '#model/stacks/rules.ts';
+import { recordOfDocument } from '#ops/store/read.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import { escapeInvisible } from '#plan/grants/describe-access.ts';
+import { deploymentFlags, timeoutOf } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import {
+  findServiceOrStack,
+  needsStack,
+  type ServiceOrStack,
+  serviceOrStackArgument,
+} from '#cli/core/service-or-stack.ts';
+import { allowFlag } from '#cli/output/host-access.ts';
+import { printResult } from '#cli/output/result.ts';
+import { followStack } from '#cli/output/stack.ts';
+import { changeServiceFrom } from './change-service.ts';
+import { deploy } from './deployment.ts';
+import { showingRequestedBuild } from './rebuild.ts';
+import { deployFlags, type Flags, type StackHost } from './redeploy.ts';
+
+export function addEnvCommands(program: Command, stdin: StackHost['stdin']): void {
+  const env = program.command('env');
+  const command = (name: string) => env.command(name).addArgument(serviceOrStackArgument());
+  command('list')
+    .argument('[service...]')
+    .run(async (context, given, services) =>
+      printVariables(context, await findServiceOrStack(context, given), services),
+    );
+  deploymentFlags(command('set').addOption(allowFlag()))
+    .argument('<name>')
+    // Commander would print them.
+    .allowExcessArguments()
+    .run(async (context, given, name, flags, { args }) => {
+      if (args.length > 2 || name.includes('='))
+        throw refusal(given, 'the value must not be an argument, which other users can see');
+      const owner = await findServiceOrStack(context, given);
+      if (owner.stack !== undefined && !isVariableName(name))
+        throw refusal(given, 'the name of a variable has only letters, digits and underscores');
+
+      const value = await readValue(context, name, stdin);
+      // The usual cause is a failed command before a pipe.
+      if (value === '') throw refusal(given, 'the value is empty');
+      return changeVariables(context, owner, { [name]: value }, flags);
+    });
+  deploymentFlags(command('unset').addOption(allowFlag()))
+    .argument('<name...>')
+    .run(async (context, given, names, flags) => {
+      const variables = Object.fromEntries(names.map((name) => [name, null]));
+      return changeVariables(context, await findServiceOrStack(context, given), variables, flags);
+    });
+}
+
+function refusal(owner: string, problem: string): PhotonError {
+  return new PhotonError('invalid_argument', problem, {
+    next: `Use: photoncloud-ctl env set ${owner} NAME, and type or pipe the value`,
+  });
+}
+
+/** Reads the value of a variable from a prompt or stdin. */
+async function readValue({ terminal }: Context, name: string, stdin: StackHost['stdin']): Promise<string> {
+  if (terminal.ask) return terminal.ask(`Value of ${name}: `, true);
+  return Buffer.from(await stdin())
+    .toString()
+    .replace(/\r?\n$/, '');
+}
+
+/** Sets variables, or removes those with the value null, and waits for the deployment. Returns the exit code. */
+function changeVariables(
+  context: Context,
+  { service, stack }: ServiceOrStack,
+  variables: Record<string, string | null>,
+  flags: Flags,
+): Promise<number> {
+  if (stack === undefined) return changeServiceFrom(context, { service, variables }, flags);
+  const run = (consent: Consent) => context.ops.setStackVariables({ stack, setVariables: variables, ...consent });
+  return showingRequestedBuild(context, stack, timeoutOf(flags), () => deploy(context, stack, run, deployFlags(flags)));
+}
+
+async function printVariables(context: Context, { service, stack }: ServiceOrStack, services: string[]): Promise<void> {
+  const { ops, terminal } = context;
+  if (service !== undefined && services.length > 0) throw needsStack('a list of services', service);
+  const part =
+    stack === undefined ? { stack: await findStackOf(context, service), services: [service] } : { stack, services };
+
+  printResult(context, await followStack(terminal, ops.stackVariables(part)), (found) => {
+    const lines = found.flatMap(({ service: name, variables }) => [
+      `# ${name}`,
+      ...Object.entries(variables).map((entry) => entry.join('=')),
+    ]);
+    for (const line of lines) terminal.out(`${escapeInvisible(line)}\n`);
+  });
+}
+
+/** Returns the stack of a service. Throws `invalid_argument` if it has none: its record then shows the variables. */
+async function findStackOf({ ops }: Context, service: string): Promise<string> {
+  const { records } = await ops.getRecords({ kind: 'service', ids: [service] });
+  const [stack] = records.map(({ record }) => recordOfDocument('service', record).stack);
+  if (stack !== undefined) return stack;
+  throw new PhotonError('invalid_argument', `the service ${service} belongs to no stack`, {
+    next: `Its record has its environment variables: photoncloud-ctl get service ${service} -o yaml`,
+  });
+}

@@ -36,7 +36,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The store at {{ $labels.instance }} is almost full
-          description: "A full store refuses changes. Make room: photoncloud-ctl store compact, then photoncloud-ctl store defrag"
+          description: "A full store refuses changes. Make room: photoncloud-ctl cluster store compact, then photoncloud-ctl cluster store defrag"
       # Certificates are valid for 90 days and renewed after 60.
       - alert: CertificateNotRenewed
         expr: photoncloud_mesh_certificate_expiry_seconds - time() < 20 * 86400

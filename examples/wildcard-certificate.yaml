@@ -1,7 +1,7 @@
 # Keeps a wildcard certificate in the secret `wildcard`, for routes with `tls: secret` and `tls_secret: wildcard`.
 # It needs Debian's package lego on its node, a token of your DNS provider, and an API token of a deployer:
-#   photoncloud-ctl token create --role deployer --ttl 365d --name lego | photoncloud-ctl secret create api-token
-#   photoncloud-ctl cert root | photoncloud-ctl secret create ca.crt
+#   photoncloud-ctl user token create --role deployer --ttl 365d --name lego | photoncloud-ctl secret create api-token
+#   photoncloud-ctl cluster cert root | photoncloud-ctl secret create ca.crt
 #   photoncloud-ctl secret create dns-token
 #   photoncloud-ctl apply -f wildcard-certificate.yaml --allow-host-access && photoncloud-ctl job run wildcard-certificate
 kind: Job

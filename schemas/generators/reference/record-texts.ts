@@ -215,7 +215,7 @@ run: { image: "example/hello:1" }
 Preview the change, and then apply it:
 
 \`\`\`sh
-photoncloud-ctl diff -f hello.yaml
+photoncloud-ctl apply --diff -f hello.yaml
 photoncloud-ctl apply -f hello.yaml
 \`\`\`
 

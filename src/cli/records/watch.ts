@@ -1,3 +1,4 @@
+// get --watch KIND [ID…]: prints the records, then every change until interrupted.
 import { timestamp } from '#model/core/time.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { Selection } from '#ops/records/get.ts';

@@ -1362,7 +1362,7 @@ export interface Run {
    */
   driver?: 'docker' | 'process' | 'wasi';
   /**
-   * The container image, such as `nginx:1.27`, or the id that `photoncloud-ctl image push` prints. Only for the driver `docker`.
+   * The container image, such as `nginx:1.27`, or the id that `photoncloud-ctl cluster image push` prints. Only for the driver `docker`.
    */
   image?: string;
   /**
@@ -1871,7 +1871,7 @@ export interface Run {
    */
   stdin_open?: boolean;
   /**
-   * Set by `photoncloud-ctl run`. The container starts only when an operator connects to its input and output, and has no logs.
+   * Set by `photoncloud-ctl job exec`. The container starts only when an operator connects to its input and output, and has no logs.
    */
   attached?: boolean;
   /**
@@ -2787,7 +2787,7 @@ export interface Traffic {
   peer_id?: boolean;
 }
 /**
- * A git repository with templates of apps: key `catalogs/{name}`. `photoncloud-ctl catalog add` writes it. The store has none of its templates.
+ * A git repository with templates of apps: key `catalogs/{name}`. `photoncloud-ctl app catalog add` writes it. The store has none of its templates.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "Catalog".
@@ -2867,7 +2867,7 @@ export interface CertificateBinding {
   }[];
 }
 /**
- * An operator's certificate that the APIs of controllers and agents accept: key `mtls/clients/{fingerprint_sha256}`. Written by `store credentials`, for the time of a command by `photoncloud-ctl` itself, and by a controller for the requests that it has allowed a user.
+ * An operator's certificate that the APIs of controllers and agents accept: key `mtls/clients/{fingerprint_sha256}`. Written by `cluster store credentials`, for the time of a command by `photoncloud-ctl` itself, and by a controller for the requests that it has allowed a user.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "ClientCertificate".
@@ -2908,7 +2908,7 @@ export interface ClusterMeta {
    */
   uid?: string;
   /**
-   * If this number is higher than the last known one, programs trust a store that is older than before, or another one. `store import` and `store copy` raise it; by hand: `edit cluster`.
+   * If this number is higher than the last known one, programs trust a store that is older than before, or another one. `cluster store import` and `cluster store copy` raise it; by hand: `edit cluster`.
    */
   epoch?: number;
   /**
@@ -4018,7 +4018,7 @@ export interface Deployment {
  */
 export interface DeploymentOrigin {
   /**
-   * The files of a machine, `stack edit`, `stack set-env`, a change of `overrides`, `stack pull`, `scale`, `stack rollback`, a commit, or a template.
+   * The files of a machine, `stack edit`, `env set STACK`, a change of `overrides`, `stack pull`, `scale`, `rollout undo STACK`, a commit, or a template.
    */
   type: 'files' | 'edit' | 'variables' | 'overrides' | 'pull' | 'scale' | 'rollback' | 'commit' | 'template';
   /**
@@ -6102,7 +6102,7 @@ export interface Quota {
   secret_bytes?: number;
 }
 /**
- * The last rebalance: key `rebalance`. `photoncloud-ctl rebalance` writes its steps, and the controller carries them out.
+ * The last rebalance: key `rebalance`. `photoncloud-ctl cluster rebalance` writes its steps, and the controller carries them out.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "Rebalance".
@@ -6297,7 +6297,7 @@ export interface Run1 {
    */
   driver?: 'docker' | 'process' | 'wasi';
   /**
-   * The container image, such as `nginx:1.27`, or the id that `photoncloud-ctl image push` prints. Only for the driver `docker`.
+   * The container image, such as `nginx:1.27`, or the id that `photoncloud-ctl cluster image push` prints. Only for the driver `docker`.
    */
   image?: string;
   /**
@@ -6806,7 +6806,7 @@ export interface Run1 {
    */
   stdin_open?: boolean;
   /**
-   * Set by `photoncloud-ctl run`. The container starts only when an operator connects to its input and output, and has no logs.
+   * Set by `photoncloud-ctl job exec`. The container starts only when an operator connects to its input and output, and has no logs.
    */
   attached?: boolean;
   /**

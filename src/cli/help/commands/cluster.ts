@@ -75,7 +75,9 @@ export const clusterTexts: CommandTexts = {
   'cluster cert revoke': {
     summary: 'revoke certificates; their owners get new ones',
     args: { holder },
-    examples: { 'Revoke a leaked key': "cert revoke service/shop-web --node node-2 --reason 'key in a backup'" },
+    examples: {
+      'Revoke a leaked key': "cluster cert revoke service/shop-web --node node-2 --reason 'key in a backup'",
+    },
   },
   'cluster cert verify': {
     summary: 'check a certificate as a peer would',

@@ -66,7 +66,8 @@ function writeCache(file: string, data: Buffer): void {
 function runCtl(args: readonly string[]): void {
   // The help of a command needs none of its functions.
   const key = args.includes('--help') || args.includes('-h') ? 'help' : args[0];
-  const cacheFile = unlessThrown(() => prepareCacheFile(key ?? ''));
+  const isUninstall = key === 'node' && args[1] === 'uninstall';
+  const cacheFile = isUninstall ? undefined : unlessThrown(() => prepareCacheFile(key ?? ''));
   const cachedData = cacheFile === undefined ? undefined : unlessThrown(() => readCache(cacheFile));
   // The build writes only ASCII.
   const script = new Script(readFileSync(filename, 'latin1'), { filename, ...(cachedData && { cachedData }) });

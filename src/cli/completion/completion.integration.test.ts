@@ -26,13 +26,13 @@ async function offered(line: string, more: Record<string, string> = {}): Promise
 
 test('commands, options and their values come from the command line definitions', async () => {
   assert.deepEqual(await offered('rollout re'), ['restart', 'resume']);
-  assert.deepEqual(await offered('--cluster x rollout undo --to'), ['--to-revision']);
+  assert.deepEqual(await offered('--cluster x rollout undo --to'), ['--to']);
   assert.deepEqual(await offered('get node -o '), ['table', 'wide', 'json', 'yaml']);
   assert.deepEqual(await offered('get --output=j'), ['--output=json']);
   assert.deepEqual(await offered('doctor st'), ['store']);
-  assert.deepEqual(await offered('completion '), ['bash', 'zsh', 'fish']);
+  assert.deepEqual(await offered('user completion '), ['bash', 'zsh', 'fish']);
   assert.deepEqual(await offered('apply --dry-run -f '), [':files']);
-  assert.deepEqual(await offered('cert init --ca-dir '), [':directories']);
+  assert.deepEqual(await offered('cluster cert init --ca-dir '), [':directories']);
   assert.deepEqual(await offered('rollout status web --wait '), [], 'the next word is the time limit');
   assert.ok(!(await offered('')).includes('__complete'));
 });
@@ -42,7 +42,7 @@ test('arguments are completed with the ids of records', async () => {
   assert.deepEqual(await offered('job run '), ['backup']);
   assert.deepEqual(await offered('node drain r'), ['rack:1']);
   assert.deepEqual(await offered('node drain node/'), ['node/rack:1']);
-  assert.deepEqual(await offered('cert revoke --node '), ['rack:1']);
+  assert.deepEqual(await offered('cluster cert revoke --node '), ['rack:1']);
   assert.deepEqual(await offered('get policy '), ['web-to-db']);
   assert.deepEqual(await offered('edit policy '), ['web-to-db']);
   assert.deepEqual(await offered('get instance w'), ['web/'], 'an id of two parts is completed one part at a time');

@@ -36,10 +36,10 @@ async function complete(line: readonly string[], { env, parser, ...openers }: Co
     // The line has an error before the current word: the command itself will explain it.
     return [];
   }
-  const { start, words: known, idsOf: records, paths } = continuation;
+  const { start, words: known, idsOf: records = [], paths } = continuation;
   if (paths) return [`:${paths}`];
   const typed = (line.at(-1) ?? '').replace(/^["']/, '');
-  const ids = records === undefined ? [] : await idsOf(records, program.opts(), env, openers);
+  const ids = (await Promise.all(records.map((kind) => idsOf(kind, program.opts(), env, openers)))).flat();
   const found = new Map([
     ...known.map(({ text, help = '' }) => [start + text, help] as const),
     ...ids.map((id) => [upToSlash(start + id, typed.length), ''] as const),

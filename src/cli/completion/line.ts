@@ -16,24 +16,24 @@ export interface Continuation {
   /** The part of the current word before the value: `--output=`, `service/`. */
   start: string;
   words: readonly Word[];
-  idsOf?: Records | undefined;
+  idsOf?: readonly Records[];
   paths?: 'files' | 'directories';
 }
 
 /** Values that name records: ids of `plain`, and KIND/ID of the kinds in `prefixed`. */
 interface Reference {
-  plain?: Records | undefined;
+  plain?: readonly Records[];
   prefixed: readonly Kind[];
   words?: readonly string[];
 }
 
-const only = (plain: Records, kind = findKind(plain)): Reference => ({ plain, prefixed: kind ? [kind] : [] });
+const only = (plain: Records, kind = findKind(plain)): Reference => ({ plain: [plain], prefixed: kind ? [kind] : [] });
 const holder: Reference = { prefixed: ['service', 'node'], words: ['service/', 'node/'] };
 
 /** By the name of the value in the definition of the command, such as `<service>`. */
 const references: Readonly<Record<string, Reference>> = {
   service: only('service'),
-  'service|stack': { plain: 'service', prefixed: ['service', 'stack'], words: ['stack/'] },
+  'service|stack': { plain: ['service', 'stack'], prefixed: ['service', 'stack'] },
   source: only('service'),
   target: only('service'),
   grant: only('grant'),
@@ -48,9 +48,9 @@ const references: Readonly<Record<string, Reference>> = {
   holder,
   certificate: holder,
   subject: {
-    plain: 'service',
+    plain: ['service', 'stack'],
     prefixed: ['service', 'stack', 'instance', 'node', 'job-run'],
-    words: ['stack/', 'instance/', 'node/', 'job-run/'],
+    words: ['instance/', 'node/', 'job-run/'],
   },
   topic: { prefixed: [], words: [...Object.keys(topics), 'connection', ...allKinds] },
   kind: { prefixed: allKinds, words: allKinds },
@@ -146,9 +146,9 @@ const ofKind = (name = ''): Reference | undefined => {
 };
 
 function referenceTo(reference: Reference | undefined, word: string): Continuation {
-  const { plain, prefixed, words = [] } = reference ?? { prefixed: [] };
+  const { plain = [], prefixed, words = [] } = reference ?? { prefixed: [] };
   const [start = '', name = ''] = /^([^/]+)\//.exec(word) ?? [];
   const kind = findKind(name);
-  if (kind && prefixed.includes(kind)) return { start, words: [], idsOf: isJobName(name) ? 'job' : kind };
+  if (kind && prefixed.includes(kind)) return { start, words: [], idsOf: [isJobName(name) ? 'job' : kind] };
   return { start: '', words: words.map((text) => ({ text })), idsOf: plain };
 }

@@ -94,7 +94,7 @@ export async function checkShell(shell: string, { dir, env }: Sample): Promise<v
     'pcctl node drain rack:\t--wait',
     'photoncloud-ctl get instance w\tweb-0\t--output=js\t',
     './bin/photoncloud-ctl apply -f man\tmy\t--dry\t',
-    'photoncloud-ctl cert init --ca-dir man\t',
+    'photoncloud-ctl cluster cert init --ca-dir man\t',
   ]);
   // Zsh removes the slash after a directory.
   const found = ran.map((words) => words.map((word) => word.replace(/\/$/, '')));
@@ -103,7 +103,7 @@ export async function checkShell(shell: string, { dir, env }: Sample): Promise<v
     ['node', 'drain', 'rack:1', '--wait'],
     ['get', 'instance', 'web/web-0-k3f9x2', '--output=json'],
     ['apply', '-f', 'manifests/my web.yaml', '--dry-run'],
-    ['cert', 'init', '--ca-dir', 'manifests'],
+    ['cluster', 'cert', 'init', '--ca-dir', 'manifests'],
   ]);
 }
 

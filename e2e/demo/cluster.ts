@@ -111,7 +111,7 @@ async function showHttps(cluster: Cluster): Promise<void> {
   );
   check(
     answer.service === 'apigateway',
-    'curl trusts the certificate, with the root that photoncloud-ctl tls root prints',
+    'curl trusts the certificate, with the root that photoncloud-ctl domain root-ca prints',
   );
   await waitFor('the report of the certificate', async () =>
     (await cluster.ctl(['domain', 'list'])).stdout.includes(' valid '),

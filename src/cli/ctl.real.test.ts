@@ -363,9 +363,9 @@ describe('records', () => {
       ['get', 'service'],
       ['job', 'list'],
       ['events'],
-      ['cert', 'list'],
-      ['audit', 'list'],
-      ['audit', 'verify'],
+      ['cluster', 'cert', 'list'],
+      ['user', 'audit', 'list'],
+      ['user', 'audit', 'verify'],
     ]) {
       const { code, err } = await ctl.run(args, { input: manifest });
       assert.match(err, /has no meta record, so no controller.*Check --cluster/);

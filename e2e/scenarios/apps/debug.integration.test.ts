@@ -44,6 +44,7 @@ const expected = { code: 5, stdout: 'blue\ninput', stderr: 'error\n' };
 test('a command beside a process gets the input, and its exit code is that of photoncloud-ctl; the audit log has who ran it', async () => {
   assert.deepEqual(await cluster.ctl(['exec', '--debug', instance, '--', 'sh', '-c', script], 'input'), expected);
   const records = await cluster.ctlJson<AuditRecord[]>([
+    'user',
     'audit',
     'list',
     '--action',

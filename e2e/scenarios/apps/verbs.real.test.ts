@@ -94,7 +94,7 @@ test('exec passes input, output, errors and the exit code, takes the options of 
   await ctl('exec', '-d', '--index', '2', 'web', 'sleep', '7777');
   await waitFor('the detached command', async () => /sleep 7777/.test(await ctl('exec', '--index', '2', 'web', 'ps')));
   assert.doesNotMatch(await ctl('exec', 'web', 'ps'), /sleep 7777/);
-  const records = await cluster.ctlJson<AuditRecord[]>(['audit', 'list', '--action', 'debug_requested']);
+  const records = await cluster.ctlJson<AuditRecord[]>(['user', 'audit', 'list', '--action', 'debug_requested']);
   assert.match(records.map(({ reason }) => reason).join('\n'), /: exec -u 7 -w \/www -e KEY shop-web-0-\w+ -- sh -c/);
 });
 
@@ -234,7 +234,7 @@ test('run passes input, output and errors unchanged, is audited, and keeps no lo
   );
   assert.deepEqual([code, stdout === input], [4, true], stderr);
   assert.match(stderr, /^error$/m);
-  const records = await cluster.ctlJson<AuditRecord[]>(['audit', 'list', '--action', 'debug_requested']);
+  const records = await cluster.ctlJson<AuditRecord[]>(['user', 'audit', 'list', '--action', 'debug_requested']);
   const instances = records.flatMap(({ reason }) => /: run (shop-web-run-\S+)/.exec(reason ?? '')?.[1] ?? []);
   assert.notDeepEqual(instances, []);
   for (const instance of instances) assert.equal((await cluster.ctl(['logs', instance])).stdout, '');

@@ -19,7 +19,7 @@ test('one command starts a heartbeat, and refuses a URL that the monitor does no
   const cluster = await startCluster({ name: 'heartbeat', nodes: 0, caddy: false });
   t.after(() => cluster.stop());
   await eventually(cluster, 'a master key', async () => (await cluster.ctl(['problems'])).stdout === 'no problems\n');
-  const add = ['alert', 'add', 'monitor', '--format', 'heartbeat', '--delay', '1s'];
+  const add = ['cluster', 'alert', 'add', 'monitor', '--format', 'heartbeat', '--delay', '1s'];
 
   const mistyped = await cluster.ctl(add, `${origin}/pnig\n`);
   assert.match(mistyped.stderr, /nothing was saved: it answered 404/);

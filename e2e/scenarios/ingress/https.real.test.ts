@@ -115,7 +115,9 @@ function serialsOf(host: string, ca: string, isExpected = (_serial: string): boo
 
 async function problemOf(host: string, expected: RegExp): Promise<void> {
   await eventually(front.cluster, `${expected.source} on all nodes`, async () => {
-    const rows = (await front.cluster.ctlJson<HostCertificate[]>(['tls', 'list'])).filter((row) => row.host === host);
+    const rows = (await front.cluster.ctlJson<HostCertificate[]>(['domain', 'list'])).filter(
+      (row) => row.host === host,
+    );
     return rows.every(({ problems }) => expected.test(String(problems[0]?.details?.['problem'])));
   });
 }

@@ -91,7 +91,7 @@ async function addFront(cluster: Cluster, address: string, lifetimeS: number | u
     },
     reaches: (host, state) =>
       eventually(cluster, `${host} to be ${state}`, async () => {
-        const rows = (await cluster.ctlJson<HostCertificate[]>(['tls', 'list'])).filter(
+        const rows = (await cluster.ctlJson<HostCertificate[]>(['domain', 'list'])).filter(
           (row) => row.host === host && row.state !== 'unknown',
         );
         return rows.length > 0 && rows.every((row) => row.state === state) ? rows : undefined;

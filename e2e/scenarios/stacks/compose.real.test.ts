@@ -124,7 +124,7 @@ test('a volume is listed with its size, and its data is deleted after its stack,
     (await volumes()).map((row) => row.volume),
     ['shop_data'],
   );
-  const acts = await cluster.ctlJson<AuditRecord[]>(['audit', 'list', '--action', 'volume_delete_requested']);
+  const acts = await cluster.ctlJson<AuditRecord[]>(['user', 'audit', 'list', '--action', 'volume_delete_requested']);
   assert.deepEqual(
     acts.map(({ reason, subject }) => [subject, reason]),
     [['volume blog_data on node-1', 'admin']],

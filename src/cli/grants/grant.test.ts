@@ -216,7 +216,7 @@ test('a revocation needs a confirmation; after it, an unchanged service and a ru
     /loses this access.*the Docker socket.*--yes/s,
   );
   await refused(context, () => run(context, ['delete', 'grant', 'web']), /grant revoke web/);
-  await expect(run(deployerOf(context), ['grant', 'revoke', 'web', '--yes']), 1);
+  await expect(run(deployerOf(context), ['cluster', 'grant', 'revoke', 'web', '--yes']), 1);
   await expect(run(context, ['cluster', 'grant', 'revoke', 'web', '--yes']), 0, /grant\/web deleted/);
   await expect(
     run(context, ['user', 'audit', 'list', '-o', 'wide']),

@@ -52,7 +52,7 @@ async function run(args: string[], nodes: Record<string, MemoryNode>, { alive = 
 }
 
 test('peer delete says "deleted" only if the node that the device dials has confirmed it', async () => {
-  const command = ['peer', 'delete', 'laptop'];
+  const command = ['network', 'peer', 'delete', 'laptop'];
   assert.equal(await run(command, { a: {} }, { alive: ['a'] }), '0\ndevice laptop deleted\n');
 
   const cases: [Record<string, MemoryNode>, string[], RegExp][] = [

@@ -114,7 +114,7 @@ async function status(context: Context, subject: ServiceOrStack, waitMs?: number
     const result = await readStatus(service);
     const canary = result.rollout?.canary;
     if (!canary) return result;
-    const { calls, lines = [] } = await readCanaryCalls(context, service);
+    const { calls, lines } = await readCanaryCalls(context, service);
     canaryLines.push(...lines);
     if (canary.ready_at !== undefined) canaryLines.push(`next: ${adviceOn('canary_waiting', { service })}`);
     return { ...result, ...(calls && { calls }) };

@@ -26,8 +26,8 @@ test('a variable of one service replaces that of the files, reaches no other ser
   await expect(run(context, ['env', 'set', 'shop-web', 'MODE'], { input: 'hunter2\n' }), 0);
   assert.doesNotMatch(JSON.stringify(await context.store.list('')), /hunter2/);
   await deploy(files(2));
-  await expect(stack(['rollback', '--to', '1']), 0, /keeps the later change of shop-web:MODE/);
-  await expect(stack(['env']), 0, /^# shop-web\nMODE=hunter2\nURL=none\n# shop-worker\nSHARED=1\n$/);
+  await expect(stack(['rollout undo', '--to', '1']), 0, /keeps the later change of shop-web:MODE/);
+  await expect(stack(['env list']), 0, /^# shop-web\nMODE=hunter2\nURL=none\n# shop-worker\nSHARED=1\n$/);
   await expect(stack(['export', join(root, 'out')]), 0, /lacks the variable shop-web:MODE/);
   assert.equal(readFileSync(join(root, 'out/.env'), 'utf8'), 'SHARED=1');
   await expect(
@@ -35,14 +35,14 @@ test('a variable of one service replaces that of the files, reaches no other ser
     2,
     /variable URL was not added in the cluster.*stack edit shop/s,
   );
-  await expect(stack(['rollback', '--to', '1', '--restore-all-env']), 0);
-  await expect(stack(['env', 'web']), 0, /MODE=demo/);
+  await expect(stack(['rollout undo', '--to', '1', '--restore-all-env']), 0);
+  await expect(stack(['env list', 'web']), 0, /MODE=demo/);
 });
 
 test('after an upgrade from format 3, an edit keeps earlier scaling, unless it changes the replicas', async (t) => {
   for (const [edit, input, replicas] of [
     [['env', 'set', 'shop-worker', 'A'], '1', 5],
-    [['stack', 'set-env', 'shop', 'COUNT'], '3', 3],
+    [['env', 'set', 'stack/shop', 'COUNT'], '3', 3],
   ] as const) {
     const { context, deploy, service } = await stackProject(t);
     await deploy(files(1, 'deploy: { replicas: "${COUNT:-2}" }'));
@@ -78,7 +78,7 @@ test('a domain outlasts deployments, does not pause a repository, and goes with 
   await expect(domain('remove', 'shop-web', 'shop.example.org'), 0);
   assert.deepEqual((await service()).routes, [{ host: 'www.example.org', port: 9090 }]);
   assert.deepEqual((await context.ops.listServices({ service: 'shop-web' }))[0]?.urls, ['https://www.example.org']);
-  await expect(stack(['history']), 0, /new domain www.example.org +web\n/);
+  await expect(stack(['rollout history']), 0, /new domain www.example.org +web\n/);
   await expect(stack(['diff']), 0, /\ndomain shop.example.org of shop-web removed\n$/);
   await expect(stack(['delete', '--yes']), 0);
   await deploy(files());
@@ -149,10 +149,10 @@ test('a database replaces the variable of the files, outlasts deployments, and c
   await collect(context.ops.changeService({ service: 'shop-web', databases: { URL: { server: 'main' } } }));
   await deploy(files(2));
   assert.ok((await service()).run?.secrets?.some(({ env }) => env === 'URL'));
-  assert.doesNotMatch(await expect(stack(['env', 'web']), 0), /URL=/);
+  assert.doesNotMatch(await expect(stack(['env list', 'web']), 0), /URL=/);
   await expect(run(context, ['env', 'set', 'shop-web', 'URL'], { input: 'other' }), 2, /comes from the secret/);
   await collect(context.ops.changeService({ service: 'shop-web', databases: { URL: null } }));
-  await expect(stack(['env', 'web']), 0, /URL=none/);
+  await expect(stack(['env list', 'web']), 0, /URL=none/);
 });
 
 test('a later deployment warns of a domain that lacks new access rules, and moves it to the new port', async (t) => {
@@ -308,7 +308,7 @@ test('a rollback to a deployment during which a service was stopped starts that 
   await expect(run(context, ['env', 'set', 'shop-web', 'A'], { input: '1' }), 0);
   await deploy(files(2, 'deploy: { replicas: 2 }'));
 
-  await expect(stack(['rollback']), 0, /rolls back to deployment 2/);
+  await expect(stack(['rollout undo']), 0, /rolls back to deployment 2/);
   const { replicas, stopped } = await service();
   assert.deepEqual([replicas, stopped], [2, undefined]);
 });
@@ -325,6 +325,6 @@ test('an edit that deploys an undone variable again says so, even if it keeps ot
   assert.deepEqual((await service()).run, before.run);
 
   await expect(set('shop-web', 'A'), 0, /This replaces what was changed in shop-web since deployment 3: run.env\n/);
-  await expect(stack(['env', 'web']), 0, /MODE=new/);
+  await expect(stack(['env list', 'web']), 0, /MODE=new/);
   assert.equal((await service()).replicas, 5);
 });

@@ -55,7 +55,7 @@ secrets: { key: { file: ./key } }`,
   ];
   const ofCluster = { ...hardValues, HOST: 'cluster' };
   const ofShell = { SHELL_ONLY: 'typed' };
-  for (const [name, input] of Object.entries(ofCluster)) await expect(stack(['set-env', name], { input }), 0);
+  for (const [name, input] of Object.entries(ofCluster)) await expect(stack(['env set', name], { input }), 0);
   await expect(stack(['deploy', ...flags], { env: ofShell }), 0);
   const config = ['config', '--format', 'json'];
   const expected = compose(from, [...flags, ...config], { ...ofCluster, ...ofShell }).replaceAll(root, out);
@@ -85,7 +85,7 @@ test('a container of an exported stack has the variables of the stack, its files
   const keys = 'entrypoint: [/app/bin/run], env_file: .env, volumes: ["./app:/app:ro", "./site.conf:/site.conf:ro"]';
   await deploy({ 'compose.yaml': `services: { web: { image: "${benchImage}", network_mode: none, ${keys} } }` });
   for (const [name, input] of Object.entries({ ...hardValues, HOST: 'cluster' }))
-    await expect(stack(['set-env', name], { input }), 0);
+    await expect(stack(['env set', name], { input }), 0);
   rmSync(join(root, 'shop'), { recursive: true });
   const out = join(root, basename(root).toLowerCase());
   assert.doesNotMatch(await expect(stack(['export', out]), 0), /lacks/);

@@ -43,17 +43,17 @@ test('the history has who, when and from where, keeps 20 deployments with their 
   assert.equal((await context.store.list('')).revision, revision);
   assert.doesNotMatch(JSON.stringify(await context.store.list('')), /hunter|services:/);
   await expect(
-    stack(['history']),
+    stack(['rollout history']),
     0,
     new RegExp(`CHANGED\n23 +\\w+ +anna@ops-1 +succeeded, current +0s +files of \\S+:${root}/shop +web\n22 `),
   );
   assert.deepEqual([(await numbersOf(context)).length, (await numbersOf(context)).at(-1)], [20, 4]);
   assert.ok(((await readRecord(context, 'secret', ['shop', 'stack:deployments']))?.versions.length ?? 0) <= 21);
   rmSync(join(root, 'shop'), { recursive: true });
-  await expect(stack(['rollback', '--to', '3']), 1, /has no deployment 3/);
-  await expect(stack(['rollback', '--to', '4']), 0, /rolls back to deployment 4\n/);
+  await expect(stack(['rollout undo', '--to', '3']), 1, /has no deployment 3/);
+  await expect(stack(['rollout undo', '--to', '4']), 0, /rolls back to deployment 4\n/);
   assert.equal((await service()).run?.image, 'localhost/web:4');
-  await expect(stack(['history']), 0, /\n24 .* rollback to deployment 4 +web\n/);
+  await expect(stack(['rollout history']), 0, /\n24 .* rollback to deployment 4 +web\n/);
 });
 
 test('a deployment writes a database, then starts the job that depends on it, then writes the app that depends on the job', async (t) => {
@@ -87,16 +87,20 @@ test('a note about a job, downtime or variables is printed when it is new and in
       await putAs(context, key, { revision, ...(JSON.parse(value) as object), state: 'succeeded' });
     await context.clock.advance(1000);
   };
-  await expect(stack(['set-env', 'PASSWORD'], { input: 'first' }), 0);
+  await expect(stack(['env set', 'PASSWORD'], { input: 'first' }), 0);
   assert.equal(notesIn(await deploy(files(1, 1))).length, 3);
   await succeed();
-  assert.deepEqual(notesIn(await expect(stack(['set-env', 'PASSWORD'], { input: 'second' }), 0)), []);
+  assert.deepEqual(notesIn(await expect(stack(['env set', 'PASSWORD'], { input: 'second' }), 0)), []);
   assert.equal(notesIn(await deploy(files(2, 1), '--dry-run')).length, 3);
   assert.deepEqual(notesIn(await deploy(files(2, 1))), ['Uses variables']);
-  assert.doesNotMatch(await expect(stack(['rollback']), 0), /runs again/);
+  assert.doesNotMatch(await expect(stack(['rollout undo']), 0), /runs again/);
   await deploy(files(2, 2));
   await succeed();
-  const printed = await expect(stack(['rollback']), 0, /shop-migrate runs again, .* does not undo a schema migration/);
+  const printed = await expect(
+    stack(['rollout undo']),
+    0,
+    /shop-migrate runs again, .* does not undo a schema migration/,
+  );
   assert.deepEqual((await historyOf(context))[0]?.jobs, ['shop-migrate']);
   assert.deepEqual(notesIn(printed), []);
 });
@@ -110,7 +114,7 @@ test('a new password of a database gets a warning with the plan', async (t) => {
     /stays valid/,
   );
   await expect(
-    stack(['set-env', 'PASSWORD'], { input: 'new' }),
+    stack(['env set', 'PASSWORD'], { input: 'new' }),
     0,
     /db: .*the old password stays valid.* exec shop-db sh -c 'psql /,
   );
@@ -121,30 +125,30 @@ test('after two deployments that have failed, a rollback restores the last one t
   await deploy(web('', 1));
   context.controller.verdict = staysFailed;
   for (const tag of [2, 3]) await deploy(web('', tag));
-  await expect(stack(['history']), 0, /\n3 .* failed, current .*\n2 .* failed .*\n1 .* succeeded /);
+  await expect(stack(['rollout history']), 0, /\n3 .* failed, current .*\n2 .* failed .*\n1 .* succeeded /);
   await expect(stack(['status']), 0, /deployment 3.* failed after 0s: shop-web: it crashes/);
 
   context.controller.verdict = undefined;
-  await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
+  await expect(stack(['rollout undo']), 0, /rolls back to deployment 1\n/);
   assert.equal((await service()).run?.image, 'localhost/web:1');
   await deploy(web('', 4));
-  await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
+  await expect(stack(['rollout undo']), 0, /rolls back to deployment 1\n/);
   assert.equal((await service()).run?.image, 'localhost/web:1');
 });
 
 test('an automatic rollback restores a granted service with its grant, and the variable that has broken it', async (t) => {
   const { context, deploy, service, stack } = await stackProject(t);
   const grantOf = async () => (await readRecord(context, 'grant', ['shop-web']))?.spec_sha256;
-  await expect(stack(['set-env', 'PASSWORD'], { input: 'right' }), 0);
+  await expect(stack(['env set', 'PASSWORD'], { input: 'right' }), 0);
   await deploy(web(`privileged: true\n    ${withPassword}`), '--allow-host-access');
   const before = [await service(), await grantOf()];
 
   context.controller.verdict = ({ type }) =>
     type === 'verifying' ? { state: 'rolling_back', failure: { message: 'shop-web: it crashes' } } : undefined;
-  await expect(stack(['set-env', 'PASSWORD', '--allow-host-access'], { input: 'wrong' }), 0);
-  await expect(stack(['history']), 0, /\n2 .* rolled back .*\n1 .* succeeded, current /);
+  await expect(stack(['env set', 'PASSWORD', '--allow-host-access'], { input: 'wrong' }), 0);
+  await expect(stack(['rollout history']), 0, /\n2 .* rolled back .*\n1 .* succeeded, current /);
   assert.deepEqual([await service(), await grantOf()], before);
-  await expect(stack(['env']), 0, /^PASSWORD=right$/m);
+  await expect(stack(['env list']), 0, /^PASSWORD=right$/m);
 });
 
 test('a change of one service keeps the replicas of another, and new files say that they replace them', async (t) => {
@@ -153,7 +157,7 @@ test('a change of one service keeps the replicas of another, and new files say t
   await deploy(files);
   await expect(run(context, ['scale', 'shop-web=5']), 0);
   const scaled = await context.store.get(keyOf('demo', 'service', 'shop-web'));
-  await expect(stack(['history']), 0, /\n2 .* succeeded, current .* scaling of web to 5 +web\n/);
+  await expect(stack(['rollout history']), 0, /\n2 .* succeeded, current .* scaling of web to 5 +web\n/);
 
   await expect(run(context, ['env', 'set', 'shop-api', 'A'], { input: 'b' }), 0);
   assert.deepEqual((await historyOf(context))[0]?.changed, ['shop-api']);
@@ -180,24 +184,24 @@ test('a failed job has its advice in the status, and a redirect is no address of
 test('a variable of the cluster is deployed at once, survives the next deployment, which says so, and goes with unset-env', async (t) => {
   const { context, deploy, stack } = await stackProject(t);
   await deploy({ ...web(withPassword), '.env': 'PASSWORD=local' });
-  await expect(stack(['set-env', 'PASSWORD'], { input: "swordfish's $1\n" }), 0, /environment\.PASSWORD: changed/);
+  await expect(stack(['env set', 'PASSWORD'], { input: "swordfish's $1\n" }), 0, /environment\.PASSWORD: changed/);
   assert.match(await deploy(web(withPassword, 2)), /Uses variables that are set in the cluster, .*: PASSWORD\n/);
-  await expect(stack(['env']), 0, /^PASSWORD=swordfish's \$1$/m);
+  await expect(stack(['env list']), 0, /^PASSWORD=swordfish's \$1$/m);
   assert.doesNotMatch(JSON.stringify(await context.store.list('')), /swordfish/);
-  await expect(stack(['set-env', 'DEBUG'], { input: '1' }), 0, /No compose file uses DEBUG/);
+  await expect(stack(['env set', 'DEBUG'], { input: '1' }), 0, /No compose file uses DEBUG/);
   await expect(run(context, ['get', 'stacks']), 0, /shop +3 +DEBUG,PASSWORD/);
-  await expect(stack(['unset-env', 'PASSWORD']), 0, /Removes PASSWORD/);
-  await expect(stack(['env']), 0, /^PASSWORD=local$/m);
-  await expect(stack(['unset-env', 'PASSWORD']), 1, /not set in the cluster/);
+  await expect(stack(['env unset', 'PASSWORD']), 0, /Removes PASSWORD/);
+  await expect(stack(['env list']), 0, /^PASSWORD=local$/m);
+  await expect(stack(['env unset', 'PASSWORD']), 1, /not set in the cluster/);
 });
 
 test('set-env refuses an empty value and one among the arguments, which it does not repeat', async (t) => {
   const { context, record, stack } = await stackProject(t);
   for (const args of [['A', 'hunter2'], ['A=hunter2'], ['hunter2!'], ['A']])
-    assert.doesNotMatch(await expect(stack(['set-env', ...args], { input: '\n' }), 2), /hunter2/);
+    assert.doesNotMatch(await expect(stack(['env set', ...args], { input: '\n' }), 2), /hunter2/);
   assert.equal(await record(), undefined);
   const asking = answering(context, (_question, isSecret) => Promise.resolve(`hidden ${isSecret}`));
-  await expect(stack(['set-env', 'A'], {}, { ...context, terminal: asking.terminal }), 0);
+  await expect(stack(['env set', 'A'], {}, { ...context, terminal: asking.terminal }), 0);
   assert.deepEqual(await context.ops.readStackVariables({ stack: 'shop' }), {
     values: { A: 'hidden true' },
     of_operators: ['A'],
@@ -206,24 +210,24 @@ test('set-env refuses an empty value and one among the arguments, which it does 
 
 test('variables can be set before the first deployment, decide which files it reads, and stand in for a missing .env', async (t) => {
   const { context, deploy, stack } = await stackProject(t);
-  await expect(stack(['set-env', 'STAGE', '--wait'], { input: 'prod' }), 0, /has no services yet, .* next deployment/);
+  await expect(stack(['env set', 'STAGE', '--wait'], { input: 'prod' }), 0, /has no services yet, .* next deployment/);
   await expect(run(context, ['stack', 'list']), 0, /shop +0\/0 +waiting/);
   await expect(stack(['status']), 0);
   await deploy({ ...web('env_file: [.env, "${STAGE:?}.env"]'), 'prod.env': 'LEVEL=3' });
-  await expect(stack(['env']), 0, /^# shop-web\nLEVEL=3\nSTAGE=prod\n$/);
+  await expect(stack(['env list']), 0, /^# shop-web\nLEVEL=3\nSTAGE=prod\n$/);
 });
 
 test('a rollback keeps a rotated password, and says so', async (t) => {
   const { context, deploy, service, stack } = await stackProject(t);
-  await stack(['set-env', 'PASSWORD'], { input: 'leaked' });
+  await stack(['env set', 'PASSWORD'], { input: 'leaked' });
   for (const tag of [1, 2]) await deploy(web(withPassword, tag));
-  await stack(['set-env', 'PASSWORD'], { input: 'rotated' });
+  await stack(['env set', 'PASSWORD'], { input: 'rotated' });
   await expect(
-    stack(['rollback', '--to', '1']),
+    stack(['rollout undo', '--to', '1']),
     0,
     /keeps the later change of PASSWORD .* --to 1 --restore-env PASSWORD/,
   );
-  await expect(stack(['env']), 0, /^PASSWORD=rotated$/m);
+  await expect(stack(['env list']), 0, /^PASSWORD=rotated$/m);
   assert.equal((await service()).run?.image, 'localhost/web:1');
   assert.deepEqual(await context.ops.readStackVariables({ stack: 'shop' }), {
     values: { PASSWORD: 'rotated' },
@@ -234,25 +238,25 @@ test('a rollback keeps a rotated password, and says so', async (t) => {
 test("a rollback undoes the change of a variable only if it is named, and the old value is not an operator's", async (t) => {
   const { context, deploy, record, stack } = await stackProject(t);
   await deploy({ ...web(withPassword), '.env': 'PASSWORD=local' });
-  for (const input of ['first', 'broken']) await stack(['set-env', 'PASSWORD'], { input });
-  await stack(['set-env', 'UNUSED'], { input: 'stays' });
+  for (const input of ['first', 'broken']) await stack(['env set', 'PASSWORD'], { input });
+  await stack(['env set', 'UNUSED'], { input: 'stays' });
   const before = await record();
-  await expect(stack(['rollback']), 2, /last change was that of PASSWORD[^]*--to 2 --restore-env PASSWORD/);
+  await expect(stack(['rollout undo']), 2, /last change was that of PASSWORD[^]*--to 2 --restore-env PASSWORD/);
   await expect(
-    stack(['rollback', '--restore-env', 'UNUSED']),
+    stack(['rollout undo', '--restore-env', 'UNUSED']),
     2,
     /has not changed since deployment 2[^]*these have: PASSWORD/,
   );
   assert.deepEqual(await record(), before);
   await expect(
-    stack(['rollback', '--restore-env', 'PASSWORD']),
+    stack(['rollout undo', '--restore-env', 'PASSWORD']),
     0,
     /deployment 2\n[^]*Restores the previous value of PASSWORD/,
   );
-  await expect(stack(['env']), 0, /^PASSWORD=first$/m);
+  await expect(stack(['env list']), 0, /^PASSWORD=first$/m);
   assert.deepEqual((await context.ops.readStackVariables({ stack: 'shop' })).of_operators, ['UNUSED']);
-  await expect(stack(['rollback', '--to', '1', '--restore-env', 'PASSWORD']), 0, /Removes PASSWORD/);
-  await expect(stack(['env']), 0, /^PASSWORD=local$/m);
+  await expect(stack(['rollout undo', '--to', '1', '--restore-env', 'PASSWORD']), 0, /Removes PASSWORD/);
+  await expect(stack(['env list']), 0, /^PASSWORD=local$/m);
 });
 
 test('a rollback says that it undoes scale and stop', async (t) => {
@@ -261,7 +265,7 @@ test('a rollback says that it undoes scale and stop', async (t) => {
   await expect(run(context, ['scale', 'shop-web=3']), 0);
   await expect(stack(['stop']), 0);
   await expect(
-    stack(['rollback']),
+    stack(['rollout undo']),
     0,
     /(?=[^]*shop-web is stopped, and this deployment starts it again)[^]*deploy\.replicas: 3 → 1/,
   );
@@ -276,7 +280,7 @@ test('a rollback passes over a deployment that has failed, ends a pause, and nee
   context.controller.verdict = undefined;
   await deploy(web(canary, 3));
   await run(context, ['rollout', 'pause', 'shop-web']);
-  await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
+  await expect(stack(['rollout undo']), 0, /rolls back to deployment 1\n/);
   const { promoted, run: { image } = {}, update } = await service();
   assert.deepEqual([image, update?.paused, promoted !== undefined], ['localhost/web:1', false, true]);
 });
@@ -296,7 +300,7 @@ test('edit deploys a changed file, keeps a text that is refused, and a deploymen
     /new.env is a new file[^]*changes no service/,
   );
   await expect(stack(['edit'], editor('$a\\    env_file: new.env')), 0);
-  await expect(stack(['env']), 0, /^A=b$/m);
+  await expect(stack(['env list']), 0, /^A=b$/m);
   assert.match(await deploy({}), /replace the edit of anna@ops-1 in deployment 4/);
 });
 
@@ -334,7 +338,7 @@ test('a rollback restores the replicas that its deployment had, and a later edit
   await expect(run(context, ['scale', 'shop-web=3']), 0);
   await deploy(web('', 2));
 
-  await expect(stack(['rollback']), 0, /rolls back to deployment 2\n/);
+  await expect(stack(['rollout undo']), 0, /rolls back to deployment 2\n/);
   assert.partialDeepStrictEqual(await service(), { replicas: 3, run: { image: 'localhost/web:1' } });
   await expect(run(context, ['env', 'set', 'shop-web', 'A'], { input: 'b' }), 0);
   assert.equal((await service()).replicas, 3);
@@ -352,7 +356,7 @@ test('scaling does not end a deployment that is under way, and is not what a rol
   await carryOutDeployments(context, 'shop');
   await expect(run(context, ['scale', 'shop-web=3']), 0);
   assert.deepEqual(await numbersOf(context), [3, 2, 1]);
-  await expect(stack(['rollback']), 0, /rolls back to deployment 1\n/);
+  await expect(stack(['rollout undo']), 0, /rolls back to deployment 1\n/);
 });
 
 test('a controller that comes late to a scaling does not undo a stop', async (t) => {
@@ -424,7 +428,7 @@ test('diff shows compose files and plain files, and of passwords only which have
   await deploy(filesOf(1));
   await expect(stack(['diff']), 0, /^nothing → deployment 1\n/);
   await deploy(filesOf(2));
-  await stack(['set-env', 'PASSWORD'], { input: 'hunter' });
+  await stack(['env set', 'PASSWORD'], { input: 'hunter' });
   await expect(stack(['diff']), 0, /^deployment 2 → deployment 3\nvariable PASSWORD of the cluster added\n$/);
   const shown = await expect(
     stack(['diff', '1', '2']),
@@ -452,7 +456,7 @@ test('a small directory is sent again by a rollback, and a large one keeps its v
   assert.deepEqual(await volumes(), second);
   await expect(stack(['edit', 'small/a']), 2, /mounted directory/);
   agents.received.length = 0;
-  await expect(stack(['rollback', '--to', '1']), 0, /\.\/large was too large to keep/);
+  await expect(stack(['rollout undo', '--to', '1']), 0, /\.\/large was too large to keep/);
   assert.deepEqual(
     [await volumes(), agents.received],
     [first, [`${first.find((line) => line.includes('small'))} on a`]],
@@ -468,8 +472,8 @@ test('files that are too large, or a missing controller, cause a warning, and no
   const large = { ...web('secrets: [key]', 2, 'secrets: { key: { file: key } }'), key: randomBytes(400_000) };
   assert.match(await deploy(large), /could not keep the files .*: they have more than 256 KiB/);
   await expect(stack(['edit']), 1, /the files of deployment 2 were not kept/);
-  await expect(stack(['set-env', 'A'], { input: 'b' }), 0, /has no kept files/);
-  await expect(stack(['unset-env', 'A']), 0);
+  await expect(stack(['env set', 'A'], { input: 'b' }), 0, /has no kept files/);
+  await expect(stack(['env unset', 'A']), 0);
   assert.equal((await service()).run?.image, 'localhost/web:2');
   write(web('', 3));
   const offline = {
@@ -477,8 +481,8 @@ test('files that are too large, or a missing controller, cause a warning, and no
     openSecrets: () => Promise.reject(new PhotonError('api_unreachable', 'no controller runs')),
   };
   await expect(stack(['deploy', '-f', file], {}, offline), 0, /could not keep the files .*: no controller runs/);
-  await expect(stack(['history']), 0, /\n3 .* succeeded, current, not kept /);
-  await expect(stack(['rollback', '--to', '1']), 0);
+  await expect(stack(['rollout history']), 0, /\n3 .* succeeded, current, not kept /);
+  await expect(stack(['rollout undo', '--to', '1']), 0);
 });
 
 test('the record has the backup settings of the files, and those of an operator survive deployments', async (t) => {
@@ -506,20 +510,20 @@ test('history and variables go with the stack, but stay as long as its data does
     await record(),
     (await secretNames(context, 'shop')).filter((name) => name.startsWith('stack:')),
   ];
-  await stack(['set-env', 'PASSWORD'], { input: 'swordfish' });
+  await stack(['env set', 'PASSWORD'], { input: 'swordfish' });
   await deploy(web(withPassword));
   for (const flags of [[], ['--force']])
     await expect(run(context, ['delete', 'stack', 'shop', ...flags]), 2, /stack delete shop/);
   await expect(stack(['delete']), 2, /shop-web; and delete its history and the variables PASSWORD/);
   await expect(stack(['delete', '--yes']), 0, /Deleted its history and the variables PASSWORD/);
   assert.deepEqual(await left(), [undefined, []]);
-  await stack(['set-env', 'PASSWORD'], { input: 'swordfish' });
+  await stack(['env set', 'PASSWORD'], { input: 'swordfish' });
   await deploy(web(`${withPassword}\n    volumes: ["data:/data"]`, 1, 'volumes: { data: {} }'));
   await expect(stack(['delete', '--yes']), 0, /history and variables stay .*--purge/);
   await expect(run(context, ['stack', 'list', '-o', 'json']), 0, /^\[\]/);
   for (const args of [['delete', '--yes'], ['rollback']]) await expect(stack(args), 1, /there is no stack shop/);
   await deploy({});
-  await expect(stack(['env']), 0, /swordfish/);
+  await expect(stack(['env list']), 0, /swordfish/);
   await expect(stack(['delete', '--yes', '--purge']), 2, /may have the passwords of its data/);
   await expect(stack(['delete', '--yes']), 0);
   const key = keyOf('demo', 'volume', 'shop-web', '0');
@@ -606,11 +610,11 @@ test("kept files that a deployer has forged get no grant unseen, and nothing of 
   await forge(context, (content) =>
     withFiles(content, { [file]: web('privileged: true\n    environment: { LD_PRELOAD: /evil.so }')['compose.yaml'] }),
   );
-  await expect(stack(['set-env', 'A'], { input: 'b' }), 2, /LD_PRELOAD: "\/evil.so"[^]*is not granted/);
+  await expect(stack(['env set', 'A'], { input: 'b' }), 2, /LD_PRELOAD: "\/evil.so"[^]*is not granted/);
   const foreign = web('volumes: ["data:/data"]', 1, 'volumes: { data: { name: blog_data } }')['compose.yaml'];
   await forge(context, (content) => withFiles(content, { [file]: foreign }));
   await expect(
-    stack(['rollback', '--to', '1', '--allow-host-access']),
+    stack(['rollout undo', '--to', '1', '--allow-host-access']),
     2,
     /blog_data must begin with .* stack export shop/,
   );
@@ -619,7 +623,7 @@ test("kept files that a deployer has forged get no grant unseen, and nothing of 
   await expect(stack(['diff']), 0);
   const forged = { ...template, unknown: true };
   await forge(context, (content) => ({ ...content, source: { template: forged } }));
-  await expect(stack(['rollback', '--to', '1']), 2, /deployment 1 are damaged/);
+  await expect(stack(['rollout undo', '--to', '1']), 2, /deployment 1 are damaged/);
   await forge(context, Buffer.from('no gzip'));
   await expect(stack(['edit']), 2, /deployment 1 are damaged/);
   assert.deepEqual(await service(), before);
@@ -630,7 +634,7 @@ test("a deployer's variable reaches no granted service by an operator's pipeline
   await deploy(web('privileged: true'), '--allow-host-access');
   await expect(
     stack(
-      ['set-env', 'TAG'],
+      ['env set', 'TAG'],
       { input: 'evil' },
       { ...context, ...deployerOf(context), openAgents: context.openAgents },
     ),
@@ -641,7 +645,7 @@ test("a deployer's variable reaches no granted service by an operator's pipeline
   const refusing = { ...context, terminal: answering(context, () => Promise.resolve('n')).terminal };
   await expect(stack(['deploy', '-f', file, '--allow-host-access'], {}, refusing), 2, /image: "localhost\/web:evil"/);
   const forged = (await record()) ?? assert.fail();
-  await stack(['set-env', 'TAG'], { input: '2' });
+  await stack(['env set', 'TAG'], { input: '2' });
   await deploy({});
   assert.equal((await service()).run?.image, 'localhost/web:2');
   const own = (await record()) ?? assert.fail();
@@ -673,7 +677,7 @@ test('a granted service moves to another node only after a question, if kept fil
   await putAs(context, keyOf('demo', 'node', 'b'), { node_id: 'b', ip: '10.0.0.2', state: 'active' });
   await deploy(on('a'), '--allow-host-access');
   await forge(context, (content) => withFiles(content, { [file]: on('b')['compose.yaml'] }));
-  await expect(stack(['set-env', 'A'], { input: 'b' }), 2, /on nodes with node.id ?== ?b/);
+  await expect(stack(['env set', 'A'], { input: 'b' }), 2, /on nodes with node.id ?== ?b/);
 });
 
 test('an edit that needs a grant for kept files of a directory leads to an export', async (t) => {
@@ -697,7 +701,7 @@ test("a deployer's variable takes nothing from another user's machine without a 
     ['NAME', 'TOKEN', 'environment: ["${NAME:-A}"]', 'the environment variable TOKEN'],
   ];
   for (const [name = '', input = '', keys, taken] of cases) {
-    await expect(stack(['set-env', name], { input }, deployer), 0);
+    await expect(stack(['env set', name], { input }, deployer), 0);
     write(web(keys));
     await expect(
       stack(['deploy', '-f', file], { env: { TOKEN: 'private' } }),
@@ -727,20 +731,20 @@ test('an edit that cannot be kept changes nothing, and its text stays', async (t
 test('a variable of the cluster that becomes readable causes a note, whatever its name is', async (t) => {
   const { deploy, stack } = await stackProject(t);
   await deploy(web('command: ["${DSN:-none}"]'));
-  await expect(stack(['set-env', 'DSN'], { input: 'swordfish' }), 0, /every reader of the store sees the value of DSN/);
+  await expect(stack(['env set', 'DSN'], { input: 'swordfish' }), 0, /every reader of the store sees the value of DSN/);
 });
 
 test('the record of another cluster brings no variables, and missing ones name a way out', async (t) => {
   const { context, deploy, record, stack } = await stackProject(t);
   const other = await stackProject(t);
-  await other.stack(['set-env', 'A'], { input: 'b' });
+  await other.stack(['env set', 'A'], { input: 'b' });
   const copied = (await other.record()) ?? assert.fail();
   const input = JSON.stringify({ kind: 'Stack', ...copied });
   await expect(run(context, ['apply', '-f', '-'], { input }), 0, /variables is ignored/);
   assert.deepEqual(await record(), { stack: 'shop' });
   await changeStackRecord(context, 'shop', () => copied);
-  await expect(stack(['set-env', 'B'], { input: 'c' }), 2, /is missing[^]*stack unset-env shop A\./);
-  await expect(stack(['unset-env', 'A']), 0);
+  await expect(stack(['env set', 'B'], { input: 'c' }), 2, /is missing[^]*stack unset-env shop A\./);
+  await expect(stack(['env unset', 'A']), 0);
   await deploy(web());
 });
 

@@ -53,8 +53,8 @@ test('stack deploy builds without --build if a build argument has changed, and o
 
 test('set-env of a build argument names the command that builds, and no edit deploys the previous image', async (t) => {
   const { deploy, image, stack } = await builtLocally(t);
-  assert.doesNotMatch(await expect(stack(['set-env', 'COLOR'], input('blue')), 0), /not deployed/);
-  await expect(stack(['set-env', 'API'], input('two')), 0, /stored, but not deployed: .* stack deploy shop --build/);
+  assert.doesNotMatch(await expect(stack(['env set', 'COLOR'], input('blue')), 0), /not deployed/);
+  await expect(stack(['env set', 'API'], input('two')), 0, /stored, but not deployed: .* stack deploy shop --build/);
   const env = { EDITOR: 'sed -i s/red/green/' };
   await expect(stack(['edit'], { env }), 2, /build arguments of localhost\/shop-web:latest have changed/);
   assert.equal(await image(), idOf('one'));
@@ -97,24 +97,24 @@ async function following(t: TestContext) {
 test('set-env and unset-env of a build argument ask the controller for a build of the commit', async (t) => {
   const { attempt, request, stack } = await following(t);
   const requests = [await request()];
-  await expect(stack(['set-env', 'COLOR'], input('blue')), 0);
+  await expect(stack(['env set', 'COLOR'], input('blue')), 0);
   assert.equal(await request(), requests[0]);
 
-  await expect(stack(['set-env', 'API'], input('two')), 0, /the cluster builds the latest commit again/);
+  await expect(stack(['env set', 'API'], input('two')), 0, /the cluster builds the latest commit again/);
   requests.push(await request());
   assert.match(await attempt(), /API=two/);
 
-  await expect(stack(['unset-env', 'API']), 0, /builds the latest commit again/);
+  await expect(stack(['env unset', 'API']), 0, /builds the latest commit again/);
   requests.push(await request());
   // The build without the variable is still under way.
-  await expect(stack(['set-env', 'API'], input('two')), 0, /builds the latest commit again/);
+  await expect(stack(['env set', 'API'], input('two')), 0, /builds the latest commit again/);
   assert.equal(new Set([...requests, await request()]).size, 4);
 });
 
 test('set-env --wait fails if the requested build does', async (t) => {
   const { context, request, stack } = await following(t);
   const before = await request();
-  const running = stack(['set-env', 'API', '--wait'], input('two'));
+  const running = stack(['env set', 'API', '--wait'], input('two'));
   for (let turn = 0; turn < 1000 && (await request()) === before; turn++) await context.clock.advance(10);
   const failed = { commit: 'a'.repeat(40), since: '2026-12-01T00:00:00Z', state: 'failed', message: 'no compiler' };
   const status = { stack: 'shop', attempt: { ...failed, request: await request() } };
@@ -126,6 +126,6 @@ test('a paused stack stores a build argument, and names the command that builds'
   const { request, stack } = await following(t);
   const before = await request();
   await expect(stack(['pause']), 0);
-  await expect(stack(['set-env', 'API'], input('two')), 0, /stored, but not deployed: .* stack resume shop/);
+  await expect(stack(['env set', 'API'], input('two')), 0, /stored, but not deployed: .* stack resume shop/);
   assert.equal(await request(), before);
 });

@@ -48,8 +48,7 @@ export function ctl(context: DirectContext, ...args: string[]): Promise<number> 
   return ctlWith(context, {}, ...args);
 }
 
-const deploys =
-  /^(stack (deploy|edit|pull|rollback|(un)?set-env)|rollout undo|env (un)?set|domain (add|delete|remove)|db (at|de)tach) /;
+const deploys = /^(stack (deploy|edit|pull)|rollout undo|env (un)?set|domain (add|delete)|db (at|de)tach) /;
 
 /** No node runs in these tests, so a command waits for its deployment only if it asks for that. */
 function detached(args: string[]): string[] {

@@ -28,9 +28,11 @@ export async function stackProject(t: Test) {
       writeFileSync(join(root, 'shop', name), content);
     }
   };
-  /** Runs `stack VERB shop …`. */
-  const stack = ([verb = '', ...args]: string[], options: Parameters<typeof run>[2] = {}, as = context) =>
-    run(as, ['stack', verb, 'shop', ...args], { ...options, env: { ...env, ...options.env } });
+  /** Runs `stack VERB shop …`; for a verb of two words such as `env set`, runs `env set stack/shop …`. */
+  const stack = ([verb = '', ...args]: string[], options: Parameters<typeof run>[2] = {}, as = context) => {
+    const command = verb.includes(' ') ? [...verb.split(' '), 'stack/shop'] : ['stack', verb, 'shop'];
+    return run(as, [...command, ...args], { ...options, env: { ...env, ...options.env } });
+  };
   const file = join(root, 'shop/compose.yaml');
   return {
     agents,

@@ -99,7 +99,7 @@ async function killLeader(): Promise<void> {
 async function rotate(): Promise<string> {
   const caDir = `${cluster.dir}/ca`;
   const { signing: previous } = await status();
-  const { ca_id: next } = await cluster.ctlJson<{ ca_id: string }>(['cert', 'rotate-ca', '--ca-dir', caDir]);
+  const { ca_id: next } = await cluster.ctlJson<{ ca_id: string }>(['cluster', 'cert', 'rotate-ca', '--ca-dir', caDir]);
   const second = await cluster.ctl(['cluster', 'cert', 'rotate-ca', '--ca-dir', caDir]);
   assert.equal(second.code, 4, `two at once: ${second.stdout}${second.stderr}`);
   await killLeader();
@@ -140,7 +140,7 @@ test('no call fails during two CA rotations, and all certificates are then signe
     'mtls/issued/front/node-2',
   ])
     assert.equal((await readRecord(cluster, path))?.['ca_id'], signing.at(-1), path);
-  const acts = await cluster.ctlJson<{ action: string; subject: string }[]>(['audit', 'list']);
+  const acts = await cluster.ctlJson<{ action: string; subject: string }[]>(['user', 'audit', 'list']);
   for (const caId of signing)
     for (const action of ['ca_published', 'ca_signing'])
       assert.equal(

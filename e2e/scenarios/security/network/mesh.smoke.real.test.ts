@@ -374,7 +374,7 @@ test("photoncloud-ctl shows the endpoints, policies and connections of a node's 
   const control = await controlUrl('a');
   await eventually(cluster, 'a call of t', async () => (await curl('-x', control, 'http://t/')).status === 200);
   const here = ['--agent-config', join(cluster.dir, 'node-1.toml')];
-  const { ways } = await cluster.ctlJson<EndpointsView>(['mesh', 'endpoints', 't', ...here]);
+  const { ways } = await cluster.ctlJson<EndpointsView>(['network', 'mesh', 'endpoints', 't', ...here]);
   const way = ways.find(({ source }) => source === 'a');
   assert.deepEqual(
     [way?.endpoint, way?.transport, way?.failures],
@@ -383,6 +383,7 @@ test("photoncloud-ctl shows the endpoints, policies and connections of a node's 
   const shown = await cluster.ctl(['network', 'mesh', 'policies', 't', ...here]);
   assert.match(shown.stdout, /^a +t +uses mtls +policy \S+ \(\* → t\) +-$/m, shown.stderr);
   const live = await cluster.ctl([
+    'network',
     'policy',
     'explain',
     '*',

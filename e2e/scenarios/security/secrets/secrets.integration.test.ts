@@ -129,6 +129,7 @@ test('a value is in its instance, and in no store, export, log, process list or 
   assert.equal(app.variable, sha256Hex(variable));
   const admin = join(cluster.dir, 'admin');
   await must([
+    'cluster',
     'store',
     'credentials',
     '--name',
@@ -157,7 +158,7 @@ test('a viewer gets no value from any record, event, log or audit record, and no
   const viewer = await logIn(cluster, 'viewer');
   const asViewer = (...args: string[]) => cluster.ctl([...args, ...viewer]);
   const reads = [
-    ['audit', 'list'],
+    ['user', 'audit', 'list'],
     ['events'],
     ['secret', 'list'],
     ['describe', 'service', 'shop-web'],

@@ -132,9 +132,10 @@ interface Rotation {
  */
 async function rotate(...flags: string[]): Promise<void> {
   const calls = steadyCalls(address, 'front');
-  const status = () => cluster.ctlJson<Rotation>(['cert', 'rotate-ca', '--status']);
+  const status = () => cluster.ctlJson<Rotation>(['cluster', 'cert', 'rotate-ca', '--status']);
   const waitsFor = (code: string) => async () => (await status()).rotation?.waits.some(({ reason }) => reason === code);
   const { ca_id: next } = await cluster.ctlJson<{ ca_id: string }>([
+    'cluster',
     'cert',
     'rotate-ca',
     '--ca-dir',

@@ -92,7 +92,7 @@ test('a node that writes new keys without end is suspended too, and compaction t
     const { code, stderr } = await cluster.ctl(['cluster', 'store', ...args]);
     assert.equal(code, 0, stderr);
   }
-  const { bytes } = first(await cluster.ctlJson<{ bytes: number }[]>(['store', 'status']));
+  const { bytes } = first(await cluster.ctlJson<{ bytes: number }[]>(['cluster', 'store', 'status']));
   assert.ok(bytes < large.length, `${bytes} bytes`);
 });
 

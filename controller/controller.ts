@@ -41,7 +41,8 @@ import { AddressChecks, type NodeNetwork } from '#controller/nodes/address-check
 import type { Lead } from './alerts/alerts.ts';
 import { factsOf, parseCluster } from './alerts/problem-facts.ts';
 import { isOfNode, type RecordInput, recordTrial } from './record-trial.ts';
-import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
+import type { ProblemFacts } from '#plan/explain/findings/facts.ts';
+import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { Applier } from './apply.ts';
 import { copyReports, type CopyPorts } from './copy-reports.ts';

@@ -45,7 +45,7 @@ import { Recreator } from './stacks/recreator.ts';
 import { openOwnStore } from './store/connect.ts';
 import { backupArgument, runBackupWorker } from '#controller/store/backup-worker.ts';
 import { whenAborted } from '#platform/promises.ts';
-import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
+import type { ProblemFacts } from '#plan/explain/findings/facts.ts';
 import { imageSourcesFor } from '#plan/images/sources.ts';
 
 const dayMs = 86_400_000;

@@ -6,7 +6,7 @@ import { oncePer } from '#model/core/once-per.ts';
 import type { ParsedEntry, ValidEntry } from '#model/store/entry.ts';
 import { type ClusterSnapshot, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
 import { entryKindOf, keyAndRevisionOf } from '#plan/core/entries.ts';
-import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
+import type { ProblemFacts } from '#plan/explain/findings/facts.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import { planAddresses } from '#plan/network/names/plan.ts';

@@ -23,7 +23,8 @@ import {
   testAlert,
   withoutTexts,
 } from '#plan/explain/problems/alerts.ts';
-import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
+import type { ProblemFacts } from '#plan/explain/findings/facts.ts';
+import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { validRecordsOf } from '#plan/core/entries.ts';
 import type { ClusterPorts, Guard, KeyValue, Timer } from '#platform/ports.ts';

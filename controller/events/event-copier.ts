@@ -17,7 +17,7 @@ import {
   markEvent,
   storeOutage,
 } from '#plan/explain/past-events.ts';
-import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
+import type { ProblemFacts } from '#plan/explain/findings/facts.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { mirroredHistory } from '#ops/store/mirrored-records.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';

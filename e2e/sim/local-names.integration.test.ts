@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
-import { localNameStates } from '#plan/explain/why/local-names.ts';
+import { localNameStates } from '#plan/explain/findings/local-names.ts';
 import { History } from '#e2e/sim/world/history.ts';
 import { Machines } from '#e2e/sim/world/machines.ts';
 import { Operator } from '#e2e/sim/world/operator.ts';

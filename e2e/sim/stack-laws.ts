@@ -38,8 +38,14 @@ export function containersOf({ world }: Observed): UnitSpec[] {
 /** Returns what `problems` shows for the stack, without notices. */
 export function problemsOf({ history, world }: Observed): ClusterProblem[] {
   const all = [...history.stored.values()].flatMap(({ parsed }) => parsed ?? []);
-  const unknown = { strays: [], waiting: 0, previousMeta: undefined, access: undefined };
-  const problems = findProblems({ ...unknown, all, leader: history.leader(), nowMs: world.clock.now() });
+  const unknown = { term: 0, strays: [], waiting: 0, previousMeta: undefined, access: undefined };
+  const problems = findProblems({
+    ...unknown,
+    clusterId,
+    all,
+    leader: history.leader(),
+    nowMs: world.clock.now(),
+  });
   return problems.filter((problem) => problem.stack === stack && problem.severity !== 'notice');
 }
 

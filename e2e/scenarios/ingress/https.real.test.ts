@@ -13,7 +13,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
 import type { Run } from '#model/core/generated.ts';
-import type { HostCertificate } from '#plan/explain/why/https.ts';
+import type { HostCertificate } from '#plan/explain/findings/https.ts';
 import { run } from '#testing/cluster.ts';
 import { OpensslWorkshop } from '#testing/openssl.ts';
 import { commandOf } from '#testing/programs.ts';

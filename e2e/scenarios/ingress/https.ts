@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { request } from 'node:https';
 import type { TLSSocket } from 'node:tls';
-import type { HostCertificate } from '#plan/explain/why/https.ts';
+import type { HostCertificate } from '#plan/explain/findings/https.ts';
 import { type Cluster, type Output, startCluster } from '#testing/cluster.ts';
 import { demoAppPath } from '#testing/images.ts';
 import { patienceMs } from '#testing/scratch.ts';

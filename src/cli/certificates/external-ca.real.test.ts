@@ -19,7 +19,7 @@ import { mayCertify } from '#pki/ca/external.ts';
 import { issueLeaf, issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { nextCa } from '#plan/certificates/ca-record.ts';
-import { expiryTroubles } from '#plan/explain/doctor/authorities.ts';
+import { caExpiryFindings } from '#plan/explain/findings/certificates.ts';
 
 let pki: CompanyPki;
 before(() => void (pki = new CompanyPki()));
@@ -215,9 +215,9 @@ test('doctor warns 180 days before the first certificate of the chain expires, a
     issueLeaf(issuing, { identity, publicKey: generateKey().privateKey, now: end + dayMs }).notAfter,
     end + 91 * dayMs,
   );
-  assert.deepEqual(expiryTroubles(await record(), end - 181 * dayMs), []);
+  assert.deepEqual(caExpiryFindings(await record(), end - 181 * dayMs), []);
   assert.match(
-    expiryTroubles(await record(), end - 179 * dayMs)[0]?.message ?? '',
+    caExpiryFindings(await record(), end - 179 * dayMs)[0]?.message ?? '',
     new RegExp(`issuing CA ${issuing.caId} expires in`),
   );
   // Backups and `store secure` try each CA of the directory that can still sign.

@@ -8,7 +8,7 @@ import { printResult } from '#cli/output/result.ts';
 import { paint, visible } from '#platform/terminal.ts';
 import { maxListed, warnIfCut } from './events.ts';
 
-const tones = { critical: 'bad', warning: 'warn', notice: 'dim' } as const;
+export const severityTones = { critical: 'bad', warning: 'warn', notice: 'dim' } as const;
 
 export function addProblemsCommand(program: Command): void {
   program
@@ -26,7 +26,9 @@ export function addProblemsCommand(program: Command): void {
         if (problems.length === 0) out('no problems\n');
         for (const problem of problems) {
           const start = problem.since === undefined ? '' : `, since ${problem.since}`;
-          out(`${paint(problem.severity, tones[problem.severity], colour)}${start}\n${problemText(problem, colour)}`);
+          out(
+            `${paint(problem.severity, severityTones[problem.severity], colour)}${start}\n${problemText(problem, colour)}`,
+          );
         }
       });
       return problems.some(({ severity }) => severity === 'critical') ? exitCodes.failed : exitCodes.done;
@@ -46,7 +48,7 @@ async function printPast(context: Context, range: PastFilter): Promise<number> {
     if (problems.length === 0) out('no problems were recorded in this time\n');
     for (const { ended_at: end = 'now', message, reason, severity, since, subject } of problems)
       out(
-        `${paint(severity, tones[severity], colour)}, ${since} to ${end}\n  ${visible(`${subject}: ${reason}: ${message}`)}\n`,
+        `${paint(severity, severityTones[severity], colour)}, ${since} to ${end}\n  ${visible(`${subject}: ${reason}: ${message}`)}\n`,
       );
   });
   return exitCodes.done;
@@ -54,5 +56,5 @@ async function printPast(context: Context, range: PastFilter): Promise<number> {
 
 /** Formats a problem as two indented lines: the cause, and the advice. */
 export function problemText({ advice, message, reason, severity, subject }: ClusterProblem, colour: boolean): string {
-  return `  ${visible(subject)}: ${paint(reason, tones[severity], colour)}: ${visible(message)}\n    do: ${visible(advice)}\n`;
+  return `  ${visible(subject)}: ${paint(reason, severityTones[severity], colour)}: ${visible(message)}\n    do: ${visible(advice)}\n`;
 }

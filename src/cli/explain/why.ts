@@ -12,6 +12,7 @@ import { ageOf } from '#cli/output/columns.ts';
 import { printResult } from '#cli/output/result.ts';
 import { paint, visible } from '#platform/terminal.ts';
 import { printLastOutput } from '#cli/logs/last-output.ts';
+import { severityTones } from './problems.ts';
 
 /** Adds `why`. */
 export function addWhyCommand(program: Command): void {
@@ -59,14 +60,14 @@ function textOf(context: Context, { kind, id, desired, actual, blocked, next, hi
 }
 
 function obstacleLines(
-  { subject, reason, message, since, retry_at: retryAt, advice }: Obstacle,
+  { subject, reason, severity, message, since, retry_at: retryAt, advice }: Obstacle,
   nowMs: number,
   colour: boolean,
 ): string[] {
   const sinceText = since === undefined ? '' : `, for ${ageOf(since, nowMs)}`;
   const retryText = retryAt === undefined ? '' : `; retried ${whenText(retryAt, nowMs)}`;
   return [
-    `${visible(subject)}: ${paint(visible(reason), 'bad', colour)}${sinceText}: ${visible(message)}${retryText}`,
+    `${visible(subject)}: ${paint(visible(reason), severityTones[severity], colour)}${sinceText}: ${visible(message)}${retryText}`,
     `  do: ${visible(advice)}`,
   ];
 }

@@ -1,6 +1,6 @@
 // tls list|root: shows the certificates of routes.
 import type { Command } from '@commander-js/extra-typings';
-import type { HostCertificate } from '#plan/explain/why/https.ts';
+import type { HostCertificate } from '#plan/explain/findings/https.ts';
 import { untilOf } from '#cli/output/columns.ts';
 import { printTable, printText } from '#cli/output/result.ts';
 import type { TableRow } from '#cli/output/table.ts';

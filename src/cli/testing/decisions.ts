@@ -4,7 +4,7 @@ import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { timestamp } from '#model/core/time.ts';
 import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { memoryOfRecords } from '#plan/explain/why/why.ts';
+import { memoryOfRecords } from '#plan/explain/findings/memory.ts';
 import { progressOf } from '#plan/apps/rollouts/progress.ts';
 import { drainProgress } from '#ops/nodes/drain-progress.ts';
 import { exitCodeOfRun } from '#cli/jobs/job.ts';

@@ -544,14 +544,15 @@ Users must log in again, because a restore ends all sessions.${backup?.target ? 
   // Parts that have just started may need a moment. On a slow machine, a node is active before its agent has written
   // its rules.
   const writesRules = await hasFirewallRules();
-  const mayPassSoon = ({ check, result }: Finding): boolean =>
-    result === 'fail' || (check === 'packet_filter' && writesRules);
+  const mayPassSoon = ({ check, reason, result }: Finding): boolean =>
+    result === 'fail' || reason === 'master_key_missing' || (check === 'packet_filter' && writesRules);
   const until = performance.now() + 60_000;
   await insist(signal, 'doctor', async () => {
     // A new cluster has no target yet, and a restored one is still sending its first backup.
-    const found = (await runAsAdmin<Finding[]>(host, ['doctor'])).filter(
-      ({ check, result }) => result !== 'pass' && check !== 'backup',
-    );
+    const found = (await runAsAdmin<Finding[]>(host, ['doctor']))
+      .filter(({ check, result }) => result !== 'pass' && check !== 'backup')
+      // Only the operator can unseal the cluster, after this command.
+      .map((finding): Finding => (finding.reason === 'sealed' ? { ...finding, result: 'warn' } : finding));
     troubles = found.map((finding) => ({ ...finding, message: `${finding.check}: ${finding.message}` })) as Trouble[];
     return performance.now() > until || !found.some(mayPassSoon) || undefined;
   });

@@ -31,6 +31,7 @@ export const certificateReasons = {
     { service: 'text', expired_at: 'text' },
     ({ service, expired_at }) => `the certificate of ${service} expired ${expired_at}`,
     signerAdvice,
+    'critical',
   ),
   certificate_revoked: row(
     { service: 'text?', problem: 'text?' },
@@ -39,8 +40,9 @@ export const certificateReasons = {
         ? 'its certificates are revoked'
         : `the certificate of ${service} on this node is revoked, and it gets no other: ${problem}`,
     'to allow it new certificates: photoncloud-ctl cert renew service/NAME',
+    'critical',
   ),
-  identity_lost: row({ problem: 'text', advice: 'text?' }, ({ problem }) => problem, joinAgain),
+  identity_lost: row({ problem: 'text', advice: 'text?' }, ({ problem }) => problem, joinAgain, 'critical'),
   api_unreachable: failure(signerAdvice),
   api_denied: failure("the controller's log shows why it does not sign for this node"),
   // What doctor finds among files with keys.

@@ -29,3 +29,13 @@ export function age(ms: number): string {
   if (seconds < 172_800) return `${Math.floor(seconds / 3600)}h`;
   return `${Math.floor(seconds / 86_400)}d`;
 }
+
+const secondsByUnit = Object.entries({ day: 86_400, hour: 3600, minute: 60 });
+
+/** Formats a duration in words, such as `3 hours`. */
+export function span(ms: number): string {
+  const seconds = Math.round(Math.abs(ms) / 1000);
+  const [unit, size] = secondsByUnit.find(([, size]) => seconds >= 2 * size) ?? ['second', 1];
+  const amount = Math.floor(seconds / size);
+  return `${amount} ${unit}${amount === 1 ? '' : 's'}`;
+}

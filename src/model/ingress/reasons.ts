@@ -52,12 +52,14 @@ export const ingressReasons = {
     ({ bytes, most, service }) =>
       `${service} gets no new or changed routes: its routes take ${bytesText(bytes)}, and the routes of the cluster would exceed their limit of ${bytesText(most)}. Its domains with new access rules respond with 503`,
     ({ edit }) => `use fewer routes in its stack, or shorter headers, allow lists and pages: ${edit}`,
+    'critical',
   ),
   auth_refused: row(
     { service: 'text', target: 'text', problem: 'text' },
     ({ service, target, problem }) =>
       `routes of ${service} with forward_auth answer 503, because it may not call ${target}: ${problem}`,
     'apply an MTLSPolicy with access: allow for these services, or name another service in forward_auth',
+    'critical',
   ),
   /** A TCP or UDP route. `cause` chooses the advice; without `node`, it is closed on all. */
   route_closed: row(
@@ -78,6 +80,7 @@ export const ingressReasons = {
         ? `free the port (ss -ltunp 'sport = :${listen}' shows the process), or choose ${other}`
         : `choose ${other}`;
     },
+    'critical',
   ),
   // Routes that are not served.
   no_ingress: row(
@@ -85,6 +88,7 @@ export const ingressReasons = {
     ({ host, path }) => `no node serves ${host}${path}`,
     ({ edit }) =>
       `start a node with Caddy and the role ingress, or add the role to one: ${edit}. See docs/guides/add-machines.md#make-a-node-an-ingress-node. For photoncloud-ctl dev, install Caddy and start a new cluster with --dir`,
+    'critical',
   ),
   dashboard_unserved: row(
     { host: 'text' },
@@ -119,6 +123,7 @@ export const ingressReasons = {
     ({ host, path, secret, problem }) =>
       `${host}${path} answers 503, because basic_auth cannot use ${secret}: ${problem}`,
     'set a user and a password: photoncloud-ctl secret set NAME --stack STACK --basic-auth USER. If it has those, check that a controller runs',
+    'critical',
   ),
   /** For a route beyond those whose cause the node reports. */
   route_unusable: row(
@@ -143,15 +148,18 @@ export const ingressReasons = {
     {},
     () => 'this node has the role ingress, but serves no domains: caddy.mode is off in the configuration of its agent',
     "set caddy.mode in the agent's configuration, or remove the role ingress from the node",
+    'critical',
   ),
   caddy_unreachable: failure(
     "the agent restarts its own Caddy within a minute if that hangs. Otherwise check that Caddy is installed and runs on the node, and its admin address in the agent's configuration",
+    'critical',
   ),
-  caddy_refused: failure("read Caddy's log on the node"),
+  caddy_refused: failure("read Caddy's log on the node", 'critical'),
   caddy_too_old: row(
     {},
     () => 'its Caddy lacks the PROXY protocol, and refuses connections that use it',
     'install Caddy 2.7 or newer on the node, or remove ingress.proxy_protocol: photoncloud-ctl edit cluster',
+    'critical',
   ),
   caddy_outdated: row(
     { node: 'text' },
@@ -277,6 +285,7 @@ export const ingressReasons = {
     { address: 'text', output: 'text' },
     ({ address, output }) => `floating.command could not move ${address} to this node: ${output}`,
     'fix the command, then restart the agent',
+    'critical',
   ),
   floating_not_moved: row(
     {},

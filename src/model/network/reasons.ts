@@ -110,6 +110,7 @@ export const networkReasons = {
     {},
     () => 'services here need a sidecar, and mesh.enabled is false in the configuration of the agent',
     "set mesh.enabled in the agent's configuration, or mesh_mode: none in the service",
+    'critical',
   ),
   /** `address`: where the sidecar is to take the app's calls, and another process listens. */
   sidecar_pending: row(
@@ -124,6 +125,7 @@ export const networkReasons = {
     { problem: 'text' },
     ({ problem }) => problem,
     (about) => `read the sidecar's log: ${nodeLogsCommand(about)}`,
+    'critical',
   ),
   sidecar_problem: row(
     { service: 'text', problem: 'text' },

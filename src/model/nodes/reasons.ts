@@ -99,7 +99,12 @@ export const nodeReasons = {
     'critical',
   ),
   // Its agent and its engines.
-  engine_unreachable: row({ problem: 'text', driver: 'text?', advice: 'text?' }, ({ problem }) => problem, checkEngine),
+  engine_unreachable: row(
+    { problem: 'text', driver: 'text?', advice: 'text?' },
+    ({ problem }) => problem,
+    checkEngine,
+    'critical',
+  ),
   engine_lost: row(
     { problem: 'text', advice: 'text?' },
     ({ problem }) => `its container does not run, and the agent can't start it: ${problem}`,
@@ -182,6 +187,7 @@ export const nodeReasons = {
       `this machine no longer has its address ${address}; ${current === undefined ? 'it has none that peers can reach' : `it has ${current}`}`,
     ({ edit }) =>
       `give the machine its address again, or set ip to the new one: ${edit}. With node.follow_address = true the agent does that itself`,
+    'critical',
   ),
   address_refused: row(
     { address: 'text', cause: 'text' },

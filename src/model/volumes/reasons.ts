@@ -199,7 +199,7 @@ export const volumeReasons = {
     ({ path }) => `the disk with ${path} is almost full`,
     'free disk space on the node: docker system df shows what Docker uses. The agent removes unused images by itself, but only those that it has pulled',
   ),
-  disk_full: failure('free disk space on the node'),
+  disk_full: failure('free disk space on the node', 'critical'),
   no_space: row(
     { path: 'text' },
     ({ path }) => `the disk with ${path} has no free space or inodes`,
@@ -209,6 +209,7 @@ export const volumeReasons = {
     { path: 'text' },
     ({ path }) => `the disk with ${path} is read-only`,
     'look for disk errors in the log of the kernel (journalctl -k), repair the file system, and mount it writable',
+    'critical',
   ),
   files_missing: failure('wait for the controller to send them; if the stack has not kept them, deploy it again'),
   mount_missing: failure('mount it on the node; the agent then starts the app'),

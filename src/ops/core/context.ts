@@ -2,7 +2,7 @@
 import type { Clock, Random, Store } from '#platform/ports.ts';
 import type { Principal } from '#plan/access/principal.ts';
 import type { StoreOperator } from '#plan/access/user-changes.ts';
-import type { StoreAccessFacts } from '#plan/explain/doctor/facts.ts';
+import type { StoreAccessFacts } from '#plan/explain/findings/facts.ts';
 import type { ListedEvent, PastProblem, PastQuery } from '#plan/explain/past-events.ts';
 import type { Voter } from '#plan/reboots/impact.ts';
 import type { AuditChain } from '#store/audit/chain.ts';

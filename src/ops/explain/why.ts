@@ -4,19 +4,16 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
-import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { deniedCalls } from '#plan/explain/why/denied-calls.ts';
-import { hostCertificates } from '#plan/explain/why/https.ts';
+import { indexFacts } from '#plan/explain/findings/facts.ts';
 import type { Explanation, WhySubject } from '#plan/explain/why/parts.ts';
 import { explainStack } from '#plan/explain/why/stack.ts';
-import { explain } from '#plan/explain/why/why.ts';
+import { explain, whyInputOf } from '#plan/explain/why/why.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
-import { isStoreFull } from '#ops/store/inspect.ts';
-import { withoutOverdue } from '#plan/nodes/silent.ts';
 import { kindOf, parseIds } from '#ops/store/kinds.ts';
 import { checkExists } from '#ops/store/read.ts';
-import { readSnapshot } from '#ops/store/snapshot.ts';
+import { snapshotOf } from '#ops/store/snapshot.ts';
+import { readFacts } from './facts.ts';
 
 /**
  * Explains a stack, or any subject of events, such as `web` or `node/node-1`. Throws `not_found`, and `invalid_argument` for a
@@ -24,20 +21,15 @@ import { readSnapshot } from '#ops/store/snapshot.ts';
  * @role viewer for stacks
  */
 export async function explainSubject(context: OpContext, input: { subject: string }): Promise<Explanation> {
-  const storeFull = await isStoreFull(context);
-  const { all, snapshot, events, leader } = await readSnapshot(context, (stored, nowMs) =>
-    withoutOverdue(stored, nowMs, storeFull),
-  );
-  const denied = deniedCalls(all, snapshot.nowMs);
-  const certificates = hostCertificates(all, snapshot.nowMs);
-  const facts = { snapshot, events, leader, storeFull, denied, certificates };
+  const read = await readFacts(context);
+  const facts = await compute(context, () => indexFacts(read));
+  const snapshot = snapshotOf(context, { ...facts, revision: read.revision });
   const stack = stackIn(snapshot.tables, input.subject);
-  const ofStack =
-    stack && (await compute(context, () => explainStack({ ...facts, plan: planCluster(snapshot) }, stack)));
+  const ofStack = stack && (await compute(context, () => explainStack(whyInputOf(facts, snapshot), stack)));
   if (ofStack) return ofStack;
 
   const subject = subjectOf(snapshot.tables, input.subject);
-  const explanation = await compute(context, () => explain({ ...facts, plan: planCluster(snapshot) }, subject));
+  const explanation = await compute(context, () => explain(whyInputOf(facts, snapshot), subject));
   if (explanation) return explanation;
   await checkExists(context);
   throw missing(snapshot.tables, subject);

@@ -1,5 +1,5 @@
 // The certificates of routes.
-import { type HostCertificate, hostCertificates } from '#plan/explain/why/https.ts';
+import { type HostCertificate, hostCertificates } from '#plan/explain/findings/https.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkExists, listKind } from '#ops/store/read.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';

@@ -2,7 +2,7 @@
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
-import { streamStates } from '#plan/explain/why/streams.ts';
+import { streamStates } from '#plan/explain/findings/streams.ts';
 import { imageNameOf } from '#plan/stacks/built-images.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { lastRun } from '#plan/apps/services/dependencies.ts';

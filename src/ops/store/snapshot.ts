@@ -7,7 +7,7 @@ import type { Event } from '#model/core/generated.ts';
 import { clusterPrefix, leaderKey } from '#model/core/keys.ts';
 import { type ClusterSnapshot, type ClusterTables, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
 import { withFrozenRecords } from '#plan/core/frozen.ts';
-import { memoryOfRecords } from '#plan/explain/why/why.ts';
+import { memoryOfRecords } from '#plan/explain/findings/memory.ts';
 import { holdCluster, type OpContext } from '#ops/core/context.ts';
 import { parseAll } from './read.ts';
 
@@ -39,11 +39,25 @@ export async function readSnapshot(
     if (parsed.ok && parsed.kind === 'event') events.push(parsed.entry);
     else putParsed(tables, parsed);
   }
-  const nowMs = clock.now();
-  const monotonicMs = clock.monotonic();
   const leader = kvs.find(({ key }) => key === leaderKey(clusterId));
-  const memory = memoryOfRecords(tables, events, leader?.createRevision, { nowMs, monotonicMs });
-  const snapshot = {
+  const snapshot = snapshotOf(context, { tables, events, revision, term: leader?.createRevision, nowMs: clock.now() });
+  return { all, snapshot, events, leader: leader?.value };
+}
+
+/** Returns the planner's snapshot of some tables. `term`: the revision at which the leader was elected. */
+export function snapshotOf(
+  { clock, stacks }: OpContext,
+  read: {
+    tables: ClusterTables;
+    events: readonly Entry<Event>[];
+    revision: number;
+    term: number | undefined;
+    nowMs: number;
+  },
+): ClusterSnapshot {
+  const { events, nowMs, revision, tables, term } = read;
+  const monotonicMs = clock.monotonic();
+  return {
     revision,
     nowMs,
     monotonicMs,
@@ -51,9 +65,9 @@ export async function readSnapshot(
     newUid: 'preview0',
     schedules: cronSchedules,
     tables,
-    memory,
+    memory: memoryOfRecords(tables, events, term, { nowMs, monotonicMs }),
+    isPartial: stacks !== undefined,
   };
-  return { all, snapshot: { ...snapshot, isPartial: context.stacks !== undefined }, events, leader: leader?.value };
 }
 
 /** Builds tables from a mirror. Parses a record only if it has changed. */

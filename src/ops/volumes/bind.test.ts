@@ -4,16 +4,14 @@ import { test } from 'node:test';
 import type { Node } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
-import { readSnapshot } from '#ops/store/snapshot.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import type { NodeVolume } from '#plan/volumes/report.ts';
 import { opContext } from '#ops/testing/context.ts';
-import { findProblems } from '#plan/explain/problems/problems.ts';
-import { explain } from '#plan/explain/why/why.ts';
 import { clusterId } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
 import { refuseNodeInUse } from '#ops/write/node-in-use.ts';
 import { readExisting } from '#ops/store/read.ts';
+import { askProblems, askWhy } from '#plan/explain/testing/ask.ts';
 import { bindVolume } from './bind.ts';
 
 const at = '2026-01-01T00:00:00Z';
@@ -68,22 +66,9 @@ async function contextOf(cluster: RestoringCluster, volumes = [full]) {
   return context;
 }
 
-async function adviceIn(cluster: RestoringCluster): Promise<string[]> {
-  const { all } = await readSnapshot(await contextOf(cluster));
-  const facts = {
-    all,
-    nowMs: cluster.nowMs,
-    leader: 'c',
-    strays: [],
-    waiting: 0,
-    previousMeta: undefined,
-    access: undefined,
-  };
-  const why = explain(
-    { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'c' },
-    { kind: 'service', ids: ['db'] },
-  );
-  const problems = findProblems(facts).filter(({ subject }) => subject.startsWith('service/db'));
+function adviceIn(cluster: RestoringCluster): string[] {
+  const why = askWhy(cluster, { kind: 'service', ids: ['db'] });
+  const problems = askProblems(cluster).filter(({ subject }) => subject.startsWith('service/db'));
   return [problems, why?.blocked ?? []].map((list) => list.map(({ advice }) => advice).join('\n'));
 }
 
@@ -103,7 +88,7 @@ test('the copy on another node is named before a restore, and only a bind starts
     [lose(restored(), false), ' --machine-is-off'],
     [reportMissing(restored()), ''],
   ] as const) {
-    for (const advice of await adviceIn(cluster))
+    for (const advice of adviceIn(cluster))
       assert.match(advice, new RegExp(`^first check .* volume bind db/0 n1${flag}; otherwise .*backup restore`, 'm'));
     assert.equal(cluster.homeOf(), 'n0');
     if (flag) await assert.rejects(bind(cluster, 'n1'), /may still run/);
@@ -160,7 +145,7 @@ test('a copy with another identity on the recorded node is adopted in the same w
   const cluster = reportMissing(restored({ volumes: [] }));
   await assert.rejects(bind(cluster, 'n0'), /reports no copy/);
   change(cluster, 'n0', { volumes: ['data'] });
-  for (const advice of await adviceIn(cluster)) assert.match(advice, /volume bind db\/0 n0;/);
+  for (const advice of adviceIn(cluster)) assert.match(advice, /volume bind db\/0 n0;/);
   await bind(cluster, 'n0');
   assert.deepEqual(cluster.assignments('db').at(-1)?.copies, { data: 'any' });
 });
@@ -174,7 +159,7 @@ test('a marked copy, that of another replica, and one beside usable data are nei
     [foreign, /reports no copy/],
     [restored(), /bound to node n0 already/],
   ] as const) {
-    assert.doesNotMatch((await adviceIn(cluster)).join(), /volume bind/);
+    assert.doesNotMatch(adviceIn(cluster).join(), /volume bind/);
     await assert.rejects(bind(cluster, 'n1', true), refusal);
   }
 });
@@ -191,7 +176,7 @@ test('no slot follows that can start on another volume of its own', async () => 
 });
 
 test('without a restore of the cluster, another copy is not advised', async () => {
-  assert.doesNotMatch((await adviceIn(lose(restored({}, false)))).join(), /volume bind/);
+  assert.doesNotMatch(adviceIn(lose(restored({}, false))).join(), /volume bind/);
 });
 
 test('the deletion of a silent node advises no drain', async () => {

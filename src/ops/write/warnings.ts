@@ -37,7 +37,7 @@ import { describeRule, type PolicyQuery, resolvePolicy } from '#plan/network/pol
 import { networkLookup, networksInServices } from '#plan/network/policies/networks.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
 import { leftByUpdate } from '#plan/volumes/left-behind.ts';
-import { reservedLocalName, wildcardNote } from '#plan/explain/why/local-names.ts';
+import { reservedLocalName, wildcardNote } from '#plan/explain/findings/local-names.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
 import { scaledDatabaseNote } from './database-guards.ts';
 import { listKind, readEntries, readRecord, readRecords } from '#ops/store/read.ts';

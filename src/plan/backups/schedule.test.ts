@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PruneResult } from '#model/backups/backups.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { Backup, BackupRequest, BackupTarget, Service, VolumeOrder } from '#model/core/generated.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { volumeAt } from '#model/volumes/slot-volumes.ts';
@@ -12,9 +11,8 @@ import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { agesOf, backupFindings } from '#plan/backups/findings.ts';
-import { findProblems } from '#plan/explain/problems/problems.ts';
-import { explain } from '#plan/explain/why/why.ts';
 import { volumeRows } from '#plan/explain/usage/volume-rows.ts';
+import { askProblems, askWhy } from '#plan/explain/testing/ask.ts';
 import { isSameApp } from './dumps.ts';
 import { backupEvents } from './findings.ts';
 import { surplusSnapshots } from './retention.ts';
@@ -105,16 +103,7 @@ class Cluster extends ModelCluster {
 
   /** Those that send an alert. */
   problems(of = 'backup/'): string[] {
-    const all = [...this.store].flatMap(([key, stored]) => parseEntry('test', { key, ...stored, lease: '1' }) ?? []);
-    const found = findProblems({
-      all,
-      leader: 'c',
-      nowMs: this.nowMs,
-      strays: [],
-      waiting: 0,
-      previousMeta: undefined,
-      access: undefined,
-    });
+    const found = askProblems(this);
     return found
       .filter(({ severity, subject }) => severity !== 'notice' && subject.startsWith(of))
       .map(({ reason }) => reason);
@@ -793,8 +782,7 @@ test('while a restore has left out a database, the backups from before it stay, 
 test('why says that a failed verification is retried, also once the retry is due and while it runs', () => {
   const cluster = new Cluster();
   const next = (): string => {
-    const input = { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'controller-1' };
-    const steps = explain(input, { kind: 'service', ids: ['db'] })?.next ?? [];
+    const steps = askWhy(cluster, { kind: 'service', ids: ['db'] })?.next ?? [];
     return steps.map(({ action, when }) => `${action}: ${when}`).join('\n');
   };
   cluster.report();

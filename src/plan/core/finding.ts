@@ -1,18 +1,19 @@
 // The result of a check of a machine or the cluster, and facts that may be unknown.
-import type { Reason } from '#model/explain/reasons.ts';
 
 /** One line of `doctor`. */
 export interface Finding {
   /** Code of the check, in snake_case. */
   check: string;
   result: 'pass' | 'warn' | 'fail';
+  /** The code under which `problems` and `why` know it. Absent for what only a probe of `doctor` finds. */
+  reason?: string;
   message: string;
   /** What to do next; absent if the check passes. */
   advice?: string;
 }
 
-/** `cause`: absent if the catalog has no reason for it. */
-export type Trouble = Omit<Finding, 'check' | 'result'> & { result: 'warn' | 'fail'; advice: string; cause?: Reason };
+/** A result of a check that has not passed. */
+export type Trouble = Omit<Finding, 'check' | 'result'> & { result: 'warn' | 'fail'; advice: string };
 
 /** Why a fact could not be read. */
 export interface Unknown {

@@ -7,8 +7,8 @@ import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { eventsOfAction } from '#plan/loops/cluster/events.ts';
 import type { Explanation } from '#plan/explain/why/parts.ts';
-import { explain } from '#plan/explain/why/why.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
+import { askWhy } from '#plan/explain/testing/ask.ts';
 import { jobNameOf, databaseJobOf, newServer, type Server, serverOf, withDatabases } from './records.ts';
 import { describePreviousData, planDatabaseUpgrade } from './upgrade.ts';
 
@@ -60,8 +60,7 @@ function requestUpgrade(cluster: ModelCluster, image = 'postgres:18'): void {
 }
 
 function whyOf(cluster: ModelCluster): Explanation {
-  const input = { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'one' };
-  return explain(input, { kind: 'service', ids: ['main'] }) ?? assert.fail();
+  return askWhy(cluster, { kind: 'service', ids: ['main'] }) ?? assert.fail();
 }
 
 const blockedOf = (cluster: ModelCluster): string[] => whyOf(cluster).blocked.map(({ reason }) => reason);

@@ -2,11 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Archive, DatabaseChange, Service, VolumeOrder } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { archivesOf, msOf, pointOf, type RestoreWindow, windowsOf } from '#plan/backups/archives.ts';
 import { foldersAfterRestore } from '#plan/backups/repository.ts';
-import { findProblems } from '#plan/explain/problems/problems.ts';
 import { restoredContent } from '#plan/install/recovery/cluster-backups.ts';
 import { lossWrites, passwordJobs, planRestores } from '#plan/install/recovery/total-loss.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -17,6 +15,7 @@ import { movesOf } from '#plan/volumes/move-record.ts';
 import { retained } from './archive-results.ts';
 import { databaseJobOf, newServer, serverOf } from './records.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
+import { askProblems } from '#plan/explain/testing/ask.ts';
 import { withReplicas } from './replicas.ts';
 import { restoringSlotsOf } from './restore-steps.ts';
 
@@ -114,16 +113,7 @@ class Cluster extends ModelCluster {
   }
 
   get problems(): string[] {
-    const all = [...this.store].flatMap(([key, stored]) => parseEntry('test', { key, ...stored, lease: '1' }) ?? []);
-    const found = findProblems({
-      all,
-      leader: 'c',
-      nowMs: this.nowMs,
-      strays: [],
-      waiting: 0,
-      previousMeta: undefined,
-      access: undefined,
-    });
+    const found = askProblems(this);
     return found.map(({ reason }) => reason).filter((reason) => /^(archive|backups|restore|database)_/.test(reason));
   }
 

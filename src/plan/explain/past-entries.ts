@@ -5,7 +5,8 @@
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { keptMs, type ListedEvent, type PastProblem } from './past-events.ts';
 import { incidentKeyOf } from './problems/alerts.ts';
-import { bySeverity, type ClusterProblem, recordOfSubject } from './problems/problem.ts';
+import { bySeverity, type ClusterProblem } from './problems/problem.ts';
+import { recordOfSubject } from '#plan/explain/findings/finding.ts';
 
 /** An event with its origin. `key`: the same for its repetitions. `node`: the one that has reported it. */
 export interface SourcedEvent {

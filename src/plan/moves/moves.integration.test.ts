@@ -6,9 +6,9 @@ import fc from '#model/testing/fast-check.ts';
 import { roundsOf } from '#model/testing/rounds.ts';
 import { eventsOfAction } from '#plan/loops/cluster/events.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { explain } from '#plan/explain/why/why.ts';
 import { failedMoves, hasEnded, isBeforeSwitch } from '#plan/volumes/move-record.ts';
 import { MovingCluster, serviceWith } from '#plan/moves/testing/moving-cluster.ts';
+import { askWhy } from '#plan/explain/testing/ask.ts';
 
 const db = serviceWith('db', ['data']);
 const beforeSwitch = ['pending', 'preparing', 'copying', 'stopping', 'finishing'] as const;
@@ -94,9 +94,7 @@ test('the plan and why show bytes, rate and the expected stop', () => {
     { kind: 'service', ids: ['db'] },
     { kind: 'node', ids: ['b'] },
   ] as const)
-    assert.ok(
-      explain({ snapshot: cluster.snapshot(), plan, events: [], leader: 'one' }, subject)?.actual.includes(text),
-    );
+    assert.ok(askWhy(cluster, subject)?.actual.includes(text));
 });
 
 test('all that shares data moves in one transaction: writers, readers, stopped services and joiners', () => {

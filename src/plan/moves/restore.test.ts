@@ -6,9 +6,9 @@ import { timestamp } from '#model/core/time.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
-import { explain } from '#plan/explain/why/why.ts';
 import { explainMove } from '#plan/volumes/move-record.ts';
 import { recovering, RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
+import { askWhy } from '#plan/explain/testing/ask.ts';
 
 const phases = (cluster: RestoringCluster): unknown[] => cluster.moves().map(({ phase }) => phase);
 const blocked = (cluster: RestoringCluster, service = 'db'): string =>
@@ -374,8 +374,7 @@ test('a recovery ends if the machine responds again, is repeated after a failure
 
 test('why says where the data of a failed node is, and how old its last backup is', () => {
   const cluster = lost([withData('db')], { afterS: 3 * 3600 });
-  const input = { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'controller-1' };
-  const [first] = explain(input, { kind: 'service', ids: ['db'] })?.blocked ?? [];
+  const [first] = askWhy(cluster, { kind: 'service', ids: ['db'] })?.blocked ?? [];
   assert.match(first?.message ?? '', /is on node n0, which is failed; its last backup is from \S+, 3h ago$/);
 });
 

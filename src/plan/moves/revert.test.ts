@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { createContext } from '#plan/placement/context.ts';
 import { ModelCluster } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { explain } from '#plan/explain/why/why.ts';
 import { nodesWithOldCopy } from './revert.ts';
 import { MovingCluster, serviceWith } from '#plan/moves/testing/moving-cluster.ts';
+import { askWhy } from '#plan/explain/testing/ask.ts';
 
 /** The data has moved from a to b, and b is failed. */
 function lost(): MovingCluster {
@@ -30,10 +30,7 @@ const revert = (cluster: MovingCluster): void => cluster.request('db', 'a', { tr
 test('why names the command only for a node with a marked copy', () => {
   const cluster = lost();
   const advice = (): string | undefined =>
-    explain(
-      { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'one' },
-      { kind: 'service', ids: ['db'] },
-    )
+    askWhy(cluster, { kind: 'service', ids: ['db'] })
       ?.blocked.map((obstacle) => obstacle.advice)
       .join('\n');
   assert.match(

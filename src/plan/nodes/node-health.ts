@@ -9,8 +9,10 @@ import type { NodeView, NodeViews } from '#plan/core/cluster/node-view.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { faultsOf } from './unfit.ts';
 
+type HealthFacts = Pick<ClusterSnapshot, 'memory' | 'monotonicMs' | 'tables'>;
+
 /** Returns the health of all nodes, and whether so many are lost that nothing may move. */
-export function viewNodes(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Timings): NodeViews {
+export function viewNodes(snapshot: HealthFacts, invalid: InvalidIndex, timings: Timings): NodeViews {
   const views = new Map<string, NodeView>();
   for (const id of [...snapshot.tables.nodes.keys()].sort()) views.set(id, viewNode(snapshot, invalid, timings, id));
   const known = [...views.values()];
@@ -33,7 +35,7 @@ export function viewNodes(snapshot: ClusterSnapshot, invalid: InvalidIndex, timi
   return { get, known, massLoss, lostCount: lost.length };
 }
 
-function viewNode(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Timings, id: string): NodeView {
+function viewNode(snapshot: HealthFacts, invalid: InvalidIndex, timings: Timings, id: string): NodeView {
   const entry = snapshot.tables.nodes.get(id);
   const liveness = snapshot.tables.liveness.get(id);
   const node = entry?.record;
@@ -74,7 +76,7 @@ function stateAndIntentOf(node: Node | undefined): Pick<NodeView, 'intent' | 'st
   return { state, intent: state === 'draining' && !ours ? 'draining' : intentOf(node) };
 }
 
-function evaluateAbsent(snapshot: ClusterSnapshot, invalid: InvalidIndex, timings: Timings, view: NodeView): void {
+function evaluateAbsent(snapshot: HealthFacts, invalid: InvalidIndex, timings: Timings, view: NodeView): void {
   const { memory, monotonicMs } = snapshot;
   const settledMs = memory.leaderSinceMs + 2000 * timings.lease_s;
   const served = view.state === 'active' || view.state === 'draining';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { explain } from '#plan/explain/why/why.ts';
+import { askWhy } from '#plan/explain/testing/ask.ts';
 import { changeBeyondQuota } from './quotas.ts';
 
 const quota = { stack: 'shop', cpu_millicores: 300 };
@@ -33,8 +33,7 @@ test('the services of a stack start only within its quota, also in one plan, and
   const cluster = clusterWith(member('a', 2), member('b', 2), other);
   const counts = () => ['shop-a', 'shop-b', 'shop-eu-web'].map((name) => cluster.instances(name).length);
   assert.deepEqual(counts(), [2, 1, 4]);
-  const input = { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'a' };
-  assert.partialDeepStrictEqual(explain(input, { kind: 'service', ids: ['shop-b'] })?.blocked, [
+  assert.partialDeepStrictEqual(askWhy(cluster, { kind: 'service', ids: ['shop-b'] })?.blocked, [
     {
       reason: 'quota_exceeded',
       message: 'the stack shop would need 0.4 CPUs, and its quota is 0.3 CPUs',

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { explain } from '#plan/explain/why/why.ts';
+import { askWhy } from '#plan/explain/testing/ask.ts';
 
 const member = (stack: string, name: string | number, more: Partial<Service> = {}): Service =>
   serviceOf(`${stack}-${name}`, { stack, replicas: 1, ...more });
@@ -34,8 +34,7 @@ test("a stack gets only its share of a node's ports, another one still starts, a
   change(cluster, member('shop', 'web', extraPorts(31)));
   assert.deepEqual([cluster.instances('greedy-a').length, cluster.instances('shop-web').length], [3, 1]);
   assert.match(messagesOf(cluster, 'greedy-a'), /the share of the stack greedy, 256 ports on a node/);
-  const input = { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'a' };
-  assert.match(explain(input, { kind: 'service', ids: ['greedy-a'] })?.blocked[0]?.advice ?? '', /ports_per_node/);
+  assert.match(askWhy(cluster, { kind: 'service', ids: ['greedy-a'] })?.blocked[0]?.advice ?? '', /ports_per_node/);
 
   cluster.put('quota', { stack: 'greedy', ports_per_node: 400 }, 'greedy');
   assert.equal(change(cluster).instances('greedy-a').length, 6);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Service } from '#model/core/generated.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { explain } from '#plan/explain/why/why.ts';
+import { askWhy } from '#plan/explain/testing/ask.ts';
 
 const files = ['a', 'b', 'c', 'd'].map((name) => ({ path: `/${name}`, content: name.repeat(250_000) }));
 const large = (name: string, more: Partial<Service>): Service =>
@@ -22,8 +22,7 @@ test('a record with 1 MB of files and 10,000 replicas starts nothing, says why, 
   const cluster = clusterWith(1, large('big', { replicas: 10_000 }), serviceOf('web'));
   assert.deepEqual([startsOf(cluster, 'big'), startsOf(cluster, 'web')], [0, 1]);
   cluster.settle();
-  const input = { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'a' };
-  assert.partialDeepStrictEqual(explain(input, { kind: 'service', ids: ['big'] })?.blocked, [
+  assert.partialDeepStrictEqual(askWhy(cluster, { kind: 'service', ids: ['big'] })?.blocked, [
     {
       reason: 'size_exceeded',
       message:

@@ -8,10 +8,8 @@ import { nextOfReboot } from './node-step.ts';
 import { planReboot, type RebootRequest } from './order.ts';
 import type { Reboot } from './record.ts';
 import type { RollingReboot } from '#model/core/generated.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
 import { withIntent } from '#plan/nodes/intent.ts';
-import { findProblems } from '#plan/explain/problems/problems.ts';
-import { explain } from '#plan/explain/why/why.ts';
+import { askProblems, askWhy } from '#plan/explain/testing/ask.ts';
 
 const step: RebootStep = { node_id: 'a', boot_id: 'boot', down: [], stops_store: false };
 
@@ -172,17 +170,7 @@ const phases = (cluster: ModelCluster): string =>
   ['a', 'b'].map((id) => cluster.node(id)?.reboot?.phase ?? '-').join(' ');
 
 function problemsOf(cluster: ModelCluster): string[] {
-  const all = [...cluster.store].flatMap(([key, stored]) => parseEntry('test', { key, ...stored, lease: '1' }) ?? []);
-  const facts = {
-    all,
-    nowMs: cluster.nowMs,
-    leader: 'one',
-    strays: [],
-    waiting: 0,
-    previousMeta: undefined,
-    access: undefined,
-  };
-  return findProblems(facts).flatMap(({ message, reason, subject }) =>
+  return askProblems(cluster).flatMap(({ message, reason, subject }) =>
     ['reboot_stopped', 'os_update_stopped'].includes(reason) ? `${subject}: ${message}` : [],
   );
 }
@@ -222,10 +210,7 @@ test('a machine that stays off stops the run, why and problems show that, and th
   assert.deepEqual(problemsOf(cluster), [
     'node/b: the rolling reboot has stopped at b: timed out after 10m: rebooting',
   ]);
-  const answer = explain(
-    { snapshot: cluster.snapshot(), plan: cluster.plan(), events: [], leader: 'one' },
-    { kind: 'node', ids: ['c'] },
-  );
+  const answer = askWhy(cluster, { kind: 'node', ids: ['c'] });
   assert.equal(answer?.blocked[0]?.reason, 'reboot_stopped');
   start(cluster, 'abc');
   assert.deepEqual([run().done, cluster.node('c')?.reboot?.phase, problemsOf(cluster)], [2, 'draining', []]);

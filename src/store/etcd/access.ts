@@ -16,7 +16,7 @@ import {
 import { asPhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { StoreFacts } from '#plan/access/etcd-caveats.ts';
-import type { StoreSpace } from '#plan/explain/doctor/facts.ts';
+import type { StoreSpace } from '#plan/explain/findings/facts.ts';
 import { parseShareAlarm } from '#plan/store/share-limits.ts';
 import type { Voter } from '#plan/reboots/impact.ts';
 import { rolesFor, rootRole, type StoreClient, storeUser } from '#plan/access/access-roles.ts';

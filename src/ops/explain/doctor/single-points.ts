@@ -4,7 +4,7 @@ import { inspectStore, isStoreFull } from '#ops/store/inspect.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import type { Known } from '#plan/core/finding.ts';
 import { type SinglePoint, singlePointsOf } from '#plan/explain/doctor/single-points.ts';
-import { hostCertificates } from '#plan/explain/why/https.ts';
+import { hostCertificates } from '#plan/explain/findings/https.ts';
 import { withoutOverdue } from '#plan/nodes/silent.ts';
 import type { Voter } from '#plan/reboots/impact.ts';
 

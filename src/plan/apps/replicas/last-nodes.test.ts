@@ -5,13 +5,12 @@ import type { Node, Run, Service } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import fc from '#model/testing/fast-check.ts';
 import { roundsOf } from '#model/testing/rounds.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
-import { findProblems } from '#plan/explain/problems/problems.ts';
 import { eventsOfAction } from '#plan/loops/cluster/events.ts';
-import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { planRebalance } from '#plan/moves/rebalance/plan.ts';
 import { nextOfReboot } from '#plan/reboots/node-step.ts';
 import { planReboot } from '#plan/reboots/order.ts';
+import { askProblems } from '#plan/explain/testing/ask.ts';
 
 const port: Run = { publish: [{ host_port: 80, port: 80 }] };
 const socket: Run = { volumes: [{ source: '/var/run/docker.sock', target: '/socket', read_only: true }] };
@@ -151,18 +150,7 @@ test('a drain, a loss and a constraint move a bound instance, report that once, 
       const next = cluster.change({ stopped: false });
       assert.match(next, /^[bc]$/);
       const notices = (): string[] => {
-        const all = [...cluster.store].flatMap(
-          ([key, stored]) => parseEntry(clusterId, { key, ...stored, lease: '0' }) ?? [],
-        );
-        return findProblems({
-          all,
-          nowMs: cluster.nowMs,
-          leader: 'one',
-          strays: [],
-          waiting: 0,
-          previousMeta: undefined,
-          access: undefined,
-        }).flatMap(({ message, reason }) => (reason === 'left_node' ? message : []));
+        return askProblems(cluster).flatMap(({ message, reason }) => (reason === 'left_node' ? message : []));
       };
       assert.ok(
         cluster.events[0]?.startsWith(`slot 0 now publishes ports on ${next}, and no longer on a, because ${text}`),

@@ -3,14 +3,12 @@ import { test } from 'node:test';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { reasonFieldsOf } from '#model/explain/reasons.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
 import { commitsWaitNote } from '#plan/databases/member-script.ts';
-import { findProblems } from '#plan/explain/problems/problems.ts';
-import { clusterId } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { lossWrites } from '#plan/install/recovery/total-loss.ts';
 import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
 import type { ClusterAction } from '#plan/core/cluster/actions.ts';
+import { askProblems } from '#plan/explain/testing/ask.ts';
 
 const volume = { source: 'data', target: '/data', per_slot: true, replicated: true };
 const serverOf = (image = 'app:2', source = 'data'): Service => ({
@@ -240,10 +238,8 @@ test('two primaries are critical once neither report can be outdated, and a subs
   assert.deepEqual(after(600), ['subset_empty']);
 });
 
-function criticalReasonsOf({ nowMs, store }: Members): string[] {
-  const all = [...store].flatMap(([key, kv]) => parseEntry(clusterId, { ...kv, key, lease: '1' }) ?? []);
-  const facts = { all, nowMs, leader: 'c', strays: [], waiting: 0, previousMeta: undefined, access: undefined };
-  const ofService = findProblems(facts).filter(({ subject }) => subject === 'service/db');
+function criticalReasonsOf(cluster: Members): string[] {
+  const ofService = askProblems(cluster).filter(({ subject }) => subject === 'service/db');
   return ofService.flatMap(({ reason, severity }) => (severity === 'critical' ? reason : []));
 }
 

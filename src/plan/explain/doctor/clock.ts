@@ -5,8 +5,10 @@ import { backdateMs } from '#plan/certificates/lifetime.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { DoctorFacts } from './facts.ts';
-import { checkFindings, fail, notChecked, span, troubleOf, troublesOf } from './finding.ts';
+import { checkFindings, fail, notChecked, troubleOf, troubleOfFinding, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Trouble } from '#plan/core/finding.ts';
+import { span } from '#model/core/duration.ts';
+import { conditionFinding } from '#plan/explain/findings/nodes.ts';
 
 /** Heartbeats may be this late, and clocks may differ by this much. */
 const toleratedMs = 90_000;
@@ -34,19 +36,12 @@ export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
       ];
     return [offsetTrouble(middleMs < 0 ? middleMs : Math.max(0, middleMs - heartbeatMs))];
   });
-  const others = isKnown(nodes)
-    ? nodes.value.flatMap(({ node_id: id, conditions = [] }) =>
-        conditions
-          .filter(({ type }) => type === 'clock_off')
-          .map(
-            ({ message }): Trouble => ({
-              result: 'warn',
-              message: `node/${id}: ${message}`,
-              advice: adviceOn('clock_off'),
-            }),
-          ),
-      )
-    : [];
+  const others = (isKnown(nodes) ? nodes.value : []).flatMap(({ conditions = [], node_id: id }) =>
+    conditions
+      .filter(({ type }) => type === 'clock_off')
+      .map((condition) => troubleOfFinding(conditionFinding(id, condition)))
+      .map((trouble) => ({ ...trouble, message: `node/${id}: ${trouble.message}` })),
+  );
   // A node has no other heartbeats to compare with.
   if (store.isNode) return checkFindings('clock', others, 0, '');
   return checkFindings('clock', [...own, ...others], 1, 'this clock agrees with those of the live nodes');

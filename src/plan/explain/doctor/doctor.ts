@@ -1,4 +1,5 @@
-// Diagnoses certificates, store access and this machine. Pure: the caller gathers the facts.
+// Diagnoses certificates, store access and this machine. Pure: the caller gathers the facts. Its own checks evaluate
+// probes; for what the records show, it calls the finders in `findings/`, with the records that the caller may read.
 // Guarantees: every check of a topic has a finding if there is anything to check; what could not be checked never
 // passes.
 import { checkDirectory, checkExpiry } from './authorities.ts';

@@ -10,13 +10,12 @@ import type {
   Node,
   RevokedCertificate,
 } from '#model/core/generated.ts';
-import type { StoreFacts as EtcdFacts } from '#plan/access/etcd-caveats.ts';
 import type { StoreOperator } from '#plan/access/user-changes.ts';
-import type { ShareUsage } from '#plan/store/share-limits.ts';
 import type { Known } from '#plan/core/finding.ts';
 import type { IngressFacts, RouteAnswer } from './ingress.ts';
 import type { OsFacts } from '#plan/reboots/needs-reboot.ts';
 import type { Voter } from '#plan/reboots/impact.ts';
+import type { StoreAccessFacts } from '#plan/explain/findings/facts.ts';
 import type { PairFacts } from './pairs.ts';
 import type { SinglePoint } from './single-points.ts';
 
@@ -120,21 +119,6 @@ export interface StoreFacts {
   isNode?: boolean;
   /** Keys of unreadable records. */
   broken: readonly string[];
-}
-
-/** What the store says about its space. */
-export interface StoreSpace {
-  /** It accepts no writes. */
-  isFull: boolean;
-  /** The embedded store accepts no writes of deployers. */
-  isAlmostFull?: boolean;
-  /** The shares in the embedded store that are more than half used. */
-  crowded?: readonly ShareUsage[];
-}
-
-/** `isOn`: etcd authenticates clients. */
-export interface StoreAccessFacts extends EtcdFacts, StoreSpace {
-  isOn: boolean;
 }
 
 /** What Docker says about itself. */

@@ -2,18 +2,27 @@
 // Guarantees: a problem has advice; what could not be checked never passes.
 import { type Reason, sentenceOf } from '#model/explain/reasons.ts';
 import { adviceOn, severityOf } from '#model/explain/advice.ts';
-import type { About } from '#model/core/reason-row.ts';
+import type { About, Severity } from '#model/core/reason-row.ts';
 import { type Finding, isKnown, type Known, type Trouble, type Unknown } from '#plan/core/finding.ts';
+import { aboutFinding, type ClusterFinding } from '#plan/explain/findings/finding.ts';
 
-/** Returns a problem with the sentence and advice of its reason. A critical reason makes `doctor` fail. */
+/** Returns what a probe has found, with the sentence and advice of its reason. A critical reason makes `doctor` fail. */
 export function troubleOf(reason: Reason, about?: Partial<About>): Trouble {
-  const result = severityOf(reason.code) === 'critical' ? 'fail' : 'warn';
   return {
-    result,
+    result: resultOf(severityOf(reason.code)),
     message: sentenceOf(reason),
     advice: adviceOn(reason.code, about, { ...reason.details }),
-    cause: reason,
   };
+}
+
+/** Returns a finding of the cluster as a problem of `doctor`, which fails if `problems` calls it critical. */
+export function troubleOfFinding(finding: ClusterFinding): Trouble {
+  const { details, message, reason, severity } = finding;
+  return { result: resultOf(severity), reason, message, advice: adviceOn(reason, aboutFinding(finding), details) };
+}
+
+function resultOf(severity: Severity): Trouble['result'] {
+  return severity === 'critical' ? 'fail' : 'warn';
 }
 
 /** Returns a problem that makes `doctor` fail, although its reason is usually a warning. */
@@ -37,22 +46,11 @@ export function checkFindings(
   well: string,
 ): Finding[] {
   const found = new Map(troubles.flatMap((trouble) => (trouble === undefined ? [] : [[trouble.message, trouble]])));
-  if (found.size > 0)
-    return [...found.values()].map(({ result, message, advice }) => ({ check, result, message, advice }));
+  if (found.size > 0) return [...found.values()].map((trouble) => ({ check, ...trouble }));
   return count === 0 ? [] : [{ check, result: 'pass', message: well }];
 }
 
 /** Runs a check on a fact and returns its problems, or a warning if the fact is unknown. */
 export function troublesOf<T>(fact: Known<T>, check: (value: T) => (Trouble | undefined)[]): (Trouble | undefined)[] {
   return isKnown(fact) ? check(fact.value) : [notChecked(fact)];
-}
-
-const secondsByUnit = Object.entries({ day: 86_400, hour: 3600, minute: 60 });
-
-/** Formats a duration in words, such as `3 hours`. */
-export function span(ms: number): string {
-  const seconds = Math.round(Math.abs(ms) / 1000);
-  const [unit, size] = secondsByUnit.find(([, size]) => seconds >= 2 * size) ?? ['second', 1];
-  const amount = Math.floor(seconds / size);
-  return `${amount} ${unit}${amount === 1 ? '' : 's'}`;
 }

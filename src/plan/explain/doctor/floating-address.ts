@@ -2,9 +2,10 @@
 // Guarantees: it passes only if one node holds it, and a Caddy of a cluster answered there.
 import { reasonOf } from '#model/explain/reasons.ts';
 import { type Finding, isKnown } from '#plan/core/finding.ts';
-import { describeFloating, floatingProblemOf, floatingStateOf } from '#plan/ingress/floating-address.ts';
+import { describeFloating, floatingStateOf } from '#plan/ingress/floating-address.ts';
+import { floatingFindings } from '#plan/explain/findings/ingress.ts';
 import type { DoctorFacts } from './facts.ts';
-import { checkFindings, notChecked, troubleOf } from './finding.ts';
+import { checkFindings, notChecked, troubleOf, troubleOfFinding } from './finding.ts';
 import { isUnrouted, type RouteAnswer } from './ingress.ts';
 
 const check = 'floating_address';
@@ -20,15 +21,11 @@ export function checkFloatingAddress({
   if (!isKnown(meta) || !isKnown(nodes) || !isKnown(alive)) return [];
   const state = floatingStateOf(meta.value, nodes.value, alive.value, nowMs);
   if (!state) return [];
-  const { address } = state;
-  const problem = floatingProblemOf(state, nodes.value, alive.value);
-  const waiting = nodes.value.filter(
-    ({ floating, node_id: id }) => floating?.state === 'waiting' && alive.value.has(id),
-  );
-  const troubles = [
-    problem ? troubleOf(problem) : answerTrouble(address, answer),
-    ...waiting.map(({ node_id: node }) => troubleOf(reasonOf('floating_waiting', { address, node }), { node })),
-  ];
+
+  const findings = floatingFindings(state, nodes.value, alive.value);
+  // Without exactly one holder, the response says nothing more.
+  const hasOneHolder = findings.every(({ subject }) => subject !== 'cluster');
+  const troubles = [hasOneHolder ? answerTrouble(state.address, answer) : undefined, ...findings.map(troubleOfFinding)];
   return checkFindings(check, troubles, 1, `${describeFloating(state)}; Caddy responded there`);
 }
 

@@ -6,8 +6,9 @@ import type { IngressTable, Node } from '#model/core/generated.ts';
 import { installPorts } from '#model/install/installation.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { noRoute } from '#model/ingress/route-options.ts';
-import { checkFindings, fail, notChecked, troubleOf } from './finding.ts';
+import { checkFindings, fail, notChecked, troubleOf, troubleOfFinding } from './finding.ts';
 import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
+import { caddyVersionFindings } from '#plan/explain/findings/ingress.ts';
 
 /** A GET request to an ingress node. */
 export interface RouteRequest {
@@ -84,9 +85,7 @@ export function checkIngress(facts: Known<readonly IngressFacts[]>): Finding[] {
 /** Warns about each node whose Caddy cannot keep websockets open during a reload. */
 export function checkCaddyVersions(nodes: Known<readonly Node[]>): Finding[] {
   if (!isKnown(nodes)) return [];
-  const outdated = nodes.value.filter(({ caddy }) => caddy && !caddy.features.includes('stream_close_delay'));
-  const troubles = outdated.map(({ node_id: node }) => troubleOf(reasonOf('caddy_outdated', { node })));
-  return checkFindings('caddy', troubles, 0, '');
+  return checkFindings('caddy', caddyVersionFindings(nodes.value).map(troubleOfFinding), 0, '');
 }
 
 function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts): (Trouble | undefined)[] {
@@ -111,7 +110,7 @@ function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts):
         }),
     ];
   const lacksProtocol = table.proxies?.proxy_protocol && !caddy?.features.includes('proxy_protocol');
-  const old = lacksProtocol ? fail(reasonOf('caddy_too_old')) : undefined;
+  const old = lacksProtocol ? troubleOf(reasonOf('caddy_too_old')) : undefined;
   const failed = table.routes.map(({ host, path, service }, at) => {
     const problem = problemOf(answers[at]);
     return problem === undefined

@@ -2,10 +2,10 @@
 // Guarantees: each of them passes only after real packets have shown it.
 import type { Node } from '#model/core/generated.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
-import { adviceOn } from '#model/explain/advice.ts';
 import type { MachineFacts, Packets } from './facts.ts';
-import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
+import { checkFindings, notChecked, troubleOf, troubleOfFinding, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
+import { conditionFinding } from '#plan/explain/findings/nodes.ts';
 
 /** Checks the network of this machine's containers, including the name problems that its agent reports. */
 export function checkNetwork(
@@ -26,11 +26,7 @@ export function checkNetwork(
   const reportedAs = (...types: string[]): Trouble[] =>
     conditions
       .filter(({ type }) => types.includes(type))
-      .map(({ message, reason, type }) => ({
-        result: reason === 'filter_failed' ? 'fail' : 'warn',
-        message,
-        advice: adviceOn(type),
-      }));
+      .map((condition) => troubleOfFinding(conditionFinding(nodeId, condition)));
   // The agent knows why its rules are missing, and when they are outdated.
   const rules = reportedAs('isolation_off')[0] ?? rulesTrouble(isolation);
   const cause = packets?.hasBridge === false ? troubleOf(reasonOf('bridge_unknown')) : rules;

@@ -10,7 +10,7 @@ import { machinePortsOf } from '#model/network/publish.ts';
 import { isMachineFile, replicatedVolumeOf, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isKnown, type Known, type Unknown } from '#plan/core/finding.ts';
-import type { HostCertificate } from '#plan/explain/why/https.ts';
+import type { HostCertificate } from '#plan/explain/findings/https.ts';
 import { floatingProblemOf, floatingStateOf } from '#plan/ingress/floating-address.ts';
 import { machineOf } from '#plan/nodes/node-health.ts';
 import { readyInstancesOf, type Voter } from '#plan/reboots/impact.ts';

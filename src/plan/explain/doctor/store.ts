@@ -1,14 +1,16 @@
 // Checks the store: whether it accepts writes, whether it has access control, and the limits of that.
-import { reasonOf } from '#model/explain/reasons.ts';
-import { adviceOn } from '#model/explain/advice.ts';
+import { explainReason, reasonOf } from '#model/explain/reasons.ts';
 import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
 import { suspensionOf } from '#plan/store/suspension.ts';
-import { backupProblems, isOnlyLocal } from '#plan/install/recovery/cluster-backups.ts';
-import { keyProblems } from '#plan/secrets/master-keys.ts';
 import { formatRefusal } from '#plan/store/store-trust.ts';
-import type { StoreAccessFacts, StoreFacts } from './facts.ts';
-import { checkFindings, notChecked, troubleOf, troublesOf } from './finding.ts';
-import { type Finding, isKnown, type Trouble } from '#plan/core/finding.ts';
+import type { StoreFacts } from './facts.ts';
+import { checkFindings, notChecked, troubleOf, troubleOfFinding, troublesOf } from './finding.ts';
+import { type Finding, isKnown } from '#plan/core/finding.ts';
+import { clusterBackupFindings, masterKeyFindings } from '#plan/explain/findings/controllers.ts';
+import type { StoreAccessFacts } from '#plan/explain/findings/facts.ts';
+import { findingOf } from '#plan/explain/findings/finding.ts';
+import { conditionFinding } from '#plan/explain/findings/nodes.ts';
+import { spaceFindings, trustFindings } from '#plan/explain/findings/store.ts';
 
 /** Checks whether programs trust the store, its space, and its access control. */
 export function checkStore(store: StoreFacts): Finding[] {
@@ -16,28 +18,25 @@ export function checkStore(store: StoreFacts): Finding[] {
 }
 
 /** Checks the backups of the cluster. A client that may not read the controllers learns that from `store_trust`. */
-export function checkBackups({ controllers }: Pick<StoreFacts, 'controllers'>, nowMs: number): Finding[] {
+export function checkBackups(
+  { backupTargets, controllers }: Pick<StoreFacts, 'backupTargets' | 'controllers'>,
+  nowMs: number,
+): Finding[] {
   const all = isKnown(controllers) ? controllers.value : [];
   const backups = all.flatMap(({ backup }) => backup ?? []);
   const { at, copied } =
     backups.find((backup) => backup.copied?.target) ?? backups.find((backup) => backup.copied) ?? {};
-  const troubles = backupProblems(all, nowMs).map((problem) => troubleOf(problem));
-  if (isOnlyLocal(all) && troubles.length === 0) troubles.push(troubleOf(reasonOf('backup_not_copied')));
+  const targets = backupTargets && isKnown(backupTargets) ? backupTargets.value : [];
+  const troubles = clusterBackupFindings(all, targets, nowMs).map(troubleOfFinding);
   const how = copied?.target === undefined ? 'copy_command has copied' : `the target ${copied.target} has received`;
   return checkFindings('backup', troubles, backups.length, `${how} the backup of the cluster from ${at}`);
 }
 
-/**
- * Checks that controllers have the master key; skipped on a node, which may not read the record. A sealed cluster is
- * only a warning: it is the expected state after a restart or a restore.
- */
+/** Checks that controllers have the master key; skipped on a node, which may not read the record. */
 export function checkMasterKey({ controllers, isNode, masterKeys }: StoreFacts): Finding[] {
   if (!masterKeys || isNode || !isKnown(controllers)) return [];
   const troubles = troublesOf(masterKeys, (record) =>
-    keyProblems(record, controllers.value).map((problem) => ({
-      ...troubleOf(problem),
-      result: problem.code === 'sealed' ? 'warn' : 'fail',
-    })),
+    masterKeyFindings(record, controllers.value).map(troubleOfFinding),
   );
   const having = controllers.value.filter(({ master_key_ids: ids }) => ids.length > 0);
   return checkFindings('master_key', troubles, having.length, 'the controllers have the master key of secrets');
@@ -45,18 +44,10 @@ export function checkMasterKey({ controllers, isNode, masterKeys }: StoreFacts):
 
 function checkTrust({ controllers, format }: StoreFacts): Finding[] {
   const misfit = formatRefusal(format);
-  if (misfit) return checkFindings('store_trust', [troubleOf(misfit)], 1, '');
-  const troubles = troublesOf(controllers, (all) =>
-    all.map(
-      ({ distrust: refusal }) =>
-        refusal && {
-          result: 'fail' as const,
-          message: refusal.message,
-          advice: adviceOn(refusal.reason, {}, refusal.details),
-        },
-    ),
-  );
-  return checkFindings('store_trust', troubles, troubles.length, 'the controllers trust the store');
+  if (misfit) return checkFindings('store_trust', [troubleOfFinding(findingOf('store', explainReason(misfit)))], 1, '');
+  const troubles = troublesOf(controllers, (all) => trustFindings(all).map(troubleOfFinding));
+  const count = isKnown(controllers) ? controllers.value.length : 0;
+  return checkFindings('store_trust', troubles, count, 'the controllers trust the store');
 }
 
 function checkUse({ access, nodes, operators, isOwn, isNode, voters }: StoreFacts): Finding[] {
@@ -75,39 +66,14 @@ function checkUse({ access, nodes, operators, isOwn, isNode, voters }: StoreFact
  * checks.
  */
 function checkSpace(access: StoreAccessFacts, nodes: StoreFacts['nodes']): Finding[] {
-  const suspensions = (isKnown(nodes) ? nodes.value : []).map((record) => {
-    const node = record.node_id;
+  const suspensions = (isKnown(nodes) ? nodes.value : []).flatMap((record) => {
     const condition = suspensionOf(record);
-    return (
-      condition && {
-        result: 'fail' as const,
-        message: `node ${node}: ${condition.message}`,
-        advice: adviceOn('suspended', { node }),
-      }
-    );
+    if (!condition) return [];
+    const trouble = troubleOfFinding(conditionFinding(record.node_id, condition));
+    return { ...trouble, message: `node ${record.node_id}: ${trouble.message}` };
   });
-  return checkFindings(
-    'store_space',
-    [...suspensions, ...spaceTroubles(access)],
-    1,
-    `${nameOfStore(access)} accepts writes`,
-  );
-}
-
-export function spaceTroubles(access: StoreAccessFacts): Trouble[] {
-  const { isFull, isAlmostFull, crowded = [] } = access;
-  const name = nameOfStore(access);
-  return [
-    isFull
-      ? troubleOf(reasonOf('store_full', { problem: `${name} is out of space and accepts no writes` }))
-      : undefined,
-    isAlmostFull
-      ? troubleOf(reasonOf('store_full', { problem: `${name} is almost full and accepts no writes of deployers` }))
-      : undefined,
-    ...crowded.map(({ nodeId: node, part, bytes, limit }) =>
-      troubleOf(reasonOf('share_crowded', { node, part, bytes, limit }), { node }),
-    ),
-  ].filter((trouble) => trouble !== undefined);
+  const troubles = [...suspensions, ...spaceFindings(access).map(troubleOfFinding)];
+  return checkFindings('store_space', troubles, 1, `${nameOfStore(access)} accepts writes`);
 }
 
 /** Lists the users with access to the store, as a finding. Only an administrator may list all of them. */

@@ -5,8 +5,10 @@
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 import type { ReasonCode } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { recordOfSubject } from '#plan/explain/findings/finding.ts';
+import { absences } from '#plan/explain/findings/nodes.ts';
 import { plainText } from './alert-texts.ts';
-import { type ClusterProblem, recordOfSubject } from './problem.ts';
+import type { ClusterProblem } from './problem.ts';
 
 export type Alert = NonNullable<AlertState['pending']>;
 type Firing = Alert['firing'][number];
@@ -44,7 +46,6 @@ export const alertCheckEveryMs = 5000;
 /** The first three are limits of the schema. */
 const most = { open: 2000, listed: 20, text: 300, ofNode: 8, withServices: 1500 };
 
-const absences: ReadonlySet<string> = new Set<ReasonCode>(['node_doubt', 'node_lost', 'node_failed']);
 /** They can last for days, and must not hide a failure of the service's instances. */
 const lasting: ReadonlySet<string> = new Set<ReasonCode>([
   'rollout_failed',

@@ -1,31 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseEntry } from '#model/validation/parse-entry.ts';
 import { explain, reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { textsOf } from '#plan/stacks/deployment-records.ts';
 import { historyOf } from '#plan/stacks/testing/history.ts';
-import type { ClusterProblem, ProblemFacts } from './problem.ts';
-import { findProblems } from './problems.ts';
+import { type Asked, askProblems } from '#plan/explain/testing/ask.ts';
 
-function problemsOf({ nowMs, store }: ModelCluster, more: Partial<ProblemFacts> = {}): ClusterProblem[] {
-  const all = [...store].flatMap(([key, kv]) => parseEntry(clusterId, { ...kv, key, lease: '1' }) ?? []);
-  return findProblems({
-    all,
-    nowMs,
-    leader: 'c',
-    strays: [],
-    waiting: 0,
-    previousMeta: undefined,
-    access: undefined,
-    ...more,
-  });
-}
-
-const lines = (cluster: ModelCluster, more?: Partial<ProblemFacts>): string[] =>
-  problemsOf(cluster, more).map(({ reason, severity, subject }) => `${severity} ${subject} ${reason}`);
+const lines = (cluster: ModelCluster, more?: Asked): string[] =>
+  askProblems(cluster, more).map(({ reason, severity, subject }) => `${severity} ${subject} ${reason}`);
 
 function rounds(cluster: ModelCluster, each = (): void => {}): void {
   for (let round = 0; round < 20; round++) {
@@ -63,7 +47,7 @@ test('an instance that waits for its first probe is a problem only after the dea
   });
   assert.deepEqual(lines(cluster), []);
   cluster.pass(600);
-  assert.partialDeepStrictEqual(problemsOf(cluster), [
+  assert.partialDeepStrictEqual(askProblems(cluster), [
     {
       subject: 'service/shop-web',
       stack: 'shop',
@@ -92,8 +76,7 @@ test('a node without its agent is a problem before and after it counts as failed
   assert.deepEqual(lines(cluster), ['critical node/node-6 node_failed']);
   for (const at of [3, 4, 5]) cluster.die(`node-${at}`);
   rounds(cluster);
-  const losses = (more?: Partial<ProblemFacts>): string[] =>
-    lines(cluster, more).filter((line) => line.endsWith('mass_loss'));
+  const losses = (more?: Asked): string[] => lines(cluster, more).filter((line) => line.endsWith('mass_loss'));
   assert.deepEqual(
     [losses(), losses({ stacks: ['shop'] })],
     [['critical cluster mass_loss'], ['warning service/shop-web mass_loss']],
@@ -194,7 +177,7 @@ test('if only max_per_node blocks a slot, the advice is to add a node', () => {
   const cluster = running();
   cluster.put('service', serviceOf('spread', { replicas: 3, placement: { max_per_node: 1 } }));
   rounds(cluster);
-  assert.match(problemsOf(cluster)[0]?.advice ?? '', /^add a node: /);
+  assert.match(askProblems(cluster)[0]?.advice ?? '', /^add a node: /);
 });
 
 test('a backup of the cluster that stays on its machine is a notice, if all targets are directories', () => {
@@ -248,7 +231,7 @@ test('a member of the store that controllers report as down is one problem', () 
     cluster.put('controller', { controller_id: id, ...lists, version: '2.1.0', down_members: ['10.0.0.2'] }, id);
   }
   assert.deepEqual(lines(cluster), ['warning store store_member_down']);
-  assert.match(problemsOf(cluster)[0]?.message ?? '', /10\.0\.0\.2/);
+  assert.match(askProblems(cluster)[0]?.message ?? '', /10\.0\.0\.2/);
 });
 
 test('a stack that is not wholly on one deployment has a problem, once that deployment has ended', () => {

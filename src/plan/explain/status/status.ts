@@ -1,10 +1,10 @@
 // Summarizes a cluster. Pure.
 import type { ClusterMeta, Node } from '#model/core/generated.ts';
-import type { ClusterProblem, ProblemFacts } from '#plan/explain/problems/problem.ts';
-import { findProblems } from '#plan/explain/problems/problems.ts';
+import { indexFacts, type ProblemFacts, withoutUnknown } from '#plan/explain/findings/facts.ts';
+import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
+import { problemsIn } from '#plan/explain/problems/problems.ts';
 import { type FloatingState, floatingStateOf } from '#plan/ingress/floating-address.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
-import { silentNodes } from '#plan/nodes/silent.ts';
 import { formatOf, formatRefusal } from '#plan/store/store-trust.ts';
 import { type VersionInUse, versionsIn } from '#plan/install/upgrade/versions.ts';
 import { byId, entryKindOf, validRecordsOf } from '#plan/core/entries.ts';
@@ -43,21 +43,17 @@ export interface ClusterStatus {
 /** Summarizes the cluster's nodes, services and problems for `status`. */
 export function summarizeCluster(facts: ProblemFacts & { revision: number }): ClusterStatus {
   const { all, leader, revision } = facts;
+  const indexed = indexFacts(facts);
   const [meta] = validRecordsOf(all, 'cluster');
   const nodes = byId(all, 'node');
   const services = byId(all, 'service');
   const statuses = byId(all, 'service-status');
   for (const [name, service] of services) if (service && isInternalJob(service)) services.delete(name);
   const liveness = byId(all, 'liveness');
-  const silent = silentNodes(all);
-  const marked = validRecordsOf(all, 'instance').filter(
-    ({ state, desired }) => state === 'ready' && (desired ?? 'running') === 'running',
+  const readyInstances = validRecordsOf(all, 'instance').filter(
+    ({ desired = 'running', node_id: id, state }) =>
+      state === 'ready' && desired === 'running' && !indexed.silent.has(id),
   );
-  const { known = [], unknown = [] } = Object.groupBy(marked, ({ node_id: id }) =>
-    silent.has(id) ? 'unknown' : 'known',
-  );
-  const knownOf = Map.groupBy(known, ({ service }) => service);
-  const unsure = new Set(unknown.map(({ service }) => service));
   const misfit = formatRefusal(formatOf(all.find((entry) => entryKindOf(entry) === 'cluster')));
   return {
     meta: misfit ? 'unsupported' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',
@@ -75,7 +71,7 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
       agents_alive: liveness.size,
       services: services.size,
       instances: byId(all, 'instance').size,
-      instances_ready: known.length,
+      instances_ready: readyInstances.length,
       invalid_records: all.filter(({ ok }) => !ok).length,
     },
     nodes: [...nodes].map(([id, node]) => ({
@@ -86,11 +82,10 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
       alive: liveness.has(id),
     })),
     services: [...services].map(([name, service]) => {
-      const { desired = null, ready: recorded = null, updated = null } = statuses.get(name) ?? {};
-      const ready =
-        recorded !== null && unsure.has(name) ? Math.min(recorded, knownOf.get(name)?.length ?? 0) : recorded;
+      const status = statuses.get(name);
+      const { desired = null, ready = null, updated = null } = status ? withoutUnknown(indexed, name, status) : {};
       return { name, valid: service !== undefined, managed: service?.run !== undefined, desired, ready, updated };
     }),
-    findings: findProblems(facts),
+    findings: problemsIn(indexed),
   };
 }

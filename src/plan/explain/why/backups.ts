@@ -2,14 +2,14 @@
 import { changingFilesAdvice } from '#model/backups/words.ts';
 import { age } from '#model/core/duration.ts';
 import type { Backup } from '#model/core/generated.ts';
-import { explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { archiveFindings, archivesOf, describeWindow, windowsOf } from '#plan/backups/archives.ts';
-import { agesOf, backupFindings } from '#plan/backups/findings.ts';
+import { archivesOf, describeWindow, windowsOf } from '#plan/backups/archives.ts';
+import { agesOf } from '#plan/backups/findings.ts';
 import { nextAttemptMs } from '#plan/backups/schedule.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { unsavedData } from '#plan/backups/unsaved.ts';
-import { recordsOf, type Why } from './parts.ts';
+import { recordsOf } from '#plan/explain/findings/facts.ts';
+import { type Why } from './parts.ts';
 
 const maxSlots = 8;
 
@@ -26,19 +26,11 @@ export function explainBackups(why: Why, name: string): void {
   const archives = archivesOf(tables, name);
   for (const window of windowsOf(archives, tables))
     answer.actual.push(`it can be restored to any time ${describeWindow(window)}`);
-  for (const archive of archives)
-    for (const finding of archiveFindings(archive, archives, nowMs))
-      why.block(`archive of ${name}/${archive.slot}`, finding);
   const ageOf = (at: string | undefined): string =>
     at === undefined ? 'none' : `${age(nowMs - (parseTimestamp(at) ?? nowMs))} old`;
-  for (const [index, record] of records.entries()) {
-    const { obstacle, running } = record;
+  for (const record of records.slice(0, maxSlots)) {
+    const { running } = record;
     const slot = `${name}/${record.slot}`;
-    const findings = backupFindings(record, nowMs);
-    if (obstacle !== undefined && !findings.some(({ details }) => details?.['problem'] === obstacle))
-      findings.push(explain('data_backup_waits', { slot, problem: obstacle }));
-    for (const finding of findings) why.block(`backups of ${slot}`, finding);
-    if (index >= maxSlots) continue;
     const {
       backup_at: last,
       backup_content: content,

@@ -5,7 +5,8 @@ import { workloadOfService } from '#plan/grants/grants.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { gapAfter, grantAfter, type ServiceChange } from '#plan/apps/services/grant-changes.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
-import { recordsOf, type Why } from './parts.ts';
+import { recordsOf } from '#plan/explain/findings/facts.ts';
+import { type Why } from './parts.ts';
 
 /** Returns sentences about what a service asks for and what is granted; none if it is confined and has no grant. */
 export function grantLines(why: Why, name: string): string[] {

@@ -1,10 +1,8 @@
 // Explains an instance.
 import { desiredOf } from '#model/apps/defaults.ts';
-import { meshModeOf } from '#model/network/defaults.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
-import type { Assignment, Event, ServiceInstance } from '#model/core/generated.ts';
+import type { Assignment, ServiceInstance } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { crashes } from '#plan/apps/rollouts/crash-loops.ts';
 import { crashBackoff } from '#plan/core/backoff.ts';
 import { blockWaiting } from './placement.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
@@ -13,20 +11,14 @@ import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { About } from '#model/core/reason-row.ts';
 import { editCommand, outputPlace } from '#model/core/commands.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { capabilityRemedy } from './capabilities.ts';
-import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
 import { failsAt, outlookText, followAttempt, followInstance } from './prediction.ts';
-import {
-  assignmentOfInstance,
-  blockBroken,
-  eventTimeMs,
-  followPlan,
-  lastEvent,
-  releaseCommandOf,
-  replaceAdvice,
-  type Why,
-} from './parts.ts';
+import { assignmentOfInstance, blockBroken, followPlan, releaseCommandOf, replaceAdvice, type Why } from './parts.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
+import { sameJson } from '#model/core/json.ts';
+import { eventTimeMs } from '#plan/explain/findings/facts.ts';
+import { type ClusterFinding, serviceSubject } from '#plan/explain/findings/finding.ts';
+import { lastCrash } from '#plan/explain/findings/instances.ts';
+import { absences } from '#plan/explain/findings/nodes.ts';
 
 /** Adds the instance to the answer; false if nothing of it exists. */
 export function explainInstance(why: Why, service: string, id: string): boolean {
@@ -45,29 +37,17 @@ export function explainInstance(why: Why, service: string, id: string): boolean 
       broken.length > 0 ? 'unknown: its record is invalid' : 'its record is missing, its assignment exists',
     );
   for (const invalid of broken)
-    blockBroken(
-      why,
-      `${invalid.kind} ${id}`,
-      invalid,
-      editCommand(invalid.kind, ...Object.values(invalid.ids)),
-      'the instance does not change',
-    );
+    blockBroken(why, invalid, 'the instance does not change', { subject: `${invalid.kind} ${id}` });
   const brokenService = context.invalid.services.get(service);
-  if (brokenService)
-    blockBroken(
-      why,
-      `service ${service}`,
-      brokenService,
-      editCommand('service', service),
-      'its instances do not change',
-    );
+  if (brokenService) blockBroken(why, brokenService, 'its instances do not change');
   if (record) {
     blockInstance(why, record);
     followInstance(why, record);
-    for (const obstacle of tables.statuses.get(service)?.record.blocked ?? []) {
-      if (obstacle.reason === 'rollout_paused' && isOutdated(why, record)) blockWaiting(why, id, obstacle, service);
-      if (obstacle.slot === undefined || obstacle.slot !== record.slot || obstacle.reason === 'node_lost') continue;
-      blockWaiting(why, `slot ${obstacle.slot}`, obstacle, service);
+    for (const finding of why.findingsOf(serviceSubject(service))) {
+      const { reason, slot } = finding;
+      if (reason === 'rollout_paused' && isOutdated(why, record)) blockWaiting(why, finding, id);
+      if (slot === undefined || slot !== record.slot || reason === 'node_lost' || reason === 'left_node') continue;
+      blockWaiting(why, finding);
     }
   }
   followPlan(why, (key) => key.endsWith(`/${service}/${id}`));
@@ -93,7 +73,7 @@ function isOutdated({ tables }: Why, { revision, service }: ServiceInstance): bo
 }
 
 /** Checks whether an instance was last reported as ready by an agent that is silent now. */
-export function isUnknown({ context }: Why, { node_id: id, state }: ServiceInstance): boolean {
+function isUnknown({ context }: Why, { node_id: id, state }: ServiceInstance): boolean {
   const { entry, health } = context.nodes.get(id);
   return state === 'ready' && entry !== undefined && ['doubt', 'lost', 'failed'].includes(health);
 }
@@ -117,64 +97,53 @@ export function instanceLine(why: Why, record: ServiceInstance): string {
   return `${record.instance_id} on ${where}: ${record.state}${member}${note}${ending}${reason}`;
 }
 
-/** Adds what prevents an instance from being ready. */
+/** Adds what prevents an instance from being ready: the findings of its node, and its own. */
 export function blockInstance(why: Why, record: ServiceInstance): void {
-  const { context, tables } = why;
-  const node = context.nodes.get(record.node_id);
-  const what = record.instance_id;
-  if (!node.entry && node.health !== 'unknown') return blockDeleted(why, record);
-  if (isAbsent(node)) return blockNode(why, record);
-  if (node.health === 'unknown')
-    why.block(
-      what,
-      { reason: 'invalid_record', message: `the record of its node ${node.id}, or its liveness, is invalid` },
-      { about: { edit: editCommand('node', node.id) } },
-    );
-  if (node.health === 'doubt') why.block(what, absentAgentReason(why, node.id), { about: { node: node.id } });
-  if (record.state === 'draining' || desiredOf(record) !== 'running') {
-    if (record.reason !== undefined) why.block(what, reasonIn(record, 'draining'));
-    return;
-  }
-  if (record.state === 'gone' || record.state === 'completed') return;
-  if (blockFault(why, record) || blockCrashed(why, record) || record.state === 'ready') return;
-  if (record.reason !== undefined) {
-    const explained = reasonIn(record, 'unhealthy');
-    const crash = lastCrash(why, record);
-    const ended = crashes.has(explained.reason) ? crash : undefined;
-    const message = ended ? `${explained.message}; ${crashesText(record, ended)}` : explained.message;
-    why.block(
-      what,
-      { ...explained, message },
-      {
-        since:
-          ended?.first_at ??
-          lastEvent(why.events, 'instance', record.instance_id, explained.reason, 'unhealthy')?.first_at,
-        retryAt: followAttempt(why, record, explained.reason, crash),
-        advice: ended && remedyFor(why, record, ended),
-        about: aboutInstance(why, record),
-      },
-    );
-    return;
-  }
-  const service = tables.services.get(record.service)?.record;
-  const mesh = service !== undefined && meshModeOf(service) === 'agent';
-  if (mesh && !tables.issued.get(record.service)?.has(record.node_id)) {
-    const failed = lastEvent(why.events, 'node', record.node_id, 'certificate_failed');
-    const message = `${record.node_id} has no certificate for ${record.service} yet${failed ? `: ${failed.message}` : ''}`;
-    why.block(
-      what,
-      { reason: 'certificate_pending', message },
-      { since: failed?.first_at ?? record.registered_at, about: aboutInstance(why, record) },
-    );
-  } else {
-    why.block(what, explain('starting'), { since: record.registered_at, about: aboutInstance(why, record) });
-    why.follow(`${what} becomes ready`, 'when its app runs and passes the health check');
-  }
+  const { instance_id: id, node_id: nodeId, service } = record;
+  const node = why.context.nodes.get(nodeId);
+  const [own] = why.findingsOf(`instance/${service}/${id}`);
+  if (own?.reason === 'node_deleted') return blockDeleted(why, record, own);
+  if (isAbsent(node)) return blockAbsentNode(why, record);
+  if (node.health === 'unknown') blockInvalidNode(why, record);
+  if (node.health === 'doubt') blockDoubtfulNode(why, nodeId, id);
+
+  if (!own || blockFault(why, record)) return;
+  why.block(own, { retryAt: followFinding(why, record, own), about: aboutInstance(why, record) });
 }
 
-/** Returns the reason for an absent agent whose node does not count as lost. */
-export function absentAgentReason({ context: { nodes } }: Why, node: string): ExplainedReason {
-  return nodes.massLoss ? explain('mass_loss', { nodes: nodes.lostCount }) : explain('node_doubt', { node });
+/** Adds what follows from the finding of an instance. Returns the time of its next restart, if that is known. */
+function followFinding(why: Why, record: ServiceInstance, { reason }: ClusterFinding): string | undefined {
+  const { instance_id: id, state } = record;
+  if (state === 'draining' || desiredOf(record) !== 'running') return undefined;
+
+  const crash = lastCrash(why.facts, id);
+  if (state === 'ready' && crash)
+    why.follow(
+      `${id} counts as stable, unless it exits again`,
+      timestamp(eventTimeMs(crash) + crashBackoff.forgetAfterMs),
+    );
+  else if (record.reason !== undefined) return followAttempt(why, record, record.reason_code ?? reason, crash);
+  else if (reason === 'starting') why.follow(`${id} becomes ready`, 'when its app runs and passes the health check');
+  return undefined;
+}
+
+function blockInvalidNode(why: Why, { instance_id: id, node_id: node }: ServiceInstance): void {
+  const keys = [why.context.key('node', node), why.context.key('liveness', node)];
+  const finding = why.findings.find(({ key }) => key !== undefined && keys.includes(key));
+  const message = `the record of its node ${node}, or its liveness, is invalid`;
+  if (finding) why.block(finding, { subject: id, message });
+}
+
+/** Returns the finding of a node whose agent does not report. */
+export function absenceOf(why: Why, node: string): ClusterFinding | undefined {
+  return why.findingsOf(`node/${node}`).find(({ reason }) => absences.has(reason));
+}
+
+/** Adds why a node without its agent does not count as lost: a mass loss, or else that the leader still waits. */
+export function blockDoubtfulNode(why: Why, node: string, subject: string): void {
+  const massLoss = why.findings.find((finding) => finding.subject === 'cluster' && finding.reason === 'mass_loss');
+  const finding = massLoss ?? absenceOf(why, node);
+  if (finding) why.block(finding, { subject, about: { node } });
 }
 
 /** These reasons only say that the instance waits for its node. */
@@ -195,68 +164,13 @@ function blockFault(why: Why, record: ServiceInstance): boolean {
   const fault =
     run && faultsOf(why.context.nodes.get(node).entry?.record ?? {}, driverOfRun(run)).find(({ closes }) => closes);
   if (!fault || state === 'ready' || code === fault.condition.type || code === 'engine_lost') return false;
-  const { details, message, since, type } = fault.condition;
-  why.block(
-    id,
-    { reason: type, details, message: `${node} ${fault.text}: ${message}`, since },
-    { about: aboutInstance(why, record) },
-  );
+  if (desiredOf(record) !== 'running' || state === 'draining') return false;
+
+  const finding = why.findingsOf(`node/${node}`).find(({ condition }) => sameJson(condition, fault.condition));
+  if (!finding) return false;
+  const message = `${node} ${fault.text}: ${finding.message}`;
+  why.block(finding, { subject: id, message, about: aboutInstance(why, record) });
   return preparing.has(code);
-}
-
-/** Returns the latest event of a crash or failed start. */
-export function lastCrash(
-  { events }: Why,
-  { instance_id: id }: Pick<ServiceInstance, 'instance_id'>,
-): Event | undefined {
-  return lastEvent(events, 'instance', id, 'crashed', 'out_of_memory', 'start_failed');
-}
-
-/** Returns the last output of an app that exited, from its event. */
-export function outputOfEvent({ details }: Event): string {
-  return String(details?.['output'] ?? '');
-}
-
-function remedyFor(why: Why, { instance_id: id, service }: ServiceInstance, crash: Event): string | undefined {
-  return capabilityRemedy(assignmentOfInstance(why, service, id)?.run, outputOfEvent(crash));
-}
-
-/** Adds the last crash of an app that runs again, as its own reason does not show it. Returns whether there is one. */
-function blockCrashed(why: Why, record: ServiceInstance): boolean {
-  const { instance_id: id, reason, reason_code: code, restarts = 0, state } = record;
-  const crash = lastCrash(why, record);
-  const endedMs = crash && eventTimeMs(crash);
-  if (!crash || endedMs === undefined || (reason !== undefined && code !== 'probe_failed')) return false;
-  const stableMs = endedMs + crashBackoff.forgetAfterMs;
-  if (stableMs <= why.snapshot.nowMs) return false;
-  const times =
-    restarts > crash.count
-      ? `${crashesText(record, crash)}, and it is ${state} now`
-      : `it ended ${timesText(crash.count)}, last ${Math.round((why.snapshot.nowMs - endedMs) / 1000)} s ago, and is ${state} now`;
-  why.block(
-    id,
-    {
-      reason: crash.reason === 'crashed' ? 'exited' : crash.reason,
-      message: `${crash.message}; ${times}`,
-      since: crash.first_at,
-    },
-    { advice: remedyFor(why, record, crash), about: aboutInstance(why, record) },
-  );
-  if (state === 'ready') why.follow(`${id} counts as stable, unless it exits again`, timestamp(stableMs));
-  else if (code !== undefined) followAttempt(why, record, code, crash);
-  return true;
-}
-
-/**
- * Says how often an app has crashed. An agent writes a repeated event up to minutes later, but the number of restarts
- * at once.
- */
-function crashesText({ restarts = 0 }: ServiceInstance, { count }: Event): string {
-  return restarts >= count ? `the agent has restarted it ${timesText(restarts)}` : `it ended ${timesText(count)}`;
-}
-
-function timesText(count: number): string {
-  return count === 1 ? 'once' : `${count} times`;
 }
 
 /** Returns the subjects that advice on an instance may name. */
@@ -276,36 +190,27 @@ function aboutInstance(why: Why, record: ServiceInstance): Omit<About, 'run'> {
 }
 
 /** Explains an instance whose node's record is deleted, so that the controller does not wait for its agent. */
-function blockDeleted(why: Why, record: ServiceInstance): void {
+function blockDeleted(why: Why, record: ServiceInstance, finding: ClusterFinding): void {
   const { instance_id: id, node_id: node } = record;
-  why.block(id, explain('node_deleted', { node }));
+  why.block(finding);
   const fate = outlookText(why, record, 2000 * timingsOf(why.tables.meta?.record).lease_s);
   if (fate !== undefined) why.follow(fate, why.soon);
   else if (why.tables.liveness.has(node))
     why.follow(`${id} is replaced or removed`, `when the agent of ${node} has stopped too`);
 }
 
-function blockNode(why: Why, record: ServiceInstance): void {
+function blockAbsentNode(why: Why, record: ServiceInstance): void {
   const { context, tables } = why;
   const node = context.nodes.get(record.node_id);
-  const lost = (node.entry?.record.conditions ?? []).find(({ type }) => type === 'node_lost');
-  const text = `its node ${node.id} ${whyNotPlaceable(node)}`;
-  if (node.health === 'lost') {
-    why.block(
-      record.instance_id,
-      { reason: 'node_lost', message: text },
-      { since: lost?.since, retryAt: failsAt(why, record.node_id) },
-    );
-    return;
-  }
+  const finding = absenceOf(why, node.id);
+  if (!finding) return;
+  const shown = { subject: record.instance_id, message: `its node ${node.id} ${whyNotPlaceable(node)}` };
+  if (node.health === 'lost') return why.block(finding, { ...shown, retryAt: failsAt(why, node.id) });
+
   // Its service may wait longer than the cluster does.
   const blocked = tables.statuses.get(record.service)?.record.blocked ?? [];
   const held = blocked.find(({ reason, slot }) => reason === 'node_lost' && slot === record.slot)?.retry_at;
-  why.block(
-    record.instance_id,
-    { reason: 'node_failed', message: text },
-    { since: lost?.since, retryAt: held, about: { node: node.id } },
-  );
+  why.block(finding, { ...shown, retryAt: held });
   const heldMs = held === undefined ? undefined : parseTimestamp(held);
   if (held === undefined || heldMs === undefined) return;
   const then = outlookText(why, record, Math.max(0, heldMs - why.snapshot.nowMs) + 1000);

@@ -2,18 +2,10 @@
 import type { Move } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { describeStep, isOpen, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';
-import {
-  explainMove,
-  failedMoves,
-  hasEnded,
-  isBeforeSwitch,
-  movesOf,
-  slotName,
-  usesOldCopy,
-} from '#plan/volumes/move-record.ts';
+import { explainMove, hasEnded, isBeforeSwitch, movesOf, slotName, usesOldCopy } from '#plan/volumes/move-record.ts';
 import type { Why } from './parts.ts';
 
-/** Adds the moves that are under way, and those that have failed. */
+/** Adds the moves that are under way. */
 export function explainMoves(why: Why, isMeant: (move: Move) => boolean): void {
   const { answer, tables } = why;
   const moves = movesOf(tables).map(({ record }) => record);
@@ -26,8 +18,6 @@ export function explainMoves(why: Why, isMeant: (move: Move) => boolean): void {
     if (isBeforeSwitch(move))
       why.follow(`the controller starts ${slots} on node ${move.to}`, 'when the copies are equal');
   }
-  for (const move of failedMoves(moves).filter(isMeant))
-    why.block(`slot ${move.slot}`, { ...explainMove(tables, move), since: move.ended_at });
 }
 
 /** As long as the records of moves stay. */

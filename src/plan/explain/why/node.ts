@@ -1,23 +1,19 @@
 // Explains a node.
-import { isRouteReport } from '#plan/core/route-reports.ts';
 import { emptyText, whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
 import { whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
 import { whyNoNode } from './placement.ts';
-import { isRebooting } from '#plan/reboots/record.ts';
-import { explain } from '#model/explain/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { failsAt, followInstance } from './prediction.ts';
-import { absentAgentReason, blockInstance } from './instance.ts';
+import { blockDoubtfulNode, blockInstance } from './instance.ts';
 import { explainFloating } from './floating-address.ts';
 import { awaitsFloatingAddress } from '#plan/ingress/floating-address.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
-import { blockBroken, blockCertificates, followPlan, releaseCommandOf, type Why } from './parts.ts';
-import { adviceOn } from '#model/explain/advice.ts';
-import { checkMeshPath } from '#model/network/reasons.ts';
-import { explainTurn, rebootFailure } from '#plan/reboots/advance.ts';
+import { blockBroken, blockCertificate, blockForService, followPlan, releaseCommandOf, type Why } from './parts.ts';
+import { explainTurn } from '#plan/reboots/advance.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
+import type { ClusterFinding } from '#plan/explain/findings/finding.ts';
 
 const maxLeft = 12;
 
@@ -36,36 +32,13 @@ export function explainNode(why: Why, id: string): boolean {
   const peer = tables.peers.get(entry?.record.ip ?? '')?.record;
   if (peer?.endpoint !== undefined)
     answer.actual.push(`at ${peer.address} in the WireGuard mesh, and at ${peer.endpoint} outside it`);
-  if (broken) blockBroken(why, `node ${id}`, broken, editCommand('node', id), 'nothing on the node changes');
-  if (context.invalid.liveness.has(id))
-    why.block(
-      `node ${id}`,
-      { reason: 'invalid_record', message: 'its liveness record is invalid: the state of its agent is unknown' },
-      {
-        advice: `nothing while its agent runs: it repairs the record. For a machine that is lost permanently: etcdctl del ${context.key('liveness', id)}`,
-      },
-    );
-  blockHealth(why, view);
-  for (const { type, details, message, since } of entry?.record.conditions ?? []) {
-    if (type === 'node_lost' || type === 'draining' || type === 'mass_loss' || isRouteReport({ type })) continue;
-    why.block(
-      `node ${id}`,
-      { reason: type, details, message, since },
-      { about: { node: id, edit: editCommand('node', id) } },
-    );
-  }
+  if (broken) blockBroken(why, broken, 'nothing on the node changes');
+  blockLiveness(why, id);
+  for (const finding of why.findingsOf(`node/${id}`)) blockOwn(why, id, finding);
   if (entry?.record.floating) explainFloating(why, entry.record);
   explainMoves(why, ({ from, to }) => from === id || to === id);
   explainRebalance(why, ({ from, to }) => from === id || to === id);
-  blockCertificates(why, ({ node_id: node }) => node === id);
-  if (entry?.record.reboot && isRebooting(entry.record)) {
-    const { phase, requested_at: since, update } = entry.record.reboot;
-    const before = update === undefined ? 'reboot_draining' : 'os_update_running';
-    why.block(`node ${id}`, explain(phase === 'ordered' ? 'reboot_ordered' : before), { since, about: { node: id } });
-  }
   explainRollingReboot(why, id);
-  if (view.intent === 'cordoned')
-    why.block('new instances', explain('cordoned', { node: id }), { about: { node: id } });
   if (view.intent === 'draining') blockDrain(why, view);
   else if (view.health === 'alive') for (const { record } of here) blockInstance(why, record);
   followPlan(
@@ -82,9 +55,7 @@ export function explainNode(why: Why, id: string): boolean {
 function explainRollingReboot(why: Why, id: string): void {
   const run = why.tables.reboot?.record;
   if (!run?.steps.slice(run.done).some(({ node_id: node }) => node === id)) return;
-  const failure = rebootFailure(run, why.snapshot.nowMs);
-  if (failure) why.block(`node ${id}`, { ...failure, since: run.since });
-  else if (run.outcome === undefined) why.answer.actual.push(explainTurn(run).message);
+  if (run.outcome === undefined) why.answer.actual.push(explainTurn(run).message);
 }
 
 function instancesOn({ tables }: Why, id: string) {
@@ -110,29 +81,27 @@ function stateLine(view: NodeView, instances: number): string {
   return `${view.state}; ${alive}; ${instances} ${instances === 1 ? 'instance' : 'instances'} on it`;
 }
 
-function blockHealth(why: Why, view: NodeView): void {
-  const { nodes } = why.context;
-  const what = `node ${view.id}`;
-  const conditions = view.entry?.record.conditions ?? [];
-  const since = (type: string): string | undefined => conditions.find((condition) => condition.type === type)?.since;
-  const node = view.id;
-  const about = { node };
-  const isInMesh = why.tables.peers.has(view.entry?.record.ip ?? '');
-  const advised = (code: string) => ({
-    about,
-    advice: isInMesh ? `${checkMeshPath}. Otherwise, ${adviceOn(code, about)}` : undefined,
+function blockLiveness(why: Why, id: string): void {
+  const key = why.context.key('liveness', id);
+  const finding = why.findings.find((other) => other.key === key);
+  if (!finding) return;
+  why.block(finding, {
+    subject: `node ${id}`,
+    message: 'its liveness record is invalid: the state of its agent is unknown',
+    advice: `nothing while its agent runs: it repairs the record. For a machine that is lost permanently: etcdctl del ${key}`,
   });
-  if (view.health === 'new') why.block(what, explain('no_agent', { node }), advised('no_agent'));
-  else if (view.health === 'lost')
-    why.block(what, explain('node_lost', { node }), {
-      since: since('node_lost'),
-      retryAt: failsAt(why, node),
-      ...advised('node_lost'),
-    });
-  else if (view.health === 'failed')
-    why.block(what, explain('node_failed', { node }), { since: since('node_lost'), ...advised('node_failed') });
-  else if (view.health === 'doubt')
-    why.block(what, absentAgentReason(why, node), { since: nodes.massLoss ? since('mass_loss') : undefined, about });
+}
+
+function blockOwn(why: Why, id: string, finding: ClusterFinding): void {
+  const { host, key, reason } = finding;
+  // An invalid record and a drain are explained in more detail.
+  if (key !== undefined || reason === 'draining') return;
+
+  if (host !== undefined) blockCertificate(why, finding);
+  else if (reason === 'node_doubt') blockDoubtfulNode(why, id, `node ${id}`);
+  else if (reason === 'node_lost') why.block(finding, { retryAt: failsAt(why, id) });
+  else if (reason === 'cordoned') why.block(finding, { subject: 'new instances' });
+  else why.block(finding);
 }
 
 /** Adds what is left on a draining node, and why. */
@@ -152,10 +121,12 @@ function blockDrain(why: Why, view: NodeView): void {
     if (holder.reason === 'moving') continue;
     const service = tables.services.get(leftover.service)?.record;
     const { record } = leftover;
-    why.block(
-      leftover.instance,
+    blockForService(
+      why,
+      { service: leftover.service, slot: record?.slot },
       { ...holder, message: `still on the node: ${holder.message}`, since },
       {
+        subject: leftover.instance,
         about: {
           node: view.id,
           service: leftover.service,

@@ -1,10 +1,10 @@
 // Shared parts of explanations: their types, and common look-ups.
-import type { Entry, InvalidRecord } from '#model/store/entry.ts';
+import type { InvalidRecord } from '#model/store/entry.ts';
 import { dependencyFieldOf, desiredOf } from '#model/apps/defaults.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Assignment, Event, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { timestamp } from '#model/core/time.ts';
 import { clusterActionKinds } from '#plan/core/cluster/actions.ts';
 import type { ClusterPlan } from '#plan/loops/cluster/cluster.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
@@ -12,18 +12,16 @@ import { cycleConditions, dependencyWait, lastRun } from '#plan/apps/services/de
 import { failedUpdateOf, recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
-import { explainReason } from '#model/explain/reasons.ts';
-import { frozenReason } from '#plan/core/frozen.ts';
 import type { EventKind } from '#plan/core/event.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { failedRunAdvice } from '#plan/jobs/progress.ts';
 import { adviceOn, hasCommand } from '#model/explain/advice.ts';
-import type { About } from '#model/core/reason-row.ts';
-import type { DeniedCall } from './denied-calls.ts';
-import type { HostCertificate } from './https.ts';
+import type { About, Severity } from '#model/core/reason-row.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
 import { editCommand, releaseVolumeCommand, releaseCommand, rollbackAdvice } from '#model/core/commands.ts';
+import { type IndexedFacts, recordsOf } from '#plan/explain/findings/facts.ts';
+import { type ClusterFinding, serviceSubject } from '#plan/explain/findings/finding.ts';
 
 /** `ids`: the names in the record's key. An instance has its service and id, a run its service and run. */
 export interface WhySubject {
@@ -37,6 +35,8 @@ export interface Obstacle {
   subject: string;
   /** Code in snake_case. */
   reason: string;
+  /** As in `problems`, which lists all but the notices of normal waits. */
+  severity: Severity;
   message: string;
   since?: string;
   retry_at?: string;
@@ -71,22 +71,19 @@ export interface Explanation {
 export interface WhyInput {
   snapshot: ClusterSnapshot;
   plan: ClusterPlan;
-  /** All events in the store. */
-  events: readonly Entry<Event>[];
-  /** The leading controller, according to the store. */
-  leader: string | undefined;
-  /** The store is out of space and takes no writes. */
-  storeFull?: boolean;
-  /** Recent calls that no policy allows. */
-  denied?: readonly DeniedCall[];
-  certificates?: readonly HostCertificate[];
+  facts: IndexedFacts;
+  /** Of the whole cluster. */
+  findings: readonly ClusterFinding[];
 }
 
-/** Values that replace the defaults of an obstacle. */
-export interface ObstacleOverrides {
-  since?: string | undefined;
+/** What `why` adds to a finding, from the plan or from a search for a node. */
+export interface Elaboration {
+  /** The part of the explained subject that waits. */
+  subject?: string;
+  message?: string;
   retryAt?: string | undefined;
   advice?: string | undefined;
+  /** More that the advice may name. */
   about?: Partial<About>;
 }
 
@@ -94,11 +91,15 @@ export interface ObstacleOverrides {
 export interface Why extends WhyInput {
   context: PlanContext;
   tables: ClusterTables;
+  /** The leading controller, according to the store. */
+  leader: string | undefined;
   answer: Omit<Explanation, 'kind' | 'id'>;
-  /**
-   * Adds an obstacle. Its advice comes from the catalog unless `advice` is given, and names the subjects in `about`.
-   */
-  block(subject: string, reason: ExplainedReason, more?: ObstacleOverrides): void;
+  /** Adds a finding as an obstacle, with its reason, severity and `since`. */
+  block(finding: ClusterFinding, more?: Elaboration): void;
+  /** Adds a wait that only the plan shows, as a notice. */
+  note(subject: string, reason: ExplainedReason, more?: Elaboration): void;
+  /** Returns the findings of `service/NAME`, `node/ID` or `instance/SERVICE/ID`, and those that affect it. */
+  findingsOf(subject: string): readonly ClusterFinding[];
   follow(action: string, when: string): void;
   /** The plan after this time, if nothing happens until then. */
   planIn(ms: number): ClusterPlan;
@@ -131,31 +132,6 @@ export function shortKey({ tables }: Pick<Why, 'tables'>, key: string): string {
   const meta = keyOf(tables.clusterId, 'cluster');
   const prefix = meta.slice(0, meta.lastIndexOf('/') + 1);
   return key.startsWith(prefix) ? key.slice(prefix.length) : key;
-}
-
-/** Returns when the event last occurred, in ms since 1970. */
-export function eventTimeMs(event: Event): number | undefined {
-  return parseTimestamp(event.last_at);
-}
-
-/** Returns the latest event of a subject with one of the codes. */
-export function lastEvent(
-  events: readonly Entry<Event>[],
-  kind: EventKind,
-  id: string,
-  ...reasons: string[]
-): Event | undefined {
-  let last: Event | undefined;
-  for (const { record } of events) {
-    if (record.kind !== kind || record.id !== id || !reasons.includes(record.reason)) continue;
-    if (!last || (eventTimeMs(record) ?? 0) > (eventTimeMs(last) ?? 0)) last = record;
-  }
-  return last;
-}
-
-/** Returns the records of a table, or of one row of a nested table. */
-export function recordsOf<R>(table: ReadonlyMap<string, Entry<R>> | undefined): R[] {
-  return [...(table?.values() ?? [])].map(({ record }) => record);
 }
 
 /** Returns the status of a service that these actions write. */
@@ -247,33 +223,33 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
   return `fix ${first} first (${cause.reason}${detail}): photoncloud-ctl why service/${first}`;
 }
 
-/** Returns the reason for an unreadable record. `effect`: its consequence. */
-export function invalidRecordReason(broken: InvalidRecord, effect?: string): ExplainedReason {
-  const frozen = frozenReason(broken);
-  if (frozen) return explainReason(frozen);
+/** Adds an invalid record as one obstacle, with its first fault. `effect`: its consequence. */
+export function blockBroken(why: Why, broken: InvalidRecord, effect?: string, more: Elaboration = {}): void {
+  const finding = why.findings.find(({ key }) => key === broken.key);
+  if (!finding) return;
+
   const [problem] = broken.problems;
-  const place = problem ? `${problem.path} ${problem.message}` : 'it does not match its key';
-  return {
-    reason: 'invalid_record',
-    message: `its record is invalid: ${place}${effect === undefined ? '' : `; ${effect}`}`,
-  };
+  const fault = `its record is invalid: ${problem?.path} ${problem?.message}${effect === undefined ? '' : `; ${effect}`}`;
+  why.block(finding, { ...more, message: finding.reason === 'invalid_record' ? fault : finding.message });
 }
 
-/** Adds an unreadable record as an obstacle. `effect`: its consequence. `edit`: the command that repairs it. */
-export function blockBroken(why: Why, subject: string, broken: InvalidRecord, edit: string, effect?: string): void {
-  why.block(subject, invalidRecordReason(broken, effect), { since: brokenSince(why, broken), about: { edit } });
-}
-
-/** Returns since when a record is invalid: from the conditions of affected services, else from its latest event. */
-function brokenSince({ events, tables }: Why, { key }: InvalidRecord): string | undefined {
-  for (const { record } of tables.statuses.values()) {
-    const reported = record.conditions.find(
-      (condition) => condition.type === 'invalid_record' && condition.key === key,
+/** Adds a reason that the plan gives for a service: as its finding if the status has it too, else as a notice. */
+export function blockForService(
+  why: Why,
+  { service, slot }: { service: string; slot?: number | undefined },
+  reason: ExplainedReason,
+  more: Elaboration & { subject: string },
+): void {
+  const finding = why
+    .findingsOf(serviceSubject(service))
+    .find(
+      (other) =>
+        other.reason === reason.reason &&
+        other.instance === undefined &&
+        (slot === undefined || other.slot === undefined || other.slot === slot),
     );
-    if (reported) return reported.since;
-  }
-  return events.find(({ record }) => record.reason === 'invalid_record' && record.details?.['key'] === key)?.record
-    .last_at;
+  if (finding) why.block(finding, { message: reason.message, ...more });
+  else why.note(more.subject, reason, more);
 }
 
 /** Formats a time in ms since 1970 as RFC 3339. */
@@ -281,14 +257,10 @@ export function timeText(ms: number | undefined): string | undefined {
   return ms === undefined ? undefined : timestamp(ms);
 }
 
-/** Adds what is wrong with the certificates of some hosts or nodes, and what the nodes do about it. */
-export function blockCertificates(why: Why, isMeant: (row: HostCertificate) => boolean): void {
-  for (const { host, node_id: node, problems } of (why.certificates ?? []).filter(isMeant)) {
-    for (const problem of problems) {
-      why.block(problem.reason === 'host_elsewhere' ? host : `${host} on ${node}`, problem, { about: { node } });
-      if (problem.reason === 'https_pending') why.follow(`node ${node} gets a certificate for ${host}`, 'now');
-      if (problem.reason === 'https_failed')
-        why.follow(`node ${node} orders the certificate for ${host} again`, 'after a pause');
-    }
-  }
+/** Adds a finding of a host name's certificate, and what its node does about it. */
+export function blockCertificate(why: Why, finding: ClusterFinding): void {
+  const { host, node, reason, subject } = finding;
+  why.block(finding, { subject: subject === 'cluster' ? `${host}` : `${host} on ${node}` });
+  if (reason === 'https_pending') why.follow(`node ${node} gets a certificate for ${host}`, 'now');
+  if (reason === 'https_failed') why.follow(`node ${node} orders the certificate for ${host} again`, 'after a pause');
 }

@@ -1,5 +1,5 @@
 // Explains why no node fits one more instance of a service.
-import type { Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { age } from '#model/core/duration.ts';
 import { explain, readReason } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -14,44 +14,38 @@ import { dataHomeOf } from '#plan/volumes/placement.ts';
 import { nodesWithOldCopy } from '#plan/moves/revert.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { editCommand, releaseVolumeCommand, revertCommand } from '#model/core/commands.ts';
-import { activeRun, dependencyAdvice, isBound, recordsOf, releaseCommandOf, type Why } from './parts.ts';
+import { activeRun, dependencyAdvice, isBound, releaseCommandOf, type Why } from './parts.ts';
 import { type NodeSearch, refusingFilters, remedyOf } from './remedy.ts';
 import { sendersFor } from '#plan/images/sources.ts';
+import { aboutFinding, type ClusterFinding } from '#plan/explain/findings/finding.ts';
+import { recordsOf } from '#plan/explain/findings/facts.ts';
 
 const maxNodes = 10;
 
-/** Adds a blocked entry of a service's status. */
-export function blockWaiting(why: Why, what: string, blocked: ServiceStatus['blocked'][number], name: string): void {
-  const { reason, slot } = blocked;
+/** Adds a finding of a service, with the nodes and the commands that would let it continue. */
+export function blockWaiting(why: Why, finding: ClusterFinding, subject?: string): void {
+  const { reason, service: name = '', slot } = finding;
   const service = why.tables.services.get(name)?.record;
   const bound = slot === undefined ? undefined : boundIn(why, name, slot);
   const instance = bound && { instance: `${name}/${bound.instance_id}`, release: releaseCommandOf(why, bound) };
   const run = activeRun(why, name);
-  const none = reason === 'no_node' && service ? whyNoNode(why, service, slot) : undefined;
+  const none =
+    reason === 'no_node' && service && finding.advice === undefined ? whyNoNode(why, service, slot) : undefined;
   const advice = reason === 'waiting_for_dependency' && service ? dependencyAdvice(why, service) : none?.advice;
-  const about = {
-    service: name,
-    edit: editCommand('service', name),
-    ...instance,
-    ...(run && { run: `${name}/${run.run_id}` }),
-  };
-  const revert = revertAdvice(why, name, blocked);
-  why.block(
-    what,
-    { ...blocked, message: `${withBackupAge(why, blocked)}${none?.text ?? ''}` },
-    {
-      advice: revert === undefined ? advice : `${advice ?? adviceOn(reason, about, blocked.details)}; or ${revert}`,
-      about,
-    },
-  );
+  const about = { ...instance, ...(run && { run: `${name}/${run.run_id}` }) };
+
+  const revert = revertAdvice(why, name, finding);
+  const usual = advice ?? adviceOn(reason, { ...aboutFinding(finding), ...about }, finding.details);
+  why.block(finding, {
+    ...(subject !== undefined && { subject }),
+    message: `${withBackupAge(why, finding)}${none?.text ?? ''}`,
+    advice: revert === undefined ? advice : `${usual}; or ${revert}`,
+    about,
+  });
 }
 
 /** Returns the advice for data on a lost node: how to revert to the copy that a move has left behind. */
-function revertAdvice(
-  { context, tables }: Why,
-  service: string,
-  { reason, slot }: ServiceStatus['blocked'][number],
-): string | undefined {
+function revertAdvice({ context, tables }: Why, service: string, { reason, slot }: ClusterFinding): string | undefined {
   if (
     slot === undefined ||
     !['local_volume', 'no_node', 'data_on_failed_node', 'data_on_deleted_node'].includes(reason)
@@ -70,7 +64,7 @@ function revertAdvice(
  * Adds the backup's age to a blocked entry's message. A status has only the backup's time: an age would change in each
  * plan.
  */
-function withBackupAge({ snapshot }: Why, { details, message, reason }: ServiceStatus['blocked'][number]): string {
+function withBackupAge({ snapshot }: Why, { details, message, reason }: ClusterFinding): string {
   const at = details?.['backup_at'];
   if (reason === 'local_volume') return `${message}, and has no backup`;
   const known = readReason(reason, details);
@@ -139,15 +133,15 @@ function tieOf(why: Why, service: Service, slot: number): { node: string; leave:
 }
 
 /**
- * Adds what prevents a service from starting an instance: a dependency, or else that no node fits. Returns whether
+ * Adds what would prevent a service from starting an instance: a dependency, or else that no node fits. Returns whether
  * there is an obstacle.
  */
 export function blockStart(why: Why, what: string, service: Service): boolean {
   const wait = dependencyWait(why.context, service);
   const none = wait === undefined ? whyNoNode(why, service) : undefined;
-  if (wait !== undefined) why.block(what, wait, { advice: dependencyAdvice(why, service) });
+  if (wait !== undefined) why.note(what, wait, { advice: dependencyAdvice(why, service) });
   else if (none?.fits === false)
-    why.block(what, { reason: 'no_node', message: `no node fits${none.text}` }, { advice: none.advice });
+    why.note(what, { reason: 'no_node', message: `no node fits${none.text}` }, { advice: none.advice });
   return wait !== undefined || none?.fits === false;
 }
 

@@ -1,13 +1,20 @@
 // Explains a run of a job.
-import { abilitiesOf, moduleFailure } from '#model/core/drivers.ts';
-import type { JobRun, Service } from '#model/core/generated.ts';
-import { explain, type Explained } from '#model/explain/reasons.ts';
-import { editCommand } from '#model/core/commands.ts';
+import type { JobRun } from '#model/core/generated.ts';
 import { followInstance } from './prediction.ts';
 import { blockInstance } from './instance.ts';
 import { blockStart, whyNoNode } from './placement.ts';
 import type { Blocked } from '#plan/core/plan.ts';
-import { dependencyAdvice, followPlan, invalidRecordReason, timeText, whenDependenciesAre, type Why } from './parts.ts';
+import { serviceSubject } from '#plan/explain/findings/finding.ts';
+import { startedTasks } from '#plan/explain/findings/jobs.ts';
+import {
+  blockBroken,
+  blockForService,
+  dependencyAdvice,
+  followPlan,
+  timeText,
+  whenDependenciesAre,
+  type Why,
+} from './parts.ts';
 
 const withOwnAdvice = [
   'grant_missing',
@@ -40,8 +47,7 @@ export function explainRun(why: Why, service: string, id: string): boolean {
     );
   }
   const broken = context.invalid.services.get(service);
-  if (broken)
-    why.block(`service ${service}`, invalidRecordReason(broken), { about: { edit: editCommand('service', service) } });
+  if (broken) blockBroken(why, broken);
   blockRun(why, run);
   for (const task of run.tasks ?? []) {
     const record =
@@ -53,8 +59,8 @@ export function explainRun(why: Why, service: string, id: string): boolean {
   for (const obstacle of plan.blocked) if (obstacle.key === key) blockPlanned(why, run, obstacle);
   followRun(why, run);
   // This plan has no answers of registries.
-  const login = tables.statuses.get(service)?.record.blocked.find(({ reason }) => reason === 'login_needed');
-  if (login && run.revision === undefined) why.block(`service ${service}`, login);
+  const login = why.findingsOf(serviceSubject(service)).find(({ reason }) => reason === 'login_needed');
+  if (login && run.revision === undefined) why.block(login);
   else followPlan(why, (planned) => planned === key);
   return true;
 }
@@ -79,7 +85,7 @@ function blockPlanned(
   const advice =
     none?.advice ??
     (task === undefined && !withOwnAdvice.includes(reason) && job ? dependencyAdvice(why, job) : undefined);
-  why.block(what, explained, { retryAt: when, advice });
+  blockForService(why, { service }, explained, { subject: what, retryAt: when, advice });
   if (when !== undefined) why.follow(`the controller retries it: ${explained.message}`, when);
 }
 
@@ -88,31 +94,14 @@ function blockPlanned(
  * too.
  */
 export function blockRun(why: Why, run: JobRun): void {
-  const { ended_at: since, run_id: id, service, state } = run;
-  if (state !== 'failed') return;
-  const never = run.started_at === undefined && startedTasks(run) === 0;
+  const { run_id: id, service } = run;
+  const finding = why.findingsOf(serviceSubject(service)).find((other) => other.run === id);
+  if (!finding) return;
+  if (run.started_at !== undefined || startedTasks(run) > 0) return why.block(finding);
+
   const job = why.tables.services.get(service)?.record;
-  const isHeld = never && job !== undefined && blockStart(why, `run ${id}`, job);
-  why.block(`run ${id}`, runFailure(run), {
-    since,
-    advice: never
-      ? `${isHeld ? 'fix that; then ' : ''}run it again: photoncloud-ctl job run ${service}`
-      : moduleAdvice(job, run),
-    about: { run: `${service}/${id}`, service },
-  });
-}
-
-function moduleAdvice(job: Service | undefined, { run_id: id, service, tasks = [] }: JobRun): string | undefined {
-  const task = tasks.find(({ exit_code: code }) => code === moduleFailure);
-  if (!task || !job?.run || !abilitiesOf(job.run).isModule) return undefined;
-  const causes = `its module is missing on ${task.node_id ?? 'its node'}, its digest is not run.digest, or wasmer failed`;
-  return `code ${moduleFailure} means that ${causes}. Read which: photoncloud-ctl job logs ${service}/${id}`;
-}
-
-const startedTasks = ({ tasks = [] }: JobRun): number => tasks.filter(({ attempts }) => attempts > 0).length;
-
-export function runFailure(run: JobRun): Explained {
-  return explain('run_failed', { started: startedTasks(run), problem: run.message });
+  const isHeld = job !== undefined && blockStart(why, `run ${id}`, job);
+  why.block(finding, { advice: `${isHeld ? 'fix that; then ' : ''}run it again: photoncloud-ctl job run ${service}` });
 }
 
 /** Adds to the answer when a run starts, and its deadline. */

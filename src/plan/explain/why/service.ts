@@ -6,44 +6,43 @@ import { runOf } from '#model/apps/run.ts';
 import { scheduleOf, serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Event, JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
-import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 import { leftNodesOf } from '#plan/core/cluster/status.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
-import { missingModuleDriver } from '#plan/placement/filters.ts';
 import { servicesOfStep } from '#plan/volumes/rebalance-step.ts';
 import { sitesOf } from '#plan/network/sidecars/sites.ts';
 import { ignoredLimits } from '#plan/apps/instances/engine-limits.ts';
 import { explain, readReason } from '#model/explain/reasons.ts';
-import { enableDriver } from '#model/nodes/reasons.ts';
 import { editCommand } from '#model/core/commands.ts';
 import { routeProblems } from '#model/ingress/routes.ts';
 import { explainBackups } from './backups.ts';
-import { capabilityRemedy } from './capabilities.ts';
+import { capabilityRemedy } from '#plan/explain/findings/capabilities.ts';
 import { followInstance } from './prediction.ts';
 import { explainFloating } from './floating-address.ts';
 import { grantLines } from './grant.ts';
-import { blockInstance, instanceLine, isUnknown, lastCrash, outputOfEvent } from './instance.ts';
-import { localNameStates, wildcardNote } from './local-names.ts';
-import { changeFailure, describeChange } from '#plan/databases/change.ts';
+import { blockInstance, instanceLine } from './instance.ts';
+import { localNameStates, wildcardNote } from '#plan/explain/findings/local-names.ts';
+import { describeChange } from '#plan/databases/change.ts';
 import { explainMoves, explainRebalance } from './moves.ts';
 import { blockStart, blockWaiting } from './placement.ts';
 import { blockRun, followRun, runLine } from './run.ts';
 import {
   activeRun,
   blockBroken,
-  blockCertificates,
-  eventTimeMs,
+  blockCertificate,
   followPlan,
   plannedStatus,
-  recordsOf,
   replaceAdvice,
   shortKey,
   timeText,
   whenDependenciesAre,
   type Why,
 } from './parts.ts';
-import { accountsFault } from './route-faults.ts';
-import { streamStates } from './streams.ts';
+import { accountsFault } from '#plan/explain/findings/route-faults.ts';
+import { streamStates } from '#plan/explain/findings/streams.ts';
+import { meshModeOf } from '#model/network/defaults.ts';
+import { eventTimeMs, recordsOf, withoutUnknown } from '#plan/explain/findings/facts.ts';
+import { type ClusterFinding, findingOf, quiet, serviceSubject } from '#plan/explain/findings/finding.ts';
+import { lastCrash, outputOfEvent } from '#plan/explain/findings/instances.ts';
 
 const maxInstances = 8;
 const maxRuns = 3;
@@ -62,14 +61,14 @@ function statusNow(why: Why, name: string): ServiceStatus | undefined {
 
 /** Adds the service to the answer; false if nothing of it exists. */
 export function explainService(why: Why, name: string): boolean {
-  const { answer, context, leader, tables } = why;
+  const { answer, context, tables } = why;
   const entry = tables.services.get(name);
   const broken = context.invalid.services.get(name);
   const status = statusNow(why, name);
   const instances = instancesOf(why, name);
   if (!entry && !broken && instances.length === 0 && !tables.statuses.has(name)) return false;
   answer.desired.push(...describeDesired(entry?.record, broken !== undefined), ...grantLines(why, name));
-  if (status) answer.actual.push(...statusLines(withoutUnknown(why, status, instances), entry?.record));
+  if (status) answer.actual.push(...statusLines(withoutUnknown(why.facts, name, status), entry?.record));
   else if (entry) answer.actual.push('waiting for a controller');
   if (entry && status?.rollout?.canary) answer.has_canaries = true;
   const runs = runsOf(why, name);
@@ -79,21 +78,17 @@ export function explainService(why: Why, name: string): boolean {
     ...runs.slice(0, maxRuns).map(runLine),
   );
   if (entry) answer.actual.push(...limitLines(why, entry.record, instances), ...boundLines(entry.record, status));
-  if (broken) blockBroken(why, `service ${name}`, broken, editCommand('service', name), 'its instances do not change');
-  const observed = tables.statuses.get(name)?.record.observed_mod_revision ?? 0;
-  if (entry && observed < entry.modRevision && leader !== undefined && !why.storeFull)
-    why.block(`service ${name}`, explain('not_seen', { written: entry.modRevision, seen: observed }));
-  if (status) blockStatus(why, name, status);
+
+  if (broken) blockBroken(why, broken, 'its instances do not change');
+  if (status) blockRepeated(why, name, status);
+  for (const finding of why.findingsOf(serviceSubject(name))) blockOwn(why, name, finding);
+  if (status && status !== tables.statuses.get(name)?.record) notePlanned(why, name, status);
+  blockNodeFaults(why, name, instances);
   explainMoves(why, (move) => [move, ...(move.slots ?? [])].some(({ service }) => service === name));
   explainRebalance(why, (step) => servicesOfStep(step).includes(name));
   explainDatabaseChange(why, name);
-  blockBarred(why, name, instances);
-  blockCertificates(why, ({ host }) => entry?.record.routes?.some((route) => route.host === host) ?? false);
   if (entry) explainRoutes(why, entry.record, status);
-  for (const call of why.denied ?? [])
-    if (call.source === name || call.target === name) why.block(`calls of ${call.source}`, call.reason);
   if (runs[0]) blockRun(why, runs[0]);
-  if (entry) blockModule(why, entry.record);
   for (const record of instances) blockInstance(why, record);
   for (const run of runs) followRun(why, run);
   followService(why, name, status, entry?.record, instances);
@@ -101,47 +96,98 @@ export function explainService(why: Why, name: string): boolean {
   return true;
 }
 
-/** Adds that no node can run a module, unless a run reports that already. */
-function blockModule(why: Why, service: Service): void {
-  const message = missingModuleDriver(service, recordsOf(why.tables.nodes));
-  if (message !== undefined && !why.answer.blocked.some(({ reason }) => reason === 'no_node'))
-    why.block(`service ${service.name}`, { reason: 'no_node', message }, { advice: enableDriver });
+/** Adds the findings of other subjects that a service's conditions repeat: a mass loss, and invalid records. */
+function blockRepeated(why: Why, name: string, { conditions }: ServiceStatus): void {
+  const subject = `service ${name}`;
+  for (const { key, message, type } of conditions) {
+    if (type === 'mass_loss') {
+      const massLoss = why.findings.find((finding) => finding.subject === 'cluster' && finding.reason === type);
+      if (massLoss) why.block(massLoss, { subject });
+    } else if (key !== undefined && key !== why.context.key('service', name)) {
+      const invalid = why.findings.find((finding) => finding.key === key);
+      if (invalid) why.block(invalid, { subject, message });
+    }
+  }
 }
 
-/**
- * Adds where TCP and UDP routes listen and `.local` names are announced, and what keeps a node from serving any route.
- */
+function blockOwn(why: Why, name: string, finding: ClusterFinding): void {
+  const { instance, key, reason, run, service, slot, subject } = finding;
+  // Other parts of the answer have these, with more detail.
+  if ((instance ?? key ?? run) !== undefined || reason === 'left_node' || reason === 'mass_loss') return;
+  if (reason === 'node_lost' && isOnAbsentNode(why, name, slot)) return;
+
+  if (reason === 'rollout_failed' || reason === 'rollout_rolled_back') blockRollout(why, name, finding);
+  else if (reason === 'call_denied' || reason === 'call_unrouted')
+    why.block(finding, { subject: `calls of ${service}` });
+  else if (subject.startsWith('service/')) blockWaiting(why, finding);
+  else why.block(finding);
+}
+
+function isOnAbsentNode(why: Why, name: string, slot: number | undefined): boolean {
+  return recordsOf(why.tables.instances.get(name)).some(
+    ({ node_id: node, slot: own }) =>
+      own === slot && (isAbsent(why.context.nodes.get(node)) || !why.tables.nodes.has(node)),
+  );
+}
+
+/** Adds the obstacles that the controller is about to write into the status, as notices without a `since`. */
+function notePlanned(why: Why, name: string, planned: ServiceStatus): void {
+  const recorded = why.findingsOf(serviceSubject(name));
+  const conditions = planned.conditions.flatMap(({ details, key, message, type }) =>
+    key === undefined && type !== 'mass_loss' ? { reason: type, details, message, slot: undefined } : [],
+  );
+  for (const entry of [...planned.blocked, ...conditions]) {
+    const { reason, slot } = entry;
+    if (recorded.some((finding) => finding.reason === reason && finding.slot === slot)) continue;
+    const scope = { service: name, slot, since: undefined, about: { edit: editCommand('service', name) } };
+    blockWaiting(why, quiet(findingOf(serviceSubject(name, slot), entry, scope)));
+  }
+}
+
+/** Adds the faults of nodes that name the service, and sidecars that are down where its instances need them. */
+function blockNodeFaults(why: Why, name: string, instances: readonly ServiceInstance[]): void {
+  const service = why.tables.services.get(name)?.record;
+  const needsSidecar = service !== undefined && meshModeOf(service) === 'agent';
+  const nodes = new Set(instances.map(({ node_id: id }) => id));
+  for (const finding of why.findings) {
+    const { condition, details, node = '', reason } = finding;
+    if (!condition || !why.tables.liveness.has(node)) continue;
+    const isAffected = details?.['service'] === name || (reason === 'sidecar_down' && needsSidecar && nodes.has(node));
+    const part = reason === 'route_closed' ? 'routes' : 'calls';
+    if (isAffected) why.block(finding, { subject: `${part} of ${name} on ${node}` });
+  }
+}
+
+/** Adds where TCP and UDP routes listen and `.local` names are announced, and what keeps a node from serving a route. */
 function explainRoutes(why: Why, service: Service, status: ServiceStatus | undefined): void {
   const { liveness, nodes } = why.tables;
   const all = recordsOf(nodes);
   const alive = all.filter(({ node_id: id }) => liveness.has(id));
-  const { missing, served } = streamStates(service, alive, status?.conditions);
+  const { served } = streamStates(service, alive, status?.conditions);
   if (served.length > 0) why.answer.actual.push(`listens at ${served.join(', ')}`);
-  for (const { node = 'NODE', reason } of missing)
-    why.block(`routes of ${service.name}`, reason, { about: { node, edit: editCommand('node', node) } });
+  const names = status?.hosts?.names ?? [];
+  why.answer.actual.push(...localNameStates(names, all, liveness).announced);
+  why.answer.actual.push(...names.flatMap((host) => wildcardNote(host) ?? []));
+
+  const hosts = new Set(service.routes?.map(({ host }) => host));
+  for (const finding of why.findings)
+    if (finding.host !== undefined && hosts.has(finding.host)) blockCertificate(why, finding);
   for (const node of alive) blockIngress(why, service.name, node);
-  const { announced, problems } = localNameStates(status?.hosts?.names ?? [], all, liveness);
-  why.answer.actual.push(...announced, ...(status?.hosts?.names ?? []).flatMap((host) => wildcardNote(host) ?? []));
-  for (const problem of problems) why.block(`routes of ${service.name}`, problem);
   if (service.routes?.length) explainFloating(why);
 }
 
-/** Adds the faults that a node reports about the HTTP routes of a service, or about its whole Caddy. */
+/** Adds the faults that a node reports about the HTTP routes of a service, its whole Caddy, or the sidecar behind it. */
 function blockIngress(why: Why, name: string, node: Node): void {
   const table = why.tables.ingress.get(node.node_id)?.record;
   if (!table?.routes.some(({ service }) => service === name)) return;
-  const ofCaddy =
-    node.conditions?.filter(({ reason }) => routeProblems.has(reason) || reason === 'caddy_too_old') ?? [];
-  for (const fault of [ofCaddy, accountsFault(name, node, table) ?? []].flat())
-    why.block(`routes of ${name} on ${node.node_id}`, fault, { about: { node: node.node_id } });
-}
 
-/** Adds nodes that may not have a certificate of the service: it runs there, but all its calls fail. */
-function blockBarred(why: Why, name: string, instances: readonly ServiceInstance[]): void {
-  for (const node of new Set(instances.map(({ node_id: id }) => id))) {
-    for (const condition of why.tables.nodes.get(node)?.record.conditions ?? [])
-      if (condition.type === 'certificate_revoked' && condition.details?.['service'] === name)
-        why.block(`calls of ${name} on ${node}`, condition);
+  const subject = `routes of ${name} on ${node.node_id}`;
+  const ofAccounts = accountsFault(name, node, table);
+  for (const finding of why.findingsOf(`node/${node.node_id}`)) {
+    const { condition, reason } = finding;
+    if (reason === 'accounts_unusable' && ofAccounts) why.block(finding, { subject, message: ofAccounts.message });
+    if (routeProblems.has(condition?.reason ?? '') || reason === 'caddy_too_old' || reason === 'sidecar_down')
+      why.block(finding, { subject });
   }
 }
 
@@ -173,12 +219,6 @@ function describeDesired(service: Service | undefined, broken: boolean): string[
   if (updateSettingsOf(service).paused) lines.push('rollouts paused');
   if (dependenciesOf(service).length > 0) lines.push(`starts after ${dependenciesOf(service).join(', ')}`);
   return lines;
-}
-
-function withoutUnknown(why: Why, status: ServiceStatus, instances: readonly ServiceInstance[]): ServiceStatus {
-  if (!instances.some((instance) => isUnknown(why, instance))) return status;
-  const known = instances.filter((instance) => instance.state === 'ready' && !isUnknown(why, instance)).length;
-  return { ...status, ready: Math.min(status.ready, known), updated: Math.min(status.updated, known) };
 }
 
 function statusLines(status: ServiceStatus, service: Service | undefined): string[] {
@@ -252,9 +292,10 @@ function runsOf({ tables }: Why, name: string): JobRun[] {
 }
 
 /** Adds a failed rollout, after what prevented it from starting instances. */
-function blockRollout(why: Why, name: string, { blocked, rollout }: ServiceStatus): void {
+function blockRollout(why: Why, name: string, finding: ClusterFinding): void {
+  const { blocked = [], rollout } = why.tables.statuses.get(name)?.record ?? {};
   if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return;
-  const { deadline, from_revision: from, revision } = rollout;
+  const { from_revision: from, revision } = rollout;
   const own = instancesOf(why, name).filter((record) => record.revision === revision);
   const isHeld =
     own.every(({ state }) => state === 'ready' || state === 'completed') &&
@@ -268,12 +309,11 @@ function blockRollout(why: Why, name: string, { blocked, rollout }: ServiceStatu
   const remedy = crash && capabilityRemedy(why.tables.services.get(name)?.record.run, outputOfEvent(crash));
   const made = isHeld ? own.length : Math.max(1, own.length);
   const explained = explain(`rollout_${rollout.state}`, { revision, made, previous: from });
-  why.block(
-    `service ${name}`,
-    { ...explained, message: crash ? `${explained.message}. ${crash.id}: ${crash.message}` : explained.message },
-    // It failed at its deadline; `since` of a rollout is its start.
-    { since: deadline, advice: isHeld ? again : remedy, about: { replace: replaceAdvice(why, name), service: name } },
-  );
+  why.block(finding, {
+    message: crash ? `${explained.message}. ${crash.id}: ${crash.message}` : explained.message,
+    advice: isHeld ? again : remedy,
+    about: { replace: replaceAdvice(why, name) },
+  });
 }
 
 const startReasons: ReadonlySet<string> = new Set([
@@ -302,44 +342,15 @@ function blockPrevious(why: Why, name: string, revision: string): boolean {
 /**
  * Returns the ids of a revision's instances from the events, because the instances of a failed revision may be deleted.
  */
-function placedInstanceIds({ events }: Why, name: string, revision: string): string[] {
-  return events.flatMap(({ record: { details, id, reason, service } }) =>
+function placedInstanceIds({ facts }: Why, name: string, revision: string): string[] {
+  return facts.events.flatMap(({ record: { details, id, reason, service } }) =>
     service === name && reason === 'placed' && details?.['revision'] === revision ? [id] : [],
   );
 }
 
 function lastCrashOf(why: Why, name: string, revision: string): Event | undefined {
-  const crashes = placedInstanceIds(why, name, revision).flatMap((id) => lastCrash(why, { instance_id: id }) ?? []);
-  return crashes.sort((a, b) => (eventTimeMs(a) ?? 0) - (eventTimeMs(b) ?? 0)).at(-1);
-}
-
-function blockStatus(why: Why, name: string, status: ServiceStatus): void {
-  const isOnAbsentNode = (slot: number | undefined): boolean =>
-    instancesOf(why, name).some(
-      ({ node_id: node, slot: own }) =>
-        own === slot && (isAbsent(why.context.nodes.get(node)) || !why.tables.nodes.has(node)),
-    );
-  for (const obstacle of status.blocked) {
-    const { slot, reason } = obstacle;
-    // The instance itself reports this obstacle.
-    if (reason === 'node_lost' && isOnAbsentNode(slot)) continue;
-    const what = slot === undefined ? `service ${name}` : `slot ${slot}`;
-    blockWaiting(why, what, obstacle, name);
-  }
-  if (!failedUpdateOf(status)) blockRollout(why, name, status);
-  const lost = why.context.nodes.known.find(
-    ({ health, livenessRevision }) => health === 'doubt' && livenessRevision === 0,
-  );
-  for (const { type, details, message, since, key } of status.conditions) {
-    if (type === 'invalid_record' && key === why.context.key('service', name)) continue;
-    const parsed = key === undefined ? undefined : parseKey(why.tables.clusterId, key);
-    const about = {
-      service: name,
-      ...(parsed && { edit: editCommand(parsed.kind, ...Object.values(parsed.ids)) }),
-      ...(type === 'mass_loss' && lost && { node: lost.id }),
-    };
-    why.block(`service ${name}`, { reason: type, details, message, since }, { about });
-  }
+  const crashes = placedInstanceIds(why, name, revision).flatMap((id) => lastCrash(why.facts, id) ?? []);
+  return crashes.sort((a, b) => eventTimeMs(a) - eventTimeMs(b)).at(-1);
 }
 
 function followService(
@@ -383,7 +394,7 @@ function followService(
       const then = rollback && from !== undefined ? `rolls back to revision ${from}` : 'fails';
       why.follow(`the rollout ${then} unless revision ${status?.rollout?.revision ?? ''} is ready by then`, when);
     } else if (reason === 'min_ready' && isOf(tables.clusterId, key, name)) {
-      why.block(shortKey(why, key), { reason, message }, { retryAt: when });
+      why.note(shortKey(why, key), { reason, message }, { retryAt: when });
       why.follow(`${shortKey(why, key)} counts as available, and the rollout continues`, when);
     } else if (key === own && reason === 'schedule')
       why.follow(
@@ -421,9 +432,7 @@ function isOf(clusterId: string, key: string, service: string): boolean {
 function explainDatabaseChange(why: Why, name: string): void {
   const change = why.tables.databaseChanges.get(name)?.record;
   if (!change) return;
-  const failure = changeFailure(change, why.snapshot.nowMs);
   const text = describeChange(change, why.snapshot.nowMs);
-  if (failure) why.block(`service ${name}`, { ...failure, since: change.since });
   if (text !== undefined) why.answer.actual.push(text);
   if (change.outcome === undefined)
     why.follow(

@@ -1,9 +1,12 @@
 // Explains a stack: its current deployment, how the latest one has ended, and what blocks its services.
 import type { DeploymentStatus } from '#model/core/generated.ts';
-import { adviceOn } from '#model/explain/advice.ts';
-import { describeState, describeStatus, hasOutcome, withStatuses } from '#model/stacks/deployments.ts';
+import { describeState, describeStatus, hasOutcome } from '#model/stacks/deployments.ts';
 import { describeOrigin } from '#model/stacks/origin.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
+import { createAdviser } from '#plan/explain/findings/advice.ts';
+import { withoutUnknown } from '#plan/explain/findings/facts.ts';
+import { deploymentsOf } from '#plan/explain/findings/stacks.ts';
+import { obstacleOf } from './obstacle.ts';
 import type { Explanation, WhyInput } from './parts.ts';
 import { explain } from './why.ts';
 
@@ -12,16 +15,14 @@ const maxExplainedServices = 10;
 
 /** Returns the explanation of a stack; undefined if it has neither a record nor a service. */
 export function explainStack(input: WhyInput, stack: string): Explanation | undefined {
-  const { deployments, deploymentStatuses, services, stacks, statuses } = input.snapshot.tables;
+  const { tables } = input.snapshot;
+  const { services, stacks, statuses } = tables;
   const own = [...services.values()].flatMap(({ record }) =>
     record.stack === stack && !isOneOff(record) ? record : [],
   );
   if (own.length === 0 && !stacks.has(stack)) return undefined;
 
-  const history = withStatuses(
-    [...(deployments.get(stack)?.values() ?? [])].map(({ record }) => record),
-    [...(deploymentStatuses.get(stack)?.values() ?? [])].map(({ record }) => record),
-  );
+  const history = deploymentsOf(tables, stack);
   const [latest] = history;
   const current = history.find(({ number }) => number === stacks.get(stack)?.record.deployment);
   const desired = current
@@ -29,13 +30,15 @@ export function explainStack(input: WhyInput, stack: string): Explanation | unde
     : 'the records of its services';
   const actual = own.flatMap(({ kind, name }) => {
     const status = statuses.get(name)?.record;
-    return kind === 'job' ? [] : `${name}: ${status?.ready ?? 0}/${status?.desired ?? 0} ready`;
+    const counts = status ? withoutUnknown(input.facts, name, status) : { desired: 0, ready: 0 };
+    return kind === 'job' ? [] : `${name}: ${counts.ready}/${counts.desired} ready`;
   });
   if (latest) actual.unshift(`deployment ${latest.number}: ${withoutCause(latest.status)}`);
 
+  const withProblem = new Set(input.findings.flatMap(({ isQuiet, service }) => (isQuiet ? [] : service)));
   const troubled = own.filter(({ name }) => {
     const status = statuses.get(name)?.record;
-    if (!status) return true;
+    if (!status || withProblem.has(name)) return true;
     // Outdated instances may serve while their replacements fail.
     const lacksInstances = Math.min(status.ready, status.updated) < status.desired;
     return lacksInstances || status.blocked.length + status.conditions.length > 0;
@@ -43,19 +46,18 @@ export function explainStack(input: WhyInput, stack: string): Explanation | unde
   const explanations = troubled
     .slice(0, maxExplainedServices)
     .flatMap(({ name }) => explain(input, { kind: 'service', ids: [name] }) ?? []);
-  const blocked = explanations.flatMap((explanation) => explanation.blocked);
-  const { advice = adviceOn('deployment_partial', {}, { stack }), failure, since } = latest?.status ?? {};
-  if (failure && since !== undefined)
-    blocked.unshift({
-      subject: `stack/${stack}`,
-      reason: 'deployment_failed',
-      message: failure.message,
-      since,
-      advice,
-    });
+  const advise = createAdviser(tables);
+  const ofStack = input.findings
+    .filter(({ subject }) => subject === `stack/${stack}` || subject === `takeover/${stack}`)
+    .map((finding) => obstacleOf(finding, advise, { subject: finding.subject }));
+  // Each service repeats what blocks the whole cluster.
+  const ofServices = explanations.flatMap((explanation) => explanation.blocked);
+  const distinct = new Map(ofServices.map((obstacle) => [JSON.stringify(obstacle), obstacle]));
+  const blocked = [...ofStack, ...distinct.values()];
 
   const isOpen = latest !== undefined && !hasOutcome(latest.status);
-  const settled = failure ? 'nothing, until the next deployment' : 'nothing to do, as it matches the desired state';
+  const settled =
+    ofStack.length > 0 ? 'nothing, until the next deployment' : 'nothing to do, as it matches the desired state';
   const idle = explanations.some((explanation) => explanation.blocked.length > 0) ? 'see its services' : settled;
   const next = [{ action: isOpen ? `the controller continues deployment ${latest.number}` : idle, when: 'now' }];
   return { kind: 'stack', id: stack, desired: [desired], actual, blocked, next, history: [] };

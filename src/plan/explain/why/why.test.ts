@@ -3,13 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Event, ReasonDetails, ServiceInstance } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import { agentConditions } from '#plan/apps/instances/report.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { explain, memoryOfRecords } from './why.ts';
 import { adviceOn } from '#model/explain/advice.ts';
-import { explain as explainCode } from '#model/explain/reasons.ts';
-import type { HostCertificate } from './https.ts';
+import { askWhy, whyInputFor } from '#plan/explain/testing/ask.ts';
 import { explainStack } from './stack.ts';
 import type { Explanation, Obstacle, WhySubject } from './parts.ts';
 
@@ -18,7 +15,6 @@ interface Asked {
   noLeader?: boolean;
   /** When the leader was elected, as a revision of the store. */
   term?: number;
-  certificates?: HostCertificate[];
 }
 
 /** Asks as the CLI does: with records and events, without the controller's memory. */
@@ -26,31 +22,10 @@ function ask(
   cluster: ModelCluster,
   kind: WhySubject['kind'],
   ids: string[],
-  { events = [], noLeader = false, term = 0, certificates = [] }: Asked = {},
+  { events = [], noLeader = false, term = 0 }: Asked = {},
 ): Explanation {
-  const entries = events.map((record, at) => ({
-    key: `e${at}`,
-    modRevision: at + 1,
-    createRevision: at + 1,
-    lease: '1',
-    record,
-    unknown: [],
-  }));
-  const memory = memoryOfRecords(cluster.tables, entries, noLeader ? undefined : term, {
-    nowMs: cluster.nowMs,
-    monotonicMs: 77_000,
-  });
-  const snapshot = { ...cluster.snapshot(), monotonicMs: 77_000, memory };
-  const answer = explain(
-    {
-      snapshot,
-      plan: planCluster(snapshot),
-      events: entries,
-      leader: noLeader ? undefined : 'controller-1',
-      certificates,
-    },
-    { kind, ids },
-  );
+  const leadership = noLeader ? { leader: undefined, term: undefined } : { term };
+  const answer = askWhy(cluster, { kind, ids }, { events, ...leadership });
   assert.ok(answer, `${kind} ${ids.join('/')} is not known`);
   for (const obstacle of answer.blocked)
     assert.ok(obstacle.advice.length > 10, `${obstacle.reason} comes without advice`);
@@ -114,26 +89,28 @@ test('a service in its desired state: nothing blocks it, nothing follows', () =>
 
 test('while a node orders a certificate or retries, that is the next step', () => {
   const host = 'shop.example.org';
-  const cluster = serving(1, { routes: [{ host }] });
-  const nextWith = (state: HostCertificate['state'], problems: HostCertificate['problems']): string => {
-    const certificates: HostCertificate[] = [{ host, tls: 'acme', node_id: 'n1', state, problems }];
-    const { next } = ask(cluster, 'service', ['web'], { certificates });
+  const cluster = three();
+  cluster.addNode('n1', { roles: ['ingress'], caddy: { listen: [':80', ':443'], features: [] } });
+  cluster.put('service', serviceOf('web', { routes: [{ host, tls: 'acme' }] }));
+  cluster.settle();
+  const nextWith = (seen: { problem?: string }): string => {
+    cluster.put('tls-report', { node_id: 'n1', hosts: [{ host, ...seen }] }, 'n1');
+    const { next } = ask(cluster, 'service', ['web']);
     return next.map(({ action }) => action).join();
   };
-  assert.match(nextWith('pending', [explainCode('https_pending', { host })]), /node n1 gets a certificate/);
-  assert.match(nextWith('failed', [explainCode('https_failed', { host, problem: 'refused' })]), /n1 orders .* again/);
+  assert.match(nextWith({}), /node n1 gets a certificate/);
+  assert.match(nextWith({ problem: 'refused' }), /n1 orders .* again/);
 });
 
 test('an unknown record has no explanation', () => {
   const cluster = serving();
-  const snapshot = cluster.snapshot();
   for (const [kind, ids] of [
     ['service', ['wep']],
     ['instance', ['web', 'web-7']],
     ['node', ['node-9']],
     ['job-run', ['web', 'r1']],
   ] as const)
-    assert.equal(explain({ snapshot, plan: cluster.plan(), events: [], leader: 'c' }, { kind, ids }), undefined);
+    assert.equal(askWhy(cluster, { kind, ids }), undefined);
 });
 
 test('if no node fits, the answer counts what nodes lack and names each node', () => {
@@ -262,9 +239,7 @@ test('a stack names a missing image, even while the previous revision serves', (
   const starting = cluster.instances('shop-web').find(({ state }) => state !== 'ready') ?? assert.fail();
   cluster.put('instance', { ...starting, ...because('image_missing', 'app:typo: manifest unknown') });
 
-  const snapshot = cluster.snapshot();
-  const input = { snapshot, plan: planCluster(snapshot), events: [], leader: 'controller-1', certificates: [] };
-  const answer = explainStack(input, 'shop') ?? assert.fail();
+  const answer = explainStack(whyInputFor(cluster), 'shop') ?? assert.fail();
   assert.deepEqual(answer.actual, ['shop-web: 1/1 ready']);
   assert.equal(obstacle(answer, 'image_missing').subject, starting.instance_id);
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { timestamp } from '#model/core/time.ts';
-import { adviceAfterLoss } from '#plan/explain/why/after-loss.ts';
+import { adviceAfterLoss } from '#plan/explain/findings/after-loss.ts';
 import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
 import { withBuiltImage } from '#plan/stacks/built-images.ts';
 import { dataFactsOf } from '#plan/volumes/adoption.ts';

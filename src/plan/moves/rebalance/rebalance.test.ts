@@ -8,9 +8,9 @@ import { roundsOf } from '#model/testing/rounds.ts';
 import { timestamp } from '#model/core/time.ts';
 import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { MovingCluster, serviceWith } from '#plan/moves/testing/moving-cluster.ts';
-import { explain } from '#plan/explain/why/why.ts';
 import { planRebalance, type RebalanceRequest } from './plan.ts';
 import { describeStep, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';
+import { askWhy } from '#plan/explain/testing/ask.ts';
 
 /** All services start on the first node, and then the others join. */
 class Grown extends MovingCluster {
@@ -220,7 +220,7 @@ test('why and the plan show the steps of the dry run', () => {
     { kind: 'service' as const, ids: ['web'] },
     { kind: 'node' as const, ids: ['b'] },
   ]) {
-    const answer = explain({ snapshot: cluster.snapshot(), plan, events: [], leader: 'one' }, subject);
+    const answer = askWhy(cluster, subject);
     assert.deepEqual(
       answer?.next.map(({ action }) => action),
       steps,

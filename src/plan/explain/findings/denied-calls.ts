@@ -13,16 +13,25 @@ import { networkLookup, networksInAddresses } from '#plan/network/policies/netwo
 import { silentMs } from '#plan/network/policies/seen-calls.ts';
 import { areConnected, obstacleOnNodes } from '#plan/network/wireguard/obstacles.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
+import type { IndexedFacts } from './facts.ts';
+import { type ClusterFinding, findingOf, serviceSubject } from './finding.ts';
 
 /** Calls between two services that a node has refused. */
-export interface DeniedCall {
+interface DeniedCall {
   source: string;
   target: string;
   reason: Explained;
 }
 
+/** A refused call is a finding of the caller, and affects the target. */
+export function callFindings({ all, nowMs }: IndexedFacts): ClusterFinding[] {
+  return deniedCalls(all, nowMs).map(({ reason, source, target }) =>
+    findingOf(serviceSubject(source), reason, { service: source, affects: [serviceSubject(target)] }),
+  );
+}
+
 /** Returns the recent refused calls, one for each pair of existing services. */
-export function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedCall[] {
+function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedCall[] {
   const [meta] = validRecordsOf(all, 'cluster');
   if (!meta) return [];
   const networksOf = networkLookup(networksInAddresses(validRecordsOf(all, 'service-address')));

@@ -43,7 +43,9 @@ function findingsOf(records: [string, object][], atMs = nowMs): string[] {
   const facts = {
     all,
     nowMs: atMs,
+    clusterId: 'demo',
     leader: 'c',
+    term: 0,
     revision: 1,
     strays: [],
     waiting: 0,

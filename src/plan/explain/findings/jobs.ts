@@ -1,0 +1,37 @@
+// Findings of jobs: their failed runs.
+import { abilitiesOf, moduleFailure } from '#model/core/drivers.ts';
+import type { JobRun, Service } from '#model/core/generated.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
+import { entriesOf } from '#plan/core/cluster/snapshot.ts';
+import { isOneOff } from '#plan/jobs/one-off.ts';
+import type { IndexedFacts } from './facts.ts';
+import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding.ts';
+
+/** A failure is quiet once a later run has completed, and for a one-off run, whose operator sees the result. */
+export function jobFindings({ tables }: IndexedFacts): ClusterFinding[] {
+  const runs = entriesOf(tables.jobRuns).map(({ record }) => record);
+  const lastFailed = lastFailedRuns(runs);
+  return runs
+    .filter(({ state }) => state === 'failed')
+    .map((run) => {
+      const { ended_at: since, message: problem, run_id: id, service } = run;
+      const job = tables.services.get(service)?.record;
+      const failure = explain('run_failed', { started: startedTasks(run), problem });
+      const advice = moduleAdvice(job, run);
+      const finding = findingOf(serviceSubject(service), failure, { service, run: id, since, advice });
+      const isCurrent = job?.kind === 'job' && !isOneOff(job) && lastFailed.get(service) === run;
+      return isCurrent ? finding : quiet(finding);
+    });
+}
+
+export function startedTasks({ tasks = [] }: JobRun): number {
+  return tasks.filter(({ attempts }) => attempts > 0).length;
+}
+
+function moduleAdvice(job: Service | undefined, { run_id: id, service, tasks = [] }: JobRun): string | undefined {
+  const task = tasks.find(({ exit_code: code }) => code === moduleFailure);
+  if (!task || !job?.run || !abilitiesOf(job.run).isModule) return undefined;
+  const causes = `its module is missing on ${task.node_id ?? 'its node'}, its digest is not run.digest, or wasmer failed`;
+  return `code ${moduleFailure} means that ${causes}. Read which: photoncloud-ctl job logs ${service}/${id}`;
+}

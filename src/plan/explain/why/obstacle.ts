@@ -1,0 +1,37 @@
+// Turns a finding into an obstacle of `why`.
+// Guarantees: the obstacle has the reason, the severity and the `since` of its finding.
+import { reportedMark } from '#model/explain/advice.ts';
+import type { ClusterFinding } from '#plan/explain/findings/finding.ts';
+import type { Elaboration, Obstacle } from './parts.ts';
+
+export function obstacleOf(
+  finding: ClusterFinding,
+  advise: (finding: ClusterFinding) => string,
+  more: Elaboration = {},
+): Obstacle {
+  const { details, reason, severity, since } = finding;
+  const { advice = finding.advice, message = finding.message, retryAt = finding.retry_at } = more;
+  return {
+    subject: more.subject ?? labelOf(finding),
+    reason,
+    severity,
+    message,
+    ...(since !== undefined && { since }),
+    ...(retryAt !== undefined && { retry_at: retryAt }),
+    advice: advise({ ...finding, advice, about: { ...finding.about, ...more.about } }),
+    ...reportedMark(details),
+  };
+}
+
+/** Names the part that waits, such as `slot 0`, `node node-1` or `backups of db/0`. */
+function labelOf({ instance, run, slot, subject }: ClusterFinding): string {
+  if (instance !== undefined) return instance;
+  if (run !== undefined) return `run ${run}`;
+  if (slot !== undefined) return `slot ${slot}`;
+  if (subject === 'cluster' || subject === 'store') return `the ${subject}`;
+
+  const [kind, ...ids] = subject.split('/');
+  if (kind === 'backup') return `backups of ${ids.join('/')}`;
+  if (kind === 'archive') return `archive of ${ids.join('/')}`;
+  return `${kind} ${ids.join('/')}`;
+}

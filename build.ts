@@ -8,8 +8,10 @@ import { globSync, readFileSync } from 'node:fs';
 import { chmod, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { builtinModules, createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { build, type Metafile, type Plugin } from 'esbuild';
 import { bundleDashboard } from '#controller/dashboard/bundle.ts';
+import { embed } from '#model/core/embed.ts';
 import {
   ctlStarterName,
   minNodeVersion,
@@ -106,6 +108,7 @@ async function buildProgram(
       lmdbBeside,
       ownWorker,
       embeddedThreads,
+      embeddedScripts,
     ],
     logLevel: 'warning',
   });
@@ -184,6 +187,24 @@ const embeddedThreads: Plugin = {
         contents: `import{Worker}from'node:worker_threads';
           export function startThread(options){return new Worker(${code},{...options,eval:true})}`,
       };
+    });
+  },
+};
+
+/** Replaces each call of `embed` by the text of its program. Other plugins must come first. */
+export const embeddedScripts: Plugin = {
+  name: 'embedded-scripts',
+  setup(build) {
+    build.onLoad({ filter: /\.ts$/ }, ({ path }) => {
+      const source = readFileSync(path, 'utf8');
+      if (!source.includes("from '#model/core/embed.ts'")) return undefined;
+
+      const importer = { url: pathToFileURL(path).href };
+      const textOf = (_call: string, file: string): string => JSON.stringify(embed(importer, file));
+      const call = /\bembed\(import\.meta, '([^']+)'\)/g;
+      if (/\bembed\(/.test(source.replaceAll(call, '')))
+        throw new Error(`${path} must call embed as embed(import.meta, './FILE'), in one line`);
+      return { contents: source.replaceAll(call, textOf), loader: 'ts' };
     });
   },
 };

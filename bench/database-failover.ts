@@ -9,7 +9,7 @@ import { startS3 } from '#testing/servers/s3.ts';
 import { archiveLagS, s3Input } from '#e2e/machines/archives.ts';
 import { containerOf } from '#e2e/machines/databases.ts';
 import { type Machine, onAll } from '#e2e/machines/machine.ts';
-import { patroniSettings } from '#plan/databases/member-script.ts';
+import { patroniSettings } from '#plan/databases/members.ts';
 import { type Figure, median } from '#bench/harness/report.ts';
 
 const runs = 3;

@@ -8,6 +8,7 @@
 # `bench-mesh` also installs the proxies for the benchmark of the mesh, and its load generators.
 # `vm` installs only what `make test-vm` adds: qemu, and the tools for its disks and for bundles of RAUC.
 # `package` installs only the tools of `make package`.
+# `check` installs only shellcheck, for `make check`.
 # `list` only prints the commands.
 # As root on Debian it installs missing packages; elsewhere it lists them and fails.
 set -euo pipefail
@@ -18,7 +19,7 @@ declare -A package_of=(
   [perl]=perl [nsenter]=util-linux [debootstrap]=debootstrap
   [wrk]=wrk [h2load]=nghttp2-client [redis-server]=redis-server [redis-cli]=redis-tools [pg_ctlcluster]=postgresql [psql]=postgresql-client
   [mariadb]=mariadb-client-core [mariadbd]=mariadb-server-core [go]=golang-go [musl-gcc]=musl-tools [pebble]=pebble [lego]=lego
-  [zsh]=zsh [fish]=fish [promtool]=prometheus
+  [zsh]=zsh [fish]=fish [promtool]=prometheus [shellcheck]=shellcheck
   [tini]=tini [setcap]=libcap2-bin [sshd]=openssh-server [ssh]=openssh-client [age]=age [gosu]=gosu [chromium]=chromium
 )
 # Modules and libraries have no command to look for.
@@ -40,6 +41,10 @@ if [[ ${1:-} == bench-mesh ]]; then
 fi
 if [[ ${1:-} == package ]]; then
   package_of=([dpkg-deb]=dpkg [rpmbuild]=rpm)
+  file_of=()
+fi
+if [[ ${1:-} == check ]]; then
+  package_of=([shellcheck]=shellcheck)
   file_of=()
 fi
 if [[ ${1:-} == vm ]]; then

@@ -31,6 +31,8 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 24
+      - if: matrix.target == 'check'
+        run: sudo e2e/setup.sh check
       - run: make ${{ matrix.target }}
       - if: failure()
         uses: actions/upload-artifact@v4

@@ -1,11 +1,12 @@
 // Runs programs of the node on the files of an app or of a git repository.
-// The sandbox of systemd can't do this: it mounts only paths, in which an app may swap
+// bubblewrap can't do this (ADR 57), and neither can the sandbox of systemd: it mounts only paths, in which an app may swap
 // a link, and it shows the variables of a unit, such as the key of a repository, to all users.
 // Guarantees: such a program sees only the machine's programs and the given directories, and opens no device there. So
 // no symlink of an app or of a snapshot leads it to another file. It starts only after every step has succeeded.
-import { realpathSync, lstatSync, statSync } from 'node:fs';
+import { existsSync, lstatSync, realpathSync } from 'node:fs';
+import { embed } from '#model/core/embed.ts';
 import { killedFirst } from '#model/apps/oom-score.ts';
-import { commandLine } from '#agent/processes/command-line.ts';
+import { isolated } from '#agent/processes/isolated.ts';
 import type { OpenCopy } from '#agent/volumes/orders/copies.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isWithin } from '#model/core/path.ts';
@@ -55,15 +56,13 @@ export interface Sandbox {
  */
 export function runOnPaths(command: string[], paths: readonly string[], { shown, signal }: Sandbox): Promise<string> {
   const inside = ['env', '-i', 'PATH=/usr/bin:/bin', ...command];
-  // unshare ignores SIGTERM, so it ends with a shell.
-  const isolate = 'setpriv --pdeathsig=KILL unshare --net --ipc --pid --kill-child "$@"; exit';
-  const starter = ['--pdeathsig=KILL', ...killedFirst, 'sh', '-c', isolate, 'sh'];
-  return withOpen(shown, false, (opened) =>
-    runProgram('setpriv', [...starter, ...confined(opened, '/bin/sh', inside)], {
-      input: paths.map((path) => `${path}\0`).join(''),
-      signal,
-    }),
-  );
+  // An abort sends SIGTERM, which ends this shell, and so its isolated child.
+  const shell = ['--pdeathsig=KILL', 'sh', '-c', '"$@"; exit', 'sh'];
+  return withOpen(shown, false, (opened) => {
+    const child = ['setpriv', ...isolated(['--net', '--ipc'], confined(opened, '/bin/sh', inside))];
+    const input = paths.map((path) => `${path}\0`).join('');
+    return runProgram('setpriv', [...shell, ...child], { input, signal });
+  });
 }
 
 /** Runs a script once for each path, as `runOnPaths` does. Returns the failures. */
@@ -93,12 +92,8 @@ const settings = ['ld.so.cache', 'alternatives', 'passwd', 'group', 'localtime']
 const devices = ['null', 'zero', 'random', 'urandom'].map((name) => `/dev/${name}`);
 /** Apps may keep data there, which root could read. */
 const localDirectory = '/usr/local';
-/** Any directory without volumes: only the sandbox sees a change there. */
-const root = '/sys';
-const readOnly = 'bind,ro,nosuid,nodev';
 
-const mount = (options: string, source: string, target: string): string =>
-  commandLine(['mount', '-n', '--no-canonicalize', '-o', options, source, root + target]);
+const sandboxScript = embed(import.meta, './sandbox.sh');
 
 /** What differs for a program that needs no privileges. */
 interface Guest {
@@ -112,70 +107,61 @@ interface Guest {
 
 /** Returns a command that runs `command` in the sandbox. It has no /proc, which would show the keys of a repository. */
 export function confined(volumes: readonly OpenVolume[], program: string, command: string[], guest?: Guest): string[] {
-  const { shown = [], uid, written = {} } = guest ?? {};
-  const user = uid === undefined ? '' : ` --reuid=${uid} --regid=${uid} --clear-groups`;
-  const system = systemDirectories.filter((path) => statSync(path, { throwIfNoEntry: false }));
-  const links = system.filter((path) => lstatSync(path).isSymbolicLink());
+  const steps = [...machineSteps(program, guest), ...volumeSteps(volumes), ...symlinkSteps()].flat();
+
+  const user = guest?.uid === undefined ? [] : [`--reuid=${guest.uid}`, `--regid=${guest.uid}`, '--clear-groups'];
+  const privileges = ['--no-new-privs', `--bounding-set=${guest ? '-all' : capabilities}`, '--inh-caps=-all', ...user];
+
+  // A disk that the machine unmounts must not stay in use.
+  const namespace = ['unshare', '--mount', '--propagation=slave'];
+  return [...namespace, 'sh', '-ec', sandboxScript, 'sh', ...steps, '--', 'setpriv', ...privileges, ...command];
+}
+
+/** A step of `sandbox.sh`, with its arguments. */
+type Step = string[];
+
+const show = (path: string): Step => ['show', path, realpathSync(path)];
+const isSymlink = (path: string): boolean => lstatSync(path).isSymbolicLink();
+
+/** Returns the steps that show the machine's programs, their settings, and harmless devices. */
+function machineSteps(program: string, guest: Guest | undefined): Step[] {
+  const { shown = [], written = {} } = guest ?? {};
+  const system = systemDirectories.filter(existsSync);
   const isHidden = (path: string): boolean =>
     isWithin(path, localDirectory) || !system.some((directory) => isWithin(path, directory));
-  const ofProgram = [...new Set([program, realpathSync(program)])].filter(isHidden);
-  const files = [
-    ...settings.filter((path) => !(path in written) && statSync(path, { throwIfNoEntry: false })),
-    ...ofProgram,
-    ...shown,
+  const programFiles = [...new Set([program, realpathSync(program)])].filter(isHidden);
+  const keptSettings = settings.filter((path) => !(path in written) && existsSync(path));
+
+  return [
+    ...system.filter((path) => !isSymlink(path)).map(show),
+    ['hide', localDirectory],
+    ...[...keptSettings, ...programFiles, ...shown].map(show),
+    ...Object.entries(written).map(([path, text]) => ['write', path, text]),
+    ...devices.map((path) => ['device', path]),
   ];
-  const steps = [
-    'umask 022',
-    `mount -n -t tmpfs -o mode=755,nosuid,nodev tmpfs ${root}`,
-    `mkdir -m 1777 ${root}/tmp`,
-    ...system.flatMap((path) => (links.includes(path) ? [] : show(path, readOnly))),
-    `[ ! -d ${root}${localDirectory} ] || mount -n -t tmpfs -o mode=755 tmpfs ${root}${localDirectory}`,
-    ...files.flatMap((path) => show(path, readOnly)),
-    ...Object.entries(written).map(([path, text]) => `${commandLine(['printf', '%s', text])} >${root}${path}`),
-    ...devices.flatMap((path) => show(path, 'bind')),
-    // Before the first volume and the first link, so that this step follows none of their links.
-    commandLine([
-      'mkdir',
-      '-p',
-      `${root}/.setup`,
-      ...volumes.flatMap(({ path }, at) => [root + path, `${root}/.setup/${at}`]),
+}
+
+/** Returns the steps that show the volumes, the outer ones first. */
+function volumeSteps(volumes: readonly OpenVolume[]): Step[] {
+  const sorted = volumes
+    .toSorted((a, b) => a.path.length - b.path.length)
+    .map((volume, at) => ({ ...volume, aside: `/.setup/${at}` }));
+
+  return [
+    // Before the first volume and the first symlink, so that these steps follow none of their symlinks.
+    ...sorted.flatMap(({ path, aside }) => [path, aside]).map((path) => ['mkdir', path]),
+    ...sorted.map(({ path, real, held, aside, isReadOnly }) => [
+      'volume',
+      path,
+      real,
+      held,
+      aside,
+      isReadOnly ? 'ro' : 'rw',
     ]),
-    ...volumes.toSorted((a, b) => a.path.length - b.path.length).flatMap(placeVolume),
-    ...links.map((path) => `cp -P ${path} ${root}`),
-    `exec chroot ${root} setpriv --no-new-privs --bounding-set=${guest ? '-all' : capabilities} --inh-caps=-all${user} "$@"`,
-  ];
-  // A disk that the machine unmounts must not stay in use.
-  return [
-    'unshare',
-    '--mount',
-    '--propagation=slave',
-    'sh',
-    '-ec',
-    `PATH=$PATH:/usr/sbin:/sbin\n${steps.join('\n')}`,
-    'sh',
-    ...command,
   ];
 }
 
-/** Returns the steps that show a file or directory of the machine at its own path. */
-function show(path: string, options: string): string[] {
-  const create = statSync(path).isDirectory() ? ['mkdir', '-p'] : ['install', '-D', '/dev/null'];
-  return [commandLine([...create, root + path]), mount(options, realpathSync(path), path)];
-}
-
-/**
- * Returns the steps that show a volume. The kernel mounts no open file of another namespace, so they mount its path
- * aside, and compare.
- */
-function placeVolume({ held, isReadOnly, path, real }: OpenVolume, at: number): string[] {
-  const fail = (problem: string): string =>
-    `{ ${commandLine(['printf', '%s\\n', `${path} ${problem}`])} >&2; exit 1; }`;
-  const aside = `/.setup/${at}`;
-  const target = commandLine([root + path]);
-  return [
-    mount(isReadOnly ? readOnly : 'bind,nosuid,nodev', real, aside),
-    `[ ${root}${aside} -ef ${commandLine([held])} ] || ${fail('was replaced during the start')}`,
-    `cd -P ${target} && [ "$PWD" = ${target} ] || ${fail('is a link inside of another directory')}`,
-    `mount -n --no-canonicalize --bind ${root}${aside} .`,
-  ];
+/** Returns the steps for the system directories that are symlinks, such as /bin. */
+function symlinkSteps(): Step[] {
+  return systemDirectories.filter((path) => existsSync(path) && isSymlink(path)).map((path) => ['symlink', path]);
 }

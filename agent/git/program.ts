@@ -4,9 +4,11 @@
 // their own /tmp. All their processes end with the agent, or with the reading of their output.
 import { existsSync } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
+import { embed } from '#model/core/embed.ts';
 import { confined } from '#agent/backups/sandbox.ts';
 import { spawnIn } from '#agent/processes/cgroups.ts';
 import { commandLine } from '#agent/processes/command-line.ts';
+import { isolated } from '#agent/processes/isolated.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { GitRemote, GitUrl } from '#model/stacks/git.ts';
 import { gitFailure, gitLimits } from '#plan/stacks/git-failures.ts';
@@ -30,6 +32,7 @@ export interface GitRun {
   signal: AbortSignal;
 }
 
+const runGitScript = embed(import.meta, './run-git.sh');
 const caBundles = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/ca-bundle.crt', '/etc/ssl/ca-bundle.pem'];
 const sshOptions = [
   'BatchMode=yes',
@@ -104,21 +107,14 @@ export function startGit({ args = [], directory, script, server, signal }: GitRu
   const volumes =
     directory === undefined ? [] : [{ path: '/repository', real: directory, held: directory, isReadOnly: !server }];
   const limited = ['nice', 'prlimit', '--core=0', `--data=${gitLimits.memoryBytes}`, `--fsize=${gitLimits.packBytes}`];
-  // With SIGXFSZ, git would not say that a file is too large.
-  const whole = `trap '' XFSZ; umask 077; printf '%s\\n' "$KEY" >/tmp/key; unset KEY; cd ${directory === undefined ? '/tmp' : '/repository'}; ${script}`;
+  const shell = ['sh', '-ec', runGitScript, 'sh', directory === undefined ? '/tmp' : '/repository', script, ...args];
   const guest = { uid: isRoot ? gitUid : undefined, written, shown: caBundle === undefined ? [] : [caBundle] };
-  const inside = confined(volumes, '/bin/sh', [...limited, 'sh', '-ec', whole, 'sh', ...args], guest);
-  const namespaces = [
-    ...(isRoot ? [] : ['--map-root-user']),
-    ...(server ? [] : ['--net']),
-    '--ipc',
-    '--pid',
-    '--kill-child',
-  ];
+  const inside = confined(volumes, '/bin/sh', [...limited, ...shell], guest);
+  const namespaces = [...(isRoot ? [] : ['--map-root-user']), ...(server ? [] : ['--net']), '--ipc'];
   // The first process keeps its user, so that git can't detach it from the agent. Apps outlive git if the machine lacks
   // memory.
   const first = ['sh', '-c', 'echo 1000 >/proc/self/oom_score_adj; "$@"; exit', 'sh'];
-  const child = spawnIn([], ['setpriv', '--pdeathsig=KILL', 'unshare', ...namespaces, ...first, ...inside], {
+  const child = spawnIn([], ['setpriv', ...isolated(namespaces, [...first, ...inside])], {
     env,
     stdio: ['pipe', 'pipe', 'pipe'],
   });

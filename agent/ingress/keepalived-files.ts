@@ -1,6 +1,8 @@
 // Renders the configuration of keepalived, and the script that it runs. Neither needs the agent (ADR 35).
 // Guarantees: all nodes have the same priority while nothing is wrong, so a node that returns takes nothing over. No
 // check releases the address by itself, so one node keeps it even if all fail. A check that hangs has failed.
+import { embed } from '#model/core/embed.ts';
+import { withVariables } from '#model/core/shell-word.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { proxyCheck } from '#model/ingress/proxy-check.ts';
 import { noRoute, routeErrorHeader } from '#model/ingress/route-options.ts';
@@ -9,6 +11,8 @@ import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
 import { unroutedHost } from '#plan/explain/doctor/ingress.ts';
 import { busyWriteCalls } from '#platform/system/hangs.ts';
 import { commandLine } from '#agent/processes/command-line.ts';
+
+const steps = embed(import.meta, './keepalived-steps.sh');
 
 /** A node keeps the address in spite of these, unless another one is better. */
 const weights = { controller: 10, draining: -20, disk: -35, sidecar: -50, moves: -50, receives: -80, answers: -90 };
@@ -78,133 +82,22 @@ export function keepalivedConf(config: KeepalivedConfig, script: string): string
   ].join('\n');
 }
 
-/**
- * Returns the script. In its directory, it keeps keepalived's `state`, `NAME.passed` for each check that last passed,
- * and the result of the command as `moved` or `failed`.
- */
-export function keepalivedScript({
-  address,
-  caddyPort,
-  command,
-  controllerPort,
-  held,
-  peers,
-  sidecarPort,
-}: KeepalivedConfig): string {
-  return `cd "\${0%/*}" || exit
-export LC_ALL=C
-peers=(${commandLine(peers.map((peer) => peer.address))})
-command=(${commandLine(command ?? [])})
-
-# No signal ends a process that waits for a disk, and keepalived would wait for its end. So only a child waits for the
-# disk, and only one at a time.
-on_disk() { { flock -w 1 9 && "$@"; } 9<.; }
-disk() { on_disk touch .; }
-
-check() {
-  if "$1"; then
-    [[ -e $1.passed ]] || on_disk touch "$1.passed" &
-  else
-    [[ ! -e $1.passed ]] || on_disk rm -f "$1.passed" &
-    return 1
-  fi
-}
-
-# request PORT HOST HEADER: succeeds if a line of the response begins with HEADER.
-request() {
-  exec 3<>"/dev/tcp/127.0.0.1/$1" || return
-  printf 'GET / HTTP/1.0\\r\\nHost: %s\\r\\n\\r\\n' "$2" >&3
-  while read -r line; do [[ $line == "$3"* ]] && return; done <&3
-  return 1
-} 2>/dev/null
-
-within() { timeout "$1" bash "$0" "\${@:2}"; }
-timed_out() { (($1 == 124)); }
-
-# An overloaded proxy may not get to a check, but it still writes to its clients. The argument is one of its ports.
-is_busy() {
-  counters=($(ss -Hltnp "sport = :$1" | grep -oP 'pid=\\K\\d+' | sort -u | sed 's,.*,/proc/&/io,'))
-  before=$(write_calls)
-  sleep 1
-  (($(write_calls) - before >= ${busyWriteCalls}))
-}
-write_calls() { echo $(($(sed -n 's/^syscw:\\(.*\\)/\\1 +/p' "\${counters[@]}" </dev/null) 0)); }
-
-ask_caddy() { within "$1" request ${caddyPort} ${unroutedHost} '${routeErrorHeader}: ${noRoute}'; }
-
-answers() {
-  ask_caddy 3 && return
-  timed_out $? && is_busy ${caddyPort}
-}
-
-sidecar() {
-  within 3 request ${caddyPort} ${proxyCheck.host} ${proxyCheck.header}: && return
-  timed_out $? || return
-  is_busy ${sidecarPort ?? 0} && return
-  # An overloaded Caddy may not have passed the request on.
-  ask_caddy 1
-  timed_out $? && is_busy ${caddyPort}
-}
-
-# The operator may have moved the port for health checks, so only silence there is a failure.
-controller() {
-  [[ $(ss -Hltn "sport = :${controllerPort ?? 0}") ]] || return
-  within 2 request ${installPorts.controllerHealth} localhost HTTP/
-  ! timed_out $? || within 2 request ${installPorts.otherControllerHealth} localhost HTTP/
-}
-
-receives() {
-  for peer in "\${peers[@]}"; do
-    said=$(timeout 1 bash -c ': <>"$0"' "/dev/tcp/$peer/${caddyPort}" 2>&1) || [[ $said == *refused* ]] && return
-  done
-  return 1
-}
-
-moves() { [[ ! -e failed || $(find failed -mmin +1) ]]; }
-
-move() {
-  # Of three or more nodes, the one that reaches no other is cut off, and must not attract the clients.
-  ((\${#peers[@]} < 2)) || receives || return
-  FLOATING_ADDRESS=${address} timeout -k 5 60 "\${command[@]}" >output 2>&1 && rm -f failed && touch moved && return
-  echo "(exit code $?)" >>output
-  mv output failed
-  rm -f moved
-}
-
-# The command runs once more when that of the previous holder must have ended. Each run reads this file again.
-hold() {
-  while [[ $(ip -oneline address show to ${held.address}) ]]; do
-    if [[ ! -e moved || -e contested ]]; then
-      rm -f contested
-      again=$((SECONDS + 70))
-      bash "$0" move
-      sleep 5
-    elif ((again > 0 && SECONDS >= again)); then
-      again=0
-      bash "$0" move
-    fi
-    sleep 1
-  done 9>&-
-}
-
-# If a link flaps, several of these run at once. The one that keepalived has started last counts.
-changed() {
-  stat=($(</proc/$$/stat))
-  started=$((stat[21] * 2 ** 22 + $$))
-  {
-    flock 8
-    read -r newest <started
-    ((started > newest)) || return
-    echo "$started" >started
-    rm -f moved
-    echo "$3" >state.new && mv state.new state
-  } 8>>started
-  [[ $3 != MASTER || \${#command[@]} == 0 ]] || { flock 9 && hold; } 9>lock
-}
-
-# Another node has acted as the holder too, and may have moved the address.
-contest() { touch contested; }
-
-"$@"
-`;
+/** Returns the script with the settings of this node. */
+export function keepalivedScript(config: KeepalivedConfig): string {
+  return withVariables(steps, {
+    address: config.address,
+    held_address: config.held.address,
+    peers: config.peers.map((peer) => peer.address),
+    command: config.command ?? [],
+    caddy_port: config.caddyPort,
+    sidecar_port: config.sidecarPort ?? 0,
+    controller_port: config.controllerPort ?? 0,
+    health_port: installPorts.controllerHealth,
+    other_health_port: installPorts.otherControllerHealth,
+    unrouted_host: unroutedHost,
+    no_route_header: `${routeErrorHeader}: ${noRoute}`,
+    check_host: proxyCheck.host,
+    check_header: proxyCheck.header,
+    busy_write_calls: busyWriteCalls,
+  });
 }

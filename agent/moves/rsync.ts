@@ -5,9 +5,11 @@
 import { spawn } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
+import { embed } from '#model/core/embed.ts';
 import { killedFirst } from '#model/apps/oom-score.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { hasTool } from '#platform/system/exec.ts';
+import { isolated } from '#agent/processes/isolated.ts';
 import type { OpenCopy } from '#agent/volumes/orders/copies.ts';
 
 /**
@@ -34,31 +36,10 @@ write only = yes
 refuse options = * ${allowed.replaceAll(/(?<!\s)\s*(\S+)/g, ' !$1')}
 `;
 
-/** Its working directory is the volume, and its first argument an empty directory. */
-const senderRoot = `set -e; root=$1; shift
-mount -n -t tmpfs -o mode=700 tmpfs "$root"
-mkdir "$root/volume" "$root/dev"; : >"$root/dev/null"
-mount -n --no-canonicalize --bind -o ro,nodev . "$root/volume"
-links=
-for one in /usr /bin /lib /lib64; do
-  if [ -L $one ]; then links="$links $one"; elif [ -d $one ]; then mkdir "$root$one"; mount -n --bind -o ro,nodev $one "$root$one"; fi
-done
-[ -z "$links" ] || cp -P $links "$root"
-exec chroot "$root" env -C /volume rsync "$@"`;
+const sender = embed(import.meta, './sender.sh');
 
 /** In place of ssh: passes on to the descriptor 3, which the agent joins to its connection. rsync waits for its end. */
 const relay = `sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3'`;
-const isolated = [
-  '--pdeathsig',
-  'KILL',
-  ...killedFirst,
-  'unshare',
-  '--mount',
-  '--net',
-  '--pid',
-  '--fork',
-  '--kill-child',
-];
 const env = { PATH: '/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin', LC_ALL: 'C' };
 const maxErrorsLength = 4000;
 
@@ -93,7 +74,8 @@ export async function runInside(
 ): Promise<Ended> {
   signal.throwIfAborted();
   const stdio = Array.from({ length: socket ? 4 : 3 }, () => 'pipe' as const);
-  const child = spawn('setpriv', [...isolated, ...args], { cwd: copy.held, env, stdio, signal, killSignal: 'SIGKILL' });
+  const starter = isolated(['--mount', '--net'], args);
+  const child = spawn('setpriv', starter, { cwd: copy.held, env, stdio, signal, killSignal: 'SIGKILL' });
   let errors = '';
   child.on('error', (error) => (errors += `${error.message}\n`));
   child.stdin?.on('error', () => undefined).end(input);
@@ -132,7 +114,7 @@ export class Rsync {
     await this.#prepare();
     const files = command.input ? ['--files-from=-', '--from0', '--ignore-missing-args'] : ['--delete-during'];
     const args = [...exactly, ...files, ...flags, '--blocking-io', '--rsh', relay, './', 'peer::volume/'];
-    return runInside(['sh', '-c', senderRoot, 'sh', `${this.#directory}/root`, ...args], command, socket);
+    return runInside(['sh', '-c', sender, 'sh', `${this.#directory}/root`, ...args], command, socket);
   }
 
   /** Serves one `send`. */

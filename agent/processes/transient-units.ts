@@ -6,6 +6,8 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync, watch, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { embed } from '#model/core/embed.ts';
+import { withVariables } from '#model/core/shell-word.ts';
 import { commandLine } from './command-line.ts';
 import { initialOomScore } from '#model/apps/oom-score.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -23,6 +25,8 @@ const cgroupRoot = '/sys/fs/cgroup';
 const hierarchies = ['', 'unified', 'systemd', 'cpu', 'cpuacct', 'memory', 'pids', 'blkio'];
 /** The script of a unit writes this to its standard error just before the program starts. */
 const doneLine = 'the program starts';
+const startUnit = embed(import.meta, './start-unit.sh');
+const stopUnit = embed(import.meta, './stop-unit.sh');
 const setupTimeoutMs = 60_000;
 const pollMs = 10;
 const retryMs = 100;
@@ -238,65 +242,33 @@ export class TransientUnits {
     ];
   }
 
-  /**
-   * Returns the script that starts the app. Its standard error is a file, with its pid and then `doneLine` or why it
-   * failed.
-   */
+  /** Returns `start-unit.sh` with its input. */
   #startScript({ exitFile, launch, spec }: UnitRun): string {
-    const { isSandboxed, keepExit, name, uid = 0 } = spec;
-    const pipe = commandLine([this.#file(name, 'pipe')]);
-    const command = commandLine([launch.command, ...launch.args]);
-    return [
-      'set -e',
-      `exec 2>${commandLine([this.#file(name, 'setup')])}`,
-      'echo $$ >&2',
-      ...this.#limitSteps(spec),
-      // Programs that open /dev/stdout again need a pipe of their own user: the journal gives a socket.
-      `mkfifo -m 600 ${pipe}`,
-      `chown ${uid} ${pipe}`,
-      // No signal for the app ends its reader, so the last lines arrive.
-      `(trap '' HUP TERM; setsid cat <${pipe} 2>&1 &)`,
-      `exec >${pipe}`,
-      ...(keepExit ? ['umask 077', `exec 3>${commandLine([exitFile])}`, 'umask 022'] : []),
-      ...Object.entries(launch.env).map((variable) => commandLine(['export', variable.join('=')])),
-      `echo ${doneLine} >&2`,
-      // With a journal of its own, a unit has a mount namespace, which would hide the mounts of an app from the
-      // machine.
-      `exec ${isSandboxed ? '' : 'nsenter --target=1 --mount -- '}${command} 2>&1`,
-      '',
-    ].join('\n');
+    return withVariables(startUnit, {
+      command: commandLine([launch.command, ...launch.args]),
+      variables: commandLine(Object.entries(launch.env).map((variable) => variable.join('='))),
+      uid: spec.uid ?? 0,
+      is_sandboxed: spec.isSandboxed,
+      setup_file: this.#file(spec.name, 'setup'),
+      done_line: doneLine,
+      pipe: this.#file(spec.name, 'pipe'),
+      exit_file: spec.keepExit && exitFile,
+      has_cpu_limit: spec.cpuMillicores !== undefined,
+      memory_bytes: spec.memoryBytes,
+      cgroup: this.#group('', spec),
+      cpu_cgroup: this.#group('cpu', spec),
+      memory_cgroup: this.#group('memory', spec),
+    });
   }
 
-  /**
-   * Returns shell lines that enforce the limits: systemd ignores one without its controller, and limits swap only with
-   * version 2.
-   */
-  #limitSteps(spec: ProcessSpec): string[] {
-    const { cpuMillicores, memoryBytes } = spec;
-    const need = (controller: string, ofVersion1: string): string =>
-      `[ -e ${this.#group('', spec)}/${controller}.max ] || [ -e ${this.#group(controller, spec)}/${controller}.${ofVersion1} ] || ` +
-      `{ echo 'its resources need the cgroup controller ${controller}, which systemd lacks' >&2; exit 1; }`;
-    const swap = `${this.#group('memory', spec)}/memory.memsw.limit_in_bytes`;
-    return [
-      ...(cpuMillicores === undefined ? [] : [need('cpu', 'cfs_quota_us')]),
-      ...(memoryBytes === undefined
-        ? []
-        : [need('memory', 'limit_in_bytes'), `[ ! -e ${swap} ] || echo ${memoryBytes} >${swap}`]),
-    ];
-  }
-
-  /**
-   * Returns the script that saves the exit status and the count of killed processes, whose cgroup ends with the unit.
-   */
+  /** Returns `stop-unit.sh` with its input. */
   #stopScript({ spec, token }: UnitRun): string {
-    const counts = [`${this.#group('', spec)}/memory.events`, `${this.#group('memory', spec)}/memory.oom_control`];
-    return [
-      `for file in ${commandLine(counts)}; do`,
-      '  [ ! -e "$file" ] || while read -r key count; do [ "$key" != oom_kill ] || kills=$count; done <"$file"',
-      'done',
-      `echo "${sha256Hex(token)} $EXIT_STATUS $kills" >${commandLine([this.#file(spec.name, 'end')])}`,
-      '',
-    ].join('\n');
+    return withVariables(stopUnit, {
+      token_digest: sha256Hex(token),
+      end_file: this.#file(spec.name, 'end'),
+      cgroup: this.#group('', spec),
+      memory_cgroup: this.#group('memory', spec),
+    });
   }
 
   async #started({ spec, token }: UnitRun): Promise<number> {

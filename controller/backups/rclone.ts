@@ -5,6 +5,8 @@ import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { Agent, type RequestOptions } from 'node:http';
 import { createInterface } from 'node:readline';
+import { embed } from '#model/core/embed.ts';
+import { withVariables } from '#model/core/shell-word.ts';
 import { killedFirst } from '#model/apps/oom-score.ts';
 import type { TargetKeys } from '#model/backups/backups.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -148,6 +150,8 @@ function s3Of({ location, region }: BackupStorage) {
   return { before: [], remote: [...flags.map((flag) => `--s3-${flag}`), `:s3:${pathname.slice(1)}`] };
 }
 
+const learnHostKeys = embed(import.meta, './learn-host-keys.sh');
+
 /**
  * Returns the settings for SFTP. rclone chooses the host key's type, so OpenSSH first asks the pinned server for its
  * other keys.
@@ -155,9 +159,12 @@ function s3Of({ location, region }: BackupStorage) {
 function sftpOf({ host_key: hostKey = '', location }: BackupStorage) {
   const url = new URL(location);
   const port = url.port || 22;
-  const learnKeys = `keys=$(mktemp -d); trap 'rm -r "$keys"' EXIT; echo 'target ${hostKey}' >"$keys/ssh"
-    sftp -b /dev/null ${sshFlags(url, ['UpdateHostKeys=yes'])} -oUserKnownHostsFile="$keys/ssh" '${url.hostname}'
-    sed 's/^target/[*]:${port}/' "$keys/ssh" >"$keys/rclone"; exec 3<"$keys/rclone"; rm -r "$keys"; exec "$@"`;
+  const learnKeys = withVariables(learnHostKeys, {
+    host: url.hostname,
+    port,
+    host_key: hostKey,
+    ssh_flags: sshFlags(url, ['UpdateHostKeys=yes']),
+  });
   const server = [
     `host=${url.hostname}`,
     `port=${port}`,

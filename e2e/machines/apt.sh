@@ -56,7 +56,7 @@ build() {
   install -m 755 "$entrypoints/postgres.sh" "$root/usr/local/bin/docker-entrypoint.sh"
   cp "$entrypoints/entrypoint.sh" "$root/usr/local/lib/"
   # Each test copies the image several times. The compiler for queries is a third of it.
-  rm -rf "$root"/{etc/apt/sources.list,dev/*,var/lib/apt/lists/*,var/cache/apt/*.bin,usr/share/{doc,locale,man}/*} \
+  rm -rf "${root:?}"/{etc/apt/sources.list,dev/*,var/lib/apt/lists/*,var/cache/apt/*.bin,usr/share/{doc,locale,man}/*} \
     "$root"/usr/lib/*/lib{LLVM,z3}* "$root"/usr/lib/postgresql/17/lib/{bitcode,llvmjit*}
   tar --create --numeric-owner --directory "$root" --file "$partial/root.tar" .
   rm -r "$root"

@@ -11,6 +11,7 @@ root=$disk/root
 echo waiting for the cable
 read -r address
 # With the same hardware address at each boot, the ARP caches of other machines stay valid.
+# shellcheck disable=SC2086 # Each byte is a word.
 ip link set eth0 address "$(printf '02:00:%02x:%02x:%02x:%02x' ${address//./ })"
 # No machine has this address, so no packet leaves the test network.
 ip route add default via "${address%.*}.254"

@@ -42,7 +42,7 @@ if [[ $start == slots ]]; then
   done
 else
   drives=(-no-reboot -kernel "$base/kernel" -append "${options[*]}"
-    -drive "file=$base/disk,format=raw,readonly=on,if=virtio" -drive file=spare,format=raw,if=virtio)
+    -drive "file=$base/disk,format=raw,readonly=on,if=virtio" -drive 'file=spare,format=raw,if=virtio')
 fi
 
 # The clock counts instructions, so no timeout in the machine depends on the load of this one. It falls behind the real

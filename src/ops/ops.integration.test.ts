@@ -5,12 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { build } from 'esbuild';
+import { embeddedScripts } from '#build.ts';
 
 /** Runs a module in a process that Node.js denies every file and every child process. */
 async function runConfined(contents: string): Promise<{ status: number | null; stdout: string; stderr: string }> {
   const { outputFiles } = await build({
     stdin: { contents, resolveDir: import.meta.dirname },
     bundle: true,
+    plugins: [embeddedScripts],
     write: false,
     platform: 'node',
     format: 'esm',

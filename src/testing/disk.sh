@@ -12,5 +12,5 @@ trap 'fsfreeze --unfreeze root 2>/dev/null' EXIT
 findmnt --noheadings --output=SOURCE "$1/root"
 while read -r option; do
   fsfreeze "$option" root
-  echo done
+  echo 'done'
 done

@@ -8,6 +8,8 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { PassThrough } from 'node:stream';
 import type Docker from 'dockerode';
+import { embed } from '#model/core/embed.ts';
+import { withVariables } from '#model/core/shell-word.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { type EngineInfo, missingLimits } from '#plan/apps/instances/engine-limits.ts';
 import { buildNameOf } from '#plan/images/build-container.ts';
@@ -51,32 +53,8 @@ const reservedNames = [
   /^BASH|^(_|E?UID|GROUPS|LINENO|OPTIND|PPID|RANDOM|SECONDS|SHELLOPTS|SHLVL)$/,
 ];
 
-/**
- * Becomes root of a new user namespace, and runs the script in the first line of its input until that input closes.
- * Ubuntu lets only a process with SYS_ADMIN create such a namespace, and may confine what `unshare` starts, so that is
- * only a placeholder.
- */
-const enter = `unshare --user --mount sleep 60 &
-while [ "$(readlink /proc/$!/ns/user)" = "$(readlink /proc/self/ns/user)" ]; do sleep 0.02; done
-for map in uid_map gid_map; do echo 0 ${builderUid} 65536 >/proc/$!/$map; done
-exec 3</proc/$!/ns/user 4</proc/$!/ns/mnt
-kill $!
-exec nsenter --user=/proc/self/fd/3 --mount=/proc/self/fd/4 sh -ec '
-  exec 2>&1 3<&0 4<&-
-  head -n 1 | base64 -d >/run/script
-  trap "exit 1" TERM
-  (cat <&3; kill 1) &
-  sh -e /run/script 3<&- &
-  wait $!'`;
-
-/**
- * A rootless daemon expects RootlessKit, for the ports of containers. It publishes none, so this replaces it: Docker 28
- * asks its API for a port driver, and older versions look for its proxy.
- */
-const withoutRootlessKit = String.raw`ln -s /bin/false $HOME/rootlesskit-docker-proxy
-perl -MIO::Socket::UNIX -e '$SIG{PIPE} = "IGNORE"; $api = IO::Socket::UNIX->new(Local => "$ENV{HOME}/api.sock", Listen => 8) or die $!;
-  $info = qq(HTTP/1.0 200 OK\r\n\r\n{"networkDriver": {"driver": "host"}, "portDriver": {"driver": "none"}});
-  fork and exit; while ($caller = $api->accept) { sysread $caller, $_, 8192; print $caller $info; close $caller }'`;
+const enterScript = embed(import.meta, './builder-scripts/enter.sh');
+const buildScript = embed(import.meta, './builder-scripts/build.sh');
 
 /** Returns the settings of the daemon. It finds registries as the machine's own does. */
 function daemonOf({ RegistryConfig: registries }: BuilderInfo): object {
@@ -100,20 +78,17 @@ function daemonOf({ RegistryConfig: registries }: BuilderInfo): object {
   };
 }
 
-/** Returns the lines that write a file. `printf` is part of the shell, so no process has the content as an argument. */
-function write(path: string, content: string | Buffer): string {
-  return `printf %s '${Buffer.from(content).toString('base64')}' | base64 -d >${path}`;
+/**
+ * Checks whether an argument of the build reaches Docker's client as an environment variable. It may be a secret, and
+ * all users of the machine see a command line.
+ */
+function isExported(name: string): boolean {
+  return /^[A-Za-z_]\w*$/.test(name) && !reservedNames.some((reserved) => reserved.test(name));
 }
 
-/** Returns the command that builds the image. */
-function buildCommand({ build, secrets, stack }: BuilderTask): string {
-  // An argument may be a secret, and all users of the machine see a command line.
-  const isExported = (name: string): boolean =>
-    /^[A-Za-z_]\w*$/.test(name) && !reservedNames.some((candidate) => candidate.test(name));
-  const exported = build.args.flatMap(([name, value]) =>
-    isExported(name) ? `export ${commandLine([`${name}=${value}`])};` : [],
-  );
-  const args = [
+/** Returns the arguments of `docker build`. */
+function buildArguments({ build, secrets, stack }: BuilderTask): string[] {
+  return [
     // For the daemon, the host is its container.
     '--network=host',
     ...build.flags,
@@ -127,58 +102,45 @@ function buildCommand({ build, secrets, stack }: BuilderTask): string {
     '--file=/run/build/file/Dockerfile',
     '/work/0',
   ];
-  // Without a PATH, the client finds no `git` to run in the context.
-  return `(set -- "$(command -v docker)"; PATH=/nonexistent; ${exported.join(' ')} exec "$1" build ${commandLine(args)})`;
 }
 
-function scriptOf(task: BuilderTask, info: BuilderInfo): string {
-  const { build, dockerfile, dockerignore, isFirst, limits, logins, secrets } = task;
+/** Returns the files that the daemon and its client read, by path. */
+function filesOf(task: BuilderTask, info: BuilderInfo): Record<string, string | Buffer> {
+  const { dockerfile, dockerignore, logins, secrets } = task;
   const auths = logins.map(({ serveraddress, ...login }) => [
     serveraddress,
     'username' in login ? { auth: Buffer.from(`${login.username}:${login.password}`).toString('base64') } : login,
   ]);
+  return {
+    '/etc/docker/daemon.json': JSON.stringify(daemonOf(info)),
+    '/run/home/.docker/config.json': JSON.stringify({ auths: Object.fromEntries(auths) as object }),
+    '/run/build/file/Dockerfile': dockerfile,
+    ...(dockerignore && { '/run/build/file/Dockerfile.dockerignore': dockerignore }),
+    ...Object.fromEntries(secrets.map(({ value }, at) => [`/run/build/${at}`, value])),
+  };
+}
+
+/** Returns `build.sh` with its input. */
+function scriptOf(task: BuilderTask, info: BuilderInfo): string {
+  const { build, isFirst, limits } = task;
+  const files = Object.entries(filesOf(task, info));
+  const exported = build.args.filter(([name]) => isExported(name));
   const proxies = [
     `HTTP_PROXY=${info.HttpProxy ?? ''}`,
     `HTTPS_PROXY=${info.HttpsProxy ?? ''}`,
     `NO_PROXY=${info.NoProxy ?? ''}`,
   ];
-  return `export HOME=/run/home XDG_RUNTIME_DIR=/run/home DOCKER_HOST=unix:///run/docker.sock DOCKER_BUILDKIT=1
-{ command -v dockerd && command -v perl; } >/dev/null && docker build --help 2>/dev/null | grep -q -e --secret || exit ${exits.noProgram}
-ln -s /run /var/run
-mkdir -p $HOME/.docker /run/build/file
-# Old versions of BuildKit drop a name server on loopback, but not in this spelling.
-{ cat /etc/resolv.conf; echo nameserver ::ffff:127.0.0.11; } >/run/resolv.conf
-mount -n --bind /run/resolv.conf /etc/resolv.conf
-${write('/etc/docker/daemon.json', JSON.stringify(daemonOf(info)))}
-${withoutRootlessKit}
-(export ROOTLESSKIT_STATE_DIR=$HOME PATH=$PATH:$HOME XDG_CONFIG_HOME=/etc ${commandLine(proxies)}
-  exec dockerd --rootless --config-file=/etc/docker/daemon.json --host=$DOCKER_HOST) >/run/daemon.log 2>&1 &
-daemon=$!
-# BuildKit takes a file with the same size and time for an unchanged one.
-for at in $(seq 0 ${build.contexts.length}); do
-  mkdir /work/$at
-  tar --extract --touch --no-same-owner --file=/work/$at.tar --directory=/work/$at || exit ${exits.failed}
-  rm /work/$at.tar
-done
-${write('$HOME/.docker/config.json', JSON.stringify({ auths: Object.fromEntries(auths) as object }))}
-${write('/run/build/file/Dockerfile', dockerfile)}
-${dockerignore ? write('/run/build/file/Dockerfile.dockerignore', dockerignore) : ''}
-${secrets.map(({ value }, at) => write(`/run/build/${at}`, value)).join('\n')}
-tries=0
-until docker version >/dev/null 2>&1; do
-  kill -0 $daemon 2>/dev/null && [ $((tries += 1)) -lt 600 ] || { tail -n 5 /run/daemon.log; exit 1; }
-  sleep 0.2
-done
-${isFirst ? 'docker image prune --all --force >/dev/null' : ''}
-code=0
-mkdir /work/image
-${buildCommand(task)} && docker save "$(cat /run/build/id)" | tar --extract --directory=/work/image || code=${exits.failed}
-{
-  docker builder prune --all --force --keep-storage=${Math.floor(limits.diskBytes / 2)} || true
-  kill $daemon && wait $daemon || true
-} >/dev/null 2>&1
-exit $code
-`;
+  return withVariables(buildScript, {
+    files: files.map(([path, content]) => `${path} ${Buffer.from(content).toString('base64')}`).join('\n'),
+    last_context: build.contexts.length,
+    daemon_variables: commandLine(proxies),
+    build_variables: commandLine(exported.map(([name, value]) => `${name}=${value}`)),
+    build_arguments: commandLine(buildArguments(task)),
+    removes_images: isFirst,
+    kept_bytes: Math.floor(limits.diskBytes / 2),
+    failed_code: exits.failed,
+    no_program_code: exits.noProgram,
+  });
 }
 
 export interface BuilderOptions {
@@ -238,7 +200,7 @@ export class DockerBuilder implements ImageBuilder {
       order: name,
       labels: { cluster: clusterId, node: nodeId, service: stack, instance: name, revision: '' },
       image: `${emptyImage.repo}:${emptyImage.tag}`,
-      command: ['/bin/sh', '-ec', enter],
+      command: ['/bin/sh', '-ec', enterScript, 'sh', String(builderUid)],
       args: [],
       env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin' },
       volumes: [
@@ -250,7 +212,7 @@ export class DockerBuilder implements ImageBuilder {
       cpuMillicores: limits.cpuMillicores,
       memoryBytes: limits.memoryBytes,
       sandbox: {
-        // Only `enter` has them.
+        // Only `enter.sh` has them.
         capAdd: ['SYS_ADMIN', 'SETUID', 'SETGID'],
         // Steps would inherit it, and could not use sudo. In the user namespace, no setuid program of the machine has
         // an effect.

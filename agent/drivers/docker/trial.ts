@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs';
 import { connect } from 'node:net';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { embed } from '#model/core/embed.ts';
 import { engineSocketOf } from '#model/nodes/container-engines.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseJsonObject } from '#model/core/json.ts';
@@ -50,23 +51,7 @@ const appScript = `require('net').createServer((socket) => socket.destroy()).lis
 
 /** Node.js itself exits with lower codes. */
 const resultBase = 32;
-/** Its exit code has a bit for each result: an engine may keep no output. */
-const callerScript = `
-const { app, outside, hasSidecar } = JSON.parse(process.argv[1]);
-const call = (target) => new Promise((resolve, reject) =>
-  require('net').connect({ ...target, timeout: ${connectMs} }, resolve).on('timeout', reject).on('error', reject));
-const works = (attempt) => attempt.then(() => true, () => false);
-const retried = async (attempt) => {
-  for (const until = performance.now() + 15000; performance.now() < until; await new Promise((go) => setTimeout(go, 200)))
-    if (await works(attempt())) return true;
-};
-const resolve = () => new (require('dns').promises.Resolver)({ timeout: ${connectMs}, tries: 1 }).resolve4('${trialHost}');
-Promise.all([
-  works(call(app)),
-  hasSidecar && retried(resolve),
-  hasSidecar && retried(async () => call({ host: (await resolve())[0], port: 80 })),
-  outside.length > 0 && retried(() => Promise.any(outside.map(call))),
-]).then((results) => process.exit(results.reduce((code, result, at) => code + (result ? 2 ** at : 0), ${resultBase})));`;
+const callerScript = embed(import.meta, './trial-caller.cjs');
 
 /** Runs the trial. Needs root. Throws if the trial can't show anything. */
 export async function tryNetwork(config: AgentConfig, signal: AbortSignal): Promise<Trial> {
@@ -147,7 +132,8 @@ class NetworkTrial {
     const byRoot = await this.#until(async () => (await connects(app)) || !(await server.inspect()).State.Running);
     const byUser = await asOtherUser(() => connects(app));
     const hasSidecar = mesh.isolation === 'node' || (await diskFiles.list(pathsOf(dataDir).meshConfig)).length > 0;
-    const caller = await this.#create(image, ofCaller, [callerScript, JSON.stringify({ app, outside, hasSidecar })]);
+    const input = { app, outside, hasSidecar, trialHost, connectMs, resultBase };
+    const caller = await this.#create(image, ofCaller, [callerScript, JSON.stringify(input)]);
     await caller.start();
     const { StatusCode: code } = (await caller.wait({ abortSignal: this.#signal })) as { StatusCode: number };
     if (code >> 4 !== resultBase >> 4 || !(await server.inspect()).State.Running)

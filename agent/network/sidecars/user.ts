@@ -3,6 +3,7 @@
 // sockets. If it can't run the program, the sidecars run as the agent's user.
 import { chmod, chown, lchown, lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { embed } from '#model/core/embed.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { tableOf } from '#plan/network/firewall/table-names.ts';
 import type { Files, Log, ObservedProcess } from '#platform/ports.ts';
@@ -14,10 +15,7 @@ import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#
 import type { SidecarUser } from '#agent/core/interfaces.ts';
 import { sidecarLabels } from './sidecar.ts';
 
-/** Enters the directory, reads the files before `--`, and runs the program after it. */
-const check = `cd "$1" || exit; shift
-while [ "$1" != -- ]; do [ -r "$1" ] || { echo "it can't read $1" >&2; exit 1; }; shift; done
-shift; exec "$@" --version`;
+const check = embed(import.meta, './check-user.sh');
 
 /**
  * Returns the user for sidecars; undefined if they run as the agent's user. `processes`: those that the previous agent

@@ -29,8 +29,8 @@ add_packages() {
 
   mkdir -p "$state"/lists/partial "$partial"/archives/partial
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" >"$state/sources.list"
-  local stanza='Package: %s\nStatus: install ok installed\nVersion: 99:0\nArchitecture: all\nMulti-Arch: allowed\n\n'
-  printf "$stanza" "${omitted[@]}" >"$partial/status"
+  printf 'Package: %s\nStatus: install ok installed\nVersion: 99:0\nArchitecture: all\nMulti-Arch: allowed\n\n' \
+    "${omitted[@]}" >"$partial/status"
   local apt=(apt-get -qy -c "$here/apt.conf" -o "Dir::State=$state" -o "Dir::Cache=$state"
     -o "Dir::Etc::SourceList=$state/sources.list" -o "Dir::State::status=$partial/status"
     -o "Dir::Cache::archives=$partial/archives")
@@ -71,6 +71,7 @@ build() {
   ln -s ../run var/run
   add_user root 0 /root
 
+  # shellcheck source=/dev/null
   source "$recipe/recipe.sh"
 
   tar --create --numeric-owner . | tee ../result/layer.tar | sha256sum | cut -c1-64 >../result/digest

@@ -6,6 +6,7 @@
 # The command of a hook.
 [ "$1" != sh ] || exec "$@"
 
+# shellcheck disable=SC2086,SC2116 # It joins the words into one line.
 fact() { printf '%s=%s\n' "$1" "$(echo $2)"; }
 status() { sed -n "s/^$1:\s*//p" /proc/$$/status; }
 first() { cat "$@" 2>/dev/null | head -n 1; }
@@ -20,7 +21,7 @@ fact terminal "$([ -t 0 ] && echo input; [ -t 1 ] && echo output)"
 for name in CapEff CapBnd NoNewPrivs Seccomp Umask; do fact "$name" "$(status $name)"; done
 fact limits "$(tail -n +2 /proc/$$/limits)"
 fact oom_score_adj "$(cat /proc/$$/oom_score_adj)"
-cd /sys/fs/cgroup
+cd /sys/fs/cgroup || exit
 fact memory "$(first memory.max memory/memory.limit_in_bytes)"
 fact swap "$(first memory.swap.max memory/memory.memsw.limit_in_bytes)"
 fact cpu "$(first cpu.max cpu/cpu.cfs_quota_us)"
@@ -31,6 +32,7 @@ cd /
 # `search .` means no search domain.
 fact search "$(sed -n '/^search \.$/d; s/^search //p' /etc/resolv.conf) $(grep -o 'ndots:[1-9]' /etc/resolv.conf)"
 fact hosts "$(grep ^192.0.2 /etc/hosts)"
+# shellcheck disable=SC2010 # The kernel chooses these names.
 fact interfaces "$(ls /sys/class/net | grep -c '^eth\|^docker')"
 fact root "$(awk '$5 == "/" { print substr($6, 1, 2) }' /proc/$$/mountinfo)"
 fact shm "$(df -k /dev/shm | awk 'NR == 2 { print $2 }')"
@@ -52,6 +54,7 @@ for port in $TCP; do nc -ll -p "$port" -e echo "tcp $port" & done
 for port in $UDP; do udp-echo "$port" & done
 for port in $PEER; do peer "$port"; done
 for signal in TERM INT QUIT HUP USR1 WINCH; do
+  # shellcheck disable=SC2064 # Each trap names its signal.
   trap "for directory in \$KEEP; do echo $signal >\$directory/signal; done; exit 0" $signal
 done
 echo end=

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { build } from 'esbuild';
+import { embeddedScripts } from '#build.ts';
 import { importBusybox } from '#e2e/machines/images.ts';
 import { bootMachines } from '#e2e/machines/machine.ts';
 import { copyTo } from '#e2e/machines/packages.ts';
@@ -21,6 +22,7 @@ test('with Podman, the driver does all that its row claims', async (t) => {
   const { outputFiles } = await build({
     entryPoints: [suite],
     bundle: true,
+    plugins: [embeddedScripts],
     write: false,
     platform: 'node',
     format: 'esm',

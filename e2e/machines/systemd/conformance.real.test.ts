@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { build } from 'esbuild';
+import { embeddedScripts } from '#build.ts';
 import { bootMachines } from '#e2e/machines/machine.ts';
 import { copyTo } from '#e2e/machines/packages.ts';
 import { hasControllers } from '#e2e/machines/systems.ts';
@@ -14,6 +15,7 @@ test('with transient units, the driver process passes the conformance suite and 
   const { outputFiles } = await build({
     entryPoints: [join(import.meta.dirname, 'testing/suites.ts')],
     bundle: true,
+    plugins: [embeddedScripts],
     platform: 'node',
     format: 'esm',
     // For Docker's client, which the harness imports.

@@ -18,7 +18,7 @@ import {
   write,
 } from '#e2e/machines/member-containers.ts';
 import { waitFor } from '#testing/scratch.ts';
-import { memberFiles } from '#plan/databases/member-script.ts';
+import { memberFiles } from '#plan/databases/members.ts';
 
 /** Of slot 0. */
 let disk: Disk;

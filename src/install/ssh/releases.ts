@@ -51,6 +51,6 @@ async function unpack(file: string, dir: string): Promise<Release> {
 export async function copyRelease(shell: RootShell, { dir, id }: Release): Promise<string> {
   const kept = `${installPaths.releases}/${id}`;
   if ((await shell.run(`[ -d ${kept} ] || echo missing`)).includes('missing'))
-    await sendDirectory(shell, dir, keepScript(id, 'mkdir "$new"; tar -xz -C "$new"'));
+    await sendDirectory(shell, dir, keepScript(id));
   return kept;
 }

@@ -1,21 +1,18 @@
 // Recognises databases, and gives their dumps and loads as scripts for `sh` in a container of the app's image. Pure.
 // Guarantees: a script fails if its dump or load does, and puts no password into an argument. It gets the app's command
 // as its arguments.
+import { withVariables } from '#model/core/shell-word.ts';
 import { sameJson } from '#model/core/json.ts';
 import type { Assignment, Run, VolumeOrder } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
-import { mongo } from './scripts/mongo.ts';
-import { mysql } from './scripts/mysql.ts';
-import { loadLimit, postgres } from './scripts/postgres.ts';
-import { redis } from './scripts/redis.ts';
+import { archiveSlot, spoolPath } from './scripts/archive.ts';
+import { kindScripts } from './scripts/kinds.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 
 export type OrderApp = NonNullable<VolumeOrder['app']>;
 
-const scripts = { postgres, mysql, mongo, redis };
-
-export const databaseKinds = Object.keys(scripts) as DatabaseKind[];
+export const databaseKinds = Object.keys(kindScripts) as DatabaseKind[];
 
 /** In the container of a script: the directory of the dump. A command of the user has one file in it. */
 export const dumpMount = { directory: '/photoncloud-dump', file: 'dump' };
@@ -58,9 +55,8 @@ export function loadedPatternsOf(kind: DatabaseKind): string[] {
   return kind === 'redis' ? ['*.rdb', '*.aof', 'appendonlydir'] : ['*'];
 }
 
-const trustAdvice = 'if it only lacks a right, and you trust its app, restore or upgrade with --trust DATABASE';
-
-const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`;
+/** The time that the code of an app gets in the load of a PostgreSQL database. */
+const loadLimit = { baseS: 3600, bytesPerS: 100_000 };
 
 /** What a load may do beyond the rights of each database's owners (ADR 48). */
 export interface LoadRights {
@@ -70,33 +66,47 @@ export interface LoadRights {
   isScratch?: boolean;
 }
 
-function preambleOf(kind: DatabaseKind, run: Run, dump: string, { isScratch, trusted = [] }: LoadRights = {}): string {
-  const [usual, options] = scripts[kind].port;
-  const port = optionOf(run, options, /\d+/) ?? (kind === 'postgres' ? `\${PGPORT:-${usual}}` : usual);
-  return `port=${port} directory=${quoted(dataDirectoryOf(kind, run) ?? '')} dump=${quoted(dump)}
-    value() { eval "file=\\\${$1_FILE:-} text=\\\${$1:-}"; if [ "$file" ]; then cat "$file"; else printf %s "$text"; fi; }
-    loaded() { has_loaded=1; }
-    failed() { failures="\${failures:+$failures; }$1"; outcomes=$(printf '%s\\n' \${outcomes:+"$outcomes"} "\${2:-other}"); }
-    trusts() { printf '%s\\n' "$trusted" | grep -qaxF -e "$1"; }
-    advice() { [ "$is_scratch" ] || ! printf '%s\\n' "$outcomes" | grep -qa '^untrusted ' || echo '; ${trustAdvice}'; }
-    has_loaded= failures= outcomes= trusted=${quoted(trusted.join('\n'))} is_scratch=${isScratch ? 1 : ''}`;
+/** Returns the input of the scripts, for a server that runs already, and in the same container. */
+function inputOf(kind: DatabaseKind, run: Run, dump: string, { isScratch, trusted = [] }: LoadRights = {}) {
+  const { defaultPort, portOptions } = kindScripts[kind];
+  return {
+    server_kind: kind,
+    port: optionOf(run, portOptions, /\d+/),
+    default_port: defaultPort,
+    directory: dataDirectoryOf(kind, run),
+    dump,
+    trusted: trusted.join('\n'),
+    is_scratch: isScratch,
+    partial_code: partialCode,
+    base_limit: loadLimit.baseS,
+    bytes_per_second: loadLimit.bytesPerS,
+    is_beside_app: false,
+    primary: undefined,
+    starts_server: false,
+  };
 }
-
-const reportFailures = `[ -z "$failures" ] || { printf '%s\\n' "$failures$(advice)" >&2; [ "$has_loaded" ] && exit ${partialCode}; exit 1; }`;
 
 /** Returns a script that dumps a running server into `directory`, or loads a new one from there. */
 export function scriptFor(kind: DatabaseKind, step: 'dump' | 'load', directory: string, rights?: LoadRights): string {
-  return [preambleOf(kind, {}, directory, rights), scripts[kind].login, scripts[kind][step], reportFailures].join('\n');
+  return withVariables(kindScripts[kind][step], inputOf(kind, {}, directory, rights));
 }
 
-/** Returns a script of `scripts/archive.ts`, which logs in as a dump does. `variables`: its input. */
-export function archiveScript(body: string, run: Run, variables: Record<string, string | undefined>): Work {
-  const input = Object.entries(variables).map(([name, value = '']) => `${name}=${quoted(value)}`);
-  return {
-    script: [preambleOf('postgres', run, dumpMount.directory), postgres.login, ...input, body, reportFailures].join(
-      '\n',
-    ),
+/** What differs between the runs of `archiveScripts`. Each script describes the values that it reads. */
+type ArchiveInput = Partial<
+  Record<'after' | 'at' | 'database' | 'kept' | 'order' | 'segment' | 'trusted' | 'volume', string | undefined>
+>;
+
+/** Returns one of `archiveScripts` with its input. It logs in as a dump does. */
+export function archiveScript(script: string, run: Run, input: ArchiveInput): Work {
+  const variables = {
+    ...inputOf('postgres', run, dumpMount.directory),
+    archive_slot: archiveSlot,
+    spool_path: spoolPath.join('/'),
+    after: undefined,
+    database: undefined,
+    ...input,
   };
+  return { script: withVariables(script, variables) };
 }
 
 /** A command as a user wrote it, or a script of this module. */
@@ -106,24 +116,11 @@ export type Work = { command: string[] } | { script: string };
 export function dumpOf({ backup, run, service }: OrderApp, kind: DatabaseKind | undefined): Work | undefined {
   if (backup?.dump?.length) return { command: backup.dump };
   if (!kind) return undefined;
-  const { dump, login, programs } = scripts[kind];
+
   // A standby cancels a long dump, and lacks the rows of unlogged tables.
-  const primary = kind === 'postgres' && replicatedVolumeOf(run) ? `PGHOST=${service}.mesh` : '';
-  // A load needs the entrypoint of the official image, which creates an empty database. Node.js has one of the same
-  // name.
-  // An app without a health check counts as ready while its entrypoint still does so. The load may run as another user.
-  const script = `${preambleOf(kind, run, dumpMount.directory)}
-    need() { for program; do command -v "$program" >/dev/null && return; done; echo "the image has no $1" >&2; exit 1; }
-    need ${programs.join(' ')}; need docker-entrypoint.sh
-    grep -qiE '${kind}|valkey' "$(command -v docker-entrypoint.sh)" || { echo "the image's docker-entrypoint.sh starts no database" >&2; exit 1; }
-    listening=$(printf ':%04X 0*:0000 0A' "$port") tries=0
-    until cat /proc/net/tcp* | grep -q "$listening" || [ $((tries += 1)) -gt 60 ]; do sleep 1; done
-    umask 022
-    ${login}
-    ${primary}
-    ${dump}
-    ${reportFailures}`;
-  return { script };
+  const primary = kind === 'postgres' && replicatedVolumeOf(run) ? `${service}.mesh` : undefined;
+  const input = { ...inputOf(kind, run, dumpMount.directory), is_beside_app: true, primary };
+  return { script: withVariables(kindScripts[kind].dump, input) };
 }
 
 /**
@@ -133,8 +130,6 @@ export function dumpOf({ backup, run, service }: OrderApp, kind: DatabaseKind | 
 export function loadLimitMs({ isScratch, trusted }: LoadRights, bytes: number): number | undefined {
   return isScratch && trusted ? (loadLimit.baseS + bytes / loadLimit.bytesPerS) * 1000 : undefined;
 }
-
-const maxStartTries = 3000;
 
 /**
  * Returns the load, which for a known kind runs beside a new server. An own dump has none by default, because its
@@ -148,29 +143,17 @@ export function loadOf(
 ): Work | undefined {
   const own = isOwnDump ? backup.load : undefined;
   if (!kind || (isOwnDump && !own)) return own && { command: own };
-  const { load, login, prepare = '', ready, server = '"$@"' } = scripts[kind];
-  // Only as the first process of a container does `kill -1` reach nothing but the server.
-  const script = `${preambleOf(kind, run, dumpMount.directory, rights)}
-    [ $$ = 1 ]
-    start() {
-      ${server} </dev/null >/tmp/server.log 2>&1 &
-      tries=0
-      until { ${ready}; } </dev/null >/tmp/ready.log 2>&1; do
-        kill -0 $! 2>/dev/null || { tail -n 3 /tmp/server.log >&2; exit 1; }
-        [ $((tries += 1)) -lt ${maxStartTries} ] || { cat /tmp/ready.log >&2; exit 1; }
-        sleep 0.2
-      done
-    }
-    stop() { kill -TERM -1; while kill -0 -1 2>/dev/null; do sleep 0.1; done; }
-    ${login}
-    ${prepare}
-    start "$@"
-    ${own ? `${own.map(quoted).join(' ')} <"$dump/${dumpMount.file}"` : load}
-    stop
-    printf %s "$outcomes"
-    ${reportFailures}`;
-  return { script };
+
+  const { load, server } = kindScripts[kind];
+  const input = { ...inputOf(kind, run, dumpMount.directory, rights), starts_server: true };
+  if (!own) return { script: withVariables(load, input) };
+
+  const ownLoad = `${own.map(quoted).join(' ')} <"$dump/${dumpMount.file}"`;
+  return { script: withVariables([server, ownLoad, 'end_load'].join('\n'), input) };
 }
+
+/** With quotes around each word, the shell takes none for an assignment or a keyword. */
+const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`;
 
 /** What a load has left undone. */
 export interface LoadFailures {

@@ -1,31 +1,23 @@
 // The record of a PostgreSQL server with failover: each slot runs Patroni, and a member of an etcd of the server's own
 // (ADR 33). Pure.
+import { embed } from '#model/core/embed.ts';
 import type { Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { partHost, slotVariable } from '#model/network/subsets.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
-import { memberCheck, memberFiles, memberPorts, memberScript } from './member-script.ts';
+import { memberFiles, memberPorts, memberScripts } from './members.ts';
 import type { Server } from './records.ts';
 
 /** An even number survives no more losses than the odd one below it. */
 export const memberCounts: readonly number[] = [3, 5];
 
-export const memberBuild = `apt-get update
-DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends patroni python3-etcd etcd-server etcd-client
-rm -rf /var/lib/apt/lists/*
-dpkg --compare-versions "$(patroni --version | cut -d ' ' -f 2)" ge 3.0.3 ||
-  { echo 'before Patroni 3.0.3, a returning primary takes the lock of its successor: use an image of Debian 13 or newer'; exit 1; }
-ETCDCTL_API=3 etcdctl member add --help | grep -q learner || { echo 'failover needs etcd 3.4: use an image of Debian 13 or newer'; exit 1; }`;
-
-const scripts = [
-  { path: memberFiles.script, content: memberScript },
-  { path: memberFiles.check, content: memberCheck },
-];
+export const memberBuild = embed(import.meta, './scripts/member-build.sh');
+const memberStart = embed(import.meta, './scripts/member-start.sh');
 
 /** Checks whether the members of a server have the scripts of another release. `withReplicas` replaces them. */
 export function hasOutdatedScripts({ service }: Server): boolean {
   const files = service.run?.files ?? [];
-  return scripts.some((script) =>
+  return memberScripts.some((script) =>
     files.some(({ content, path }) => path === script.path && content !== script.content),
   );
 }
@@ -59,15 +51,10 @@ export function whyNoReplicas({ engine, image, service, version: [major = 0] }: 
  */
 export function withReplicas({ engine, service, version: [major = 0] }: Server, replicas: number): Service {
   const { env, files: own = [], stop_timeout_s: stopS = 0, volumes = [] } = service.run ?? {};
-  const files = [...own.filter(({ path }) => !scripts.some((script) => script.path === path)), ...scripts];
+  const files = [...own.filter(({ path }) => !memberScripts.some((script) => script.path === path)), ...memberScripts];
   if (replicatedVolumeOf(service.run)) return { ...service, replicas, run: { ...service.run, files } };
   const target = engine.dataPath(major);
   const hosts = Array.from({ length: Math.max(...memberCounts) }, (_, slot) => partHost(service.name, slot));
-  // A container without a slot loads a dump. The shell stays, to collect the processes that Patroni detaches.
-  const start = `[ "$${slotVariable}" ] || ${engine.start}
-python3 ${memberFiles.script} &
-trap 'kill $!; wait $!; exit' INT TERM
-wait $!`;
   return {
     ...service,
     replicas,
@@ -91,7 +78,7 @@ wait $!`;
     run: {
       ...service.run,
       build: { script: memberBuild },
-      command: ['sh', '-ec', start],
+      command: ['sh', '-ec', memberStart],
       env: {
         // The files of etcd must be beside the data directory, as they are since PostgreSQL 18.
         ...(major < 18 && { PGDATA: `${target}/pgdata` }),

@@ -1,6 +1,8 @@
 // The records of an upgrade: one job dumps the stopped server, another loads the dump into a new volume, and the server
 // waits for it. Pure.
 // Guarantees: no client reaches the server of a job. A job that runs a second time fails before it changes a file.
+import { embed } from '#model/core/embed.ts';
+import { withVariables } from '#model/core/shell-word.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import { initDirectory, type LoadRights, scriptFor } from '#plan/backups/dumps.ts';
 import { dataVolumeOf, type Server, volumeNameOf } from './records.ts';
@@ -18,22 +20,11 @@ export interface Upgrade {
   load: Service;
 }
 
-/**
- * Fails unless the last checkpoint of a member is that of a primary's shutdown, which has no WAL between its start and
- * its record.
- */
-const hasSeenShutdown = `[ "$(LC_ALL=C pg_controldata | sed -n 's/^Latest checkpoint.* location: *//p' | uniq | wc -l)" = 1 ] ||
-  { echo 'slot 0 may lack writes: it has not seen the shutdown of the primary' >&2; exit 1; }
-`;
+const dumpJob = embed(import.meta, './scripts/upgrade-dump.sh');
+const loadJob = embed(import.meta, './scripts/upgrade-load.sh');
 
-/** Returns a script that starts a temporary server, runs `work`, and stops the server. */
-function besideServer({ engine }: Server, work: string): string {
-  return `(${engine.start}) &
-server=$!
-until (${engine.check}) 2>/dev/null; do kill -0 $server 2>/dev/null; sleep 0.2; done
-trap 'code=$?; kill $server; wait $server || code=1; exit $code' EXIT
-${work}`;
-}
+/** Returns the input of `upgrade-server.sh`. */
+const commandsOf = ({ engine }: Server) => ({ start_command: engine.start, check_command: engine.check });
 
 export interface UpgradeRequest extends Pick<LoadRights, 'trusted'> {
   /** Makes the names unique. */
@@ -80,20 +71,19 @@ export function planDatabaseUpgrade(
     },
   });
   const { dumps: kind } = engine;
-  const copy = kind ? besideServer(from, scriptFor(kind, 'dump', '/upgrade/dump')) : `cp -a ${previous.target}/. .`;
-  const dump = jobOf(
-    'dump',
-    `${previous.replicated ? hasSeenShutdown : ''}cd /upgrade; [ -z "$(ls -A)" ]; mkdir dump; cd dump\n${copy}`,
-    {
-      image: from.image,
-      volumes: [previous, { ...next, target: '/upgrade' }],
-    },
-  );
-  // A server initializes only an empty directory.
-  const fill = kind
-    ? besideServer(to, scriptFor(kind, 'load', '/tmp/dump', { trusted }))
-    : `cp -a /tmp/dump/. ${target}\n${besideServer(to, '')}`;
-  const load = jobOf('load', `mv ${target}/dump /tmp/\n${fill}`, {
+  const dumpScript = withVariables(dumpJob, {
+    ...commandsOf(from),
+    data: previous.target,
+    is_replicated: previous.replicated,
+    dump_script: kind && scriptFor(kind, 'dump', '/upgrade/dump'),
+  });
+  const dump = jobOf('dump', dumpScript, { image: from.image, volumes: [previous, { ...next, target: '/upgrade' }] });
+  const loadScript = withVariables(loadJob, {
+    ...commandsOf(to),
+    data: target,
+    load_script: kind && scriptFor(kind, 'load', '/tmp/dump', { trusted }),
+  });
+  const load = jobOf('load', loadScript, {
     image: to.image,
     volumes: [next],
     tmpfs: [{ path: initDirectory }],

@@ -42,10 +42,7 @@ test('a machine with Podman gets no Docker', () => {
 });
 
 test('every machine gets keepalived, and stays a node if that fails', () => {
-  assert.match(
-    packagesScript(read({ keepalived: undefined })),
-    /keepalived 2>&1\) \|\| echo "WARN could not install keepalived/,
-  );
+  assert.match(packagesScript(read({ keepalived: undefined })), /^needed='nftables docker\.io'\noptional='keepalived /);
 });
 
 test('a machine that has only Docker gets the programs for moves, SSH, doctor, debug and the mesh', () => {
@@ -53,8 +50,8 @@ test('a machine that has only Docker gets the programs for moves, SSH, doctor, d
   const machine = read({ nft: 'yes', dockerd: 'yes', ...lacking });
   assert.deepEqual(machine.missing, ['rsync', 'openssh-client', 'iputils-ping', 'bsdutils', 'conntrack']);
   for (const name of machine.missing)
-    assert.ok(packagesScript(machine).includes(`${name} 2>&1) || echo "WARN could not install ${name}`));
-  for (const tool of Object.keys(lacking)) assert.match(describeScript, new RegExp(`for tool in [^;]* ${tool}[ ;]`));
+    assert.match(packagesScript(machine), new RegExp(`^needed=''\noptional='([^']*\n)?${name} `));
+  for (const tool of Object.keys(lacking)) assert.match(describeScript, new RegExp(`^tools='[^']* ${tool}[ ']`));
 });
 
 test('a machine that cannot become a node is refused with the reason', () => {
@@ -67,8 +64,8 @@ test('a machine that cannot become a node is refused with the reason', () => {
 });
 
 test('only on Proxmox VE, forwarding is on before Docker is installed', () => {
-  assert.match(packagesScript(read({ proxmox: 'yes' })), /ip_forward.*install/s);
-  assert.doesNotMatch(packagesScript(read()), /ip_forward/);
+  assert.match(packagesScript(read({ proxmox: 'yes' })), /^enables_forwarding=1$.*ip_forward.*install/ms);
+  assert.match(packagesScript(read()), /^enables_forwarding=''$/m);
 });
 
 test("a machine's own words never make it another node", () => {

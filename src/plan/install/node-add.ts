@@ -1,4 +1,6 @@
 // Decides how `node add` treats a machine, from what the machine says about itself. The machine may lie.
+import { embed } from '#model/core/embed.ts';
+import { withVariables } from '#model/core/shell-word.ts';
 import { dockerSnapUnit } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
@@ -29,16 +31,16 @@ const optionalPackages = [
 const tools = [...Object.keys(packageOf), ...optionalPackages.map(({ tool }) => tool)];
 const maxSkewS = 30;
 
-/**
- * Prints what `readRemote` reads. Changes nothing. If apt has lists, and those lack rclone, as on Debian testing, it is
- * not missing.
- */
-export const describeScript = `echo "arch=$(uname -m)"; echo "name=$(uname -n)"; echo "id=$(cat /etc/machine-id)"; echo "now=$(date +%s)"
-  echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"; (. /etc/os-release; echo "system=$PRETTY_NAME")
-  [ ! -d /run/systemd/system ] || echo systemd=yes; [ ! -d /etc/pve ] || echo proxmox=yes; [ ! -e ${dockerSnapUnit} ] || echo snap=yes
-  [ ! -e ${defaultConfigFile} ] || { sed -n 's/^node_id *= *"\\([^"]*\\)".*/node=\\1/p' ${defaultConfigFile}; echo "release=$(basename "$(readlink ${installPaths.current})")"; }
-  for tool in apt-get podman ${tools.join(' ')}; do ! command -v $tool >/dev/null || echo $tool=yes; done
-  command -v rclone >/dev/null || ! apt-cache madison restic 2>/dev/null | grep -q . || apt-cache madison rclone | grep -q . || echo rclone=unpackaged`;
+const describeMachine = embed(import.meta, './describe-machine.sh');
+const installPackages = embed(import.meta, './install-packages.sh');
+
+/** Prints what `readRemote` reads. Changes nothing. */
+export const describeScript = withVariables(describeMachine, {
+  tools: ['apt-get', 'podman', ...tools].join(' '),
+  docker_snap_unit: dockerSnapUnit,
+  agent_config: defaultConfigFile,
+  current_release: installPaths.current,
+});
 
 export interface RemoteMachine {
   system: string;
@@ -129,39 +131,20 @@ export function refuseOtherInstallation({ installed }: RemoteMachine, nodeId: st
 
 const unsupported = (message: string, next: string): PhotonError => new PhotonError('unsupported', message, { next });
 
-/** Packages that come with Docker, as words of a shell. */
-const besideDocker = [
-  // Docker needs apparmor_parser if the kernel has AppArmor, but only recommends it.
-  '$(grep -qs Y /sys/module/apparmor/parameters/enabled && echo apparmor)',
-  // From Debian 13 on, the command `docker` is a package of its own, which Docker only recommends too. Debian 12 has no
-  // such package.
-  `$(LC_ALL=C apt-cache depends docker.io | sed -n 's/^ *Recommends: docker-cli$/docker-cli/p')`,
-  // A builder needs it. Debian 12 has no such package, and its `docker` builds without it.
-  '$(apt-cache madison docker-buildx | grep -q . && echo docker-buildx)',
-];
-
 /**
  * Returns a script that installs missing packages and keeps the machine's settings. It prints `WARN …` for each failed
  * optional one.
  */
 export function packagesScript({ isProxmox, missing }: Pick<RemoteMachine, 'isProxmox' | 'missing'>): string {
-  // If Docker must turn forwarding on, it also drops all packets that no rule accepts, such as those of virtual
-  // machines.
-  const keepRules =
-    'echo net.ipv4.ip_forward=1 >/etc/sysctl.d/90-photoncloud.conf; echo 1 >/proc/sys/net/ipv4/ip_forward';
-  const apt = 'DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300';
-  const install = `${apt} install --no-install-recommends --no-remove`;
-  // Debian testing has no rclone. A backup names the program that it lacks.
   const optional = optionalPackages.filter(({ name }) => missing.includes(name));
-  const attempts = optional.map(
-    ({ name, use }) =>
-      `said=$(${install} ${name} 2>&1) || echo "WARN could not install ${name}, which ${use}: $(echo "$said" | tail -n 1)"`,
-  );
   const needed = missing.filter((name) => !optional.some((program) => program.name === name));
-  // One unreachable source fails the update, such as Proxmox's without a subscription.
-  return `set -e; ${isProxmox && missing.includes('docker.io') ? keepRules : 'true'}; ${apt} update >/dev/null 2>&1 || true
-    ${attempts.join('\n')}
-    ${install} ${[...needed, ...(missing.includes('docker.io') ? besideDocker : [])].join(' ')} >/dev/null`;
+  return withVariables(installPackages, {
+    needed: needed.join(' '),
+    optional: optional.map(({ name, use }) => `${name} ${use}`).join('\n'),
+    // If Docker must turn forwarding on, it also drops all packets that no rule accepts, such as those of virtual
+    // machines.
+    enables_forwarding: isProxmox && missing.includes('docker.io'),
+  });
 }
 
 /**

@@ -2,6 +2,7 @@
 // Guarantees: adds one rule to that chain and one to the table `raw`, which all agents of the machine share, and empty
 // chains. It changes no other rule, except that it puts Docker's jump to that chain first again.
 import { access, readFile } from 'node:fs/promises';
+import { embed } from '#model/core/embed.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { localMark, type LocalConnection, parseLocalConnections } from '#plan/network/firewall/local-connections.ts';
 import { probePort } from '#plan/network/nftables/local-calls.ts';
@@ -132,10 +133,7 @@ export async function listLocalConnections(): Promise<LocalConnection[]> {
   return parseLocalConnections(listed?.status === 0 ? listed.out : await readFile(connectionsFile, 'utf8'));
 }
 
-/** Prints its source port. Perl starts in a tenth of the time that Node.js needs. */
-const probeProgram = `use Socket; socket(my $s, AF_INET, SOCK_STREAM, 0) or die "$!\\n"; $SIG{ALRM} = sub {};
-  bind($s, pack_sockaddr_in(0, INADDR_ANY)) or die "$!\\n"; print((unpack_sockaddr_in(getsockname($s)))[0]);
-  alarm ${probeS}; connect($s, pack_sockaddr_in(${probePort}, inet_aton($ARGV[0])));`;
+const probeProgram = embed(import.meta, './send-probe.pl');
 
 /**
  * Sends a test packet from the network of a process, waits for any answer or a timeout, and returns the source port.
@@ -148,6 +146,8 @@ export async function sendProbe(pid: number, address: string): Promise<number> {
     '-e',
     probeProgram,
     address,
+    String(probePort),
+    String(probeS),
   ]);
   if (status !== 0) throw new PhotonError('filter_failed', `could not send a test packet: ${error.trim()}`);
   return Number(out);

@@ -4,6 +4,8 @@
 import { existsSync } from 'node:fs';
 import { readdir, readFile, readlink, realpath, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { embed } from '#model/core/embed.ts';
+import { withVariables } from '#model/core/shell-word.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import {
   installPaths,
@@ -51,22 +53,20 @@ export const currentRelease = (): Promise<Release | undefined> => readRelease(in
 /** Only root can open it: any user could lock the directory, and so block an upgrade and its revert. */
 const releasesLock = `${installPaths.releases}/.lock`;
 
-/**
- * The script that keeps a release. `fill` is a command that writes its files to the directory `$new`; it does not run
- * if they exist.
- */
-export function keepScript(id: string, fill: string): string {
-  return `set -e; umask 022; dir=${installPaths.releases}/${id}; new=${installPaths.releases}/.new
-    mkdir -p ${installPaths.releases}; umask 077; exec 9>>${releasesLock}; umask 022; flock 9
-    [ -d "$dir" ] || { rm -rf "$new"; ${fill}; chown -R 0:0 "$new"; chmod -R u=rwX,go=rX "$new"; sync -f "$new"; mv "$new" "$dir"; }`;
+const keepReleaseScript = embed(import.meta, './keep-release.sh');
+
+/** Returns the script that keeps a release. Without the directory `source`, it reads a .tar.gz from its input. */
+export function keepScript(id: string, source?: string): string {
+  // Hard links need no space, but share their owner with the original. Package managers replace files, and never write
+  // into them.
+  const mayLink = source?.startsWith('/usr/');
+  const { releases } = installPaths;
+  return withVariables(keepReleaseScript, { releases, lock: releasesLock, id, source, may_link: mayLink });
 }
 
 /** Copies a release to where no package manager removes it, and returns the copy. */
 export async function keepRelease(release: Release): Promise<Release> {
-  // Hard links need no space, but share their owner with the original. Package managers replace files, and never write
-  // into them.
-  const link = release.dir.startsWith('/usr/') ? 'cp -al "$0" "$new" 2>/dev/null || ' : '';
-  await runProgram('sh', ['-c', keepScript(release.id, `${link}{ rm -rf "$new"; cp -r "$0" "$new"; }`), release.dir]);
+  await runProgram('sh', ['-c', keepScript(release.id, release.dir)]);
   return { ...release, dir: join(installPaths.releases, release.id) };
 }
 

@@ -1,4 +1,5 @@
 # What the entrypoints of the official images have in common.
+# shellcheck shell=sh
 fail() {
   echo "Error: $1" >&2
   exit 1
@@ -24,6 +25,7 @@ become() {
 
 init_files() {
   for file in /docker-entrypoint-initdb.d/*; do
+    # shellcheck source=/dev/null
     case $file in *.sh) . "$file" ;; *.sql) sql <"$file" ;; esac
   done
 }

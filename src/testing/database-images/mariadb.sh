@@ -1,6 +1,7 @@
 #!/bin/sh
 # Behaves like the entrypoint of MariaDB's official image.
 set -e
+# shellcheck source=entrypoint.sh
 . /usr/local/lib/entrypoint.sh
 case $1 in -*) set -- mariadbd "$@" ;; esac
 [ "$1" = mariadbd ] || [ "$1" = mysqld ] || exec "$@"
@@ -15,7 +16,7 @@ if [ ! -d /var/lib/mysql/mysql ]; then
   [ -z "$MARIADB_RANDOM_ROOT_PASSWORD" ] || MARIADB_ROOT_PASSWORD=$(cat /proc/sys/kernel/random/uuid)
   mariadb-install-db --datadir=/var/lib/mysql --auth-root-authentication-method=normal --skip-name-resolve --skip-test-db
   "$@" --skip-networking &
-  until MYSQL_PWD= mariadb -uroot -e 'SELECT 1' >/dev/null 2>&1; do kill -0 $! && sleep 0.1 || exit 1; done
+  until MYSQL_PWD='' mariadb -uroot -e 'SELECT 1' >/dev/null 2>&1; do kill -0 $! && sleep 0.1 || exit 1; done
   check=$(cat /proc/sys/kernel/random/uuid)
   (umask 077; printf '[mariadb-client]\nuser=healthcheck\npassword=%s\n' "$check" >/var/lib/mysql/.my-healthcheck.cnf)
   text() { printf "'%s'" "$(printf %s "$1" | sed "s/[\\\\']/\\\\&/g")"; }
@@ -28,7 +29,7 @@ if [ ! -d /var/lib/mysql/mysql ]; then
     [ -z "$MARIADB_DATABASE" ] || echo "CREATE DATABASE \`$MARIADB_DATABASE\`;"
     [ -z "$MARIADB_USER" ] || printf 'CREATE USER %s IDENTIFIED BY %s;\n' "$(text "$MARIADB_USER")" "$(text "$MARIADB_PASSWORD")"
     [ -z "$MARIADB_USER" ] || [ -z "$MARIADB_DATABASE" ] || echo "GRANT ALL ON \`$MARIADB_DATABASE\`.* TO '$MARIADB_USER';"
-  } | MYSQL_PWD= mariadb -uroot
+  } | MYSQL_PWD='' mariadb -uroot
   sql() { MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb -uroot ${MARIADB_DATABASE:+"$MARIADB_DATABASE"}; }
   init_files
   kill $!

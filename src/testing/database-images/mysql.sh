@@ -2,6 +2,7 @@
 # Behaves like the entrypoint of MySQL's official image. Unlike MariaDB's, that one passes MYSQL_PWD on to its first
 # login.
 set -e
+# shellcheck source=entrypoint.sh
 . /usr/local/lib/entrypoint.sh
 case $1 in -*) set -- mysqld "$@" ;; esac
 [ "$1" = mysqld ] || exec "$@"

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Behaves like the entrypoint of Redis's official image.
 set -e
+# shellcheck source=entrypoint.sh
 . /usr/local/lib/entrypoint.sh
 case $1 in -* | *.conf) set -- redis-server "$@" ;; esac
 [ "$1" = redis-server ] || exec "$@"

@@ -1,4 +1,6 @@
 # VERSION: this Gitea of conda-forge, with git, OpenSSH and s6 of Debian 13.
+# shellcheck shell=bash
+: "${recipe:?}" "${partial:?}"
 command -v micromamba || { echo 'micromamba is missing. Install it, and add it to the PATH'; exit 1; }
 micromamba create --yes --quiet --no-deps --prefix "$partial/conda" --override-channels --channel conda-forge \
   "gitea==$1"

@@ -1,4 +1,6 @@
 # VERSION: this Node-RED of npm, with the Node.js that runs the tests.
+# shellcheck shell=bash
+: "${recipe:?}"
 add_busybox trixie libstdc++6 libatomic1
 install "$NODE" usr/local/bin/node
 add_user node-red 1000 /usr/src/node-red

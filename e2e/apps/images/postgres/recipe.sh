@@ -1,4 +1,6 @@
 # PostgreSQL 17 of Debian 13.
+# shellcheck shell=bash
+: "${databases:?}"
 add_debian trixie postgresql-17 gosu
 add_user postgres 999 /var/lib/postgresql
 install -d -o 999 -g 999 -m 1777 var/lib/postgresql{,/data} run/postgresql

@@ -1,4 +1,6 @@
 # SUITE THEME: WordPress of this suite of Debian with its default theme, in Apache with PHP.
+# shellcheck shell=bash
+: "${recipe:?}"
 add_debian "$1" wordpress "wordpress-theme-$2" apache2 libapache2-mod-php php-mysql php-xml
 add_user www-data 33 /var/www
 

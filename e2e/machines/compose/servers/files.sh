@@ -3,10 +3,11 @@
 # need.
 # The default is all servers and clients of the Dockerfile.
 set -euo pipefail
+mapfile -t erlang < <(dpkg-query --show --showformat '${db:Status-Abbrev}${Package}\n' 'erlang-*' | sed -n 's/^ii //p')
 packages=(
   postgresql-15 postgresql-client-15 rabbitmq-server amqp-tools mosquitto mosquitto-clients caddy libcap2-bin
   mariadb-server-core mariadb-client-core wordpress php8.2-cli php8.2-mysql tzdata
-  openssh-server openssh-client s6 tini gosu $(dpkg-query --show --showformat '${db:Status-Abbrev}${Package}\n' 'erlang-*' | sed -n 's/^ii //p')
+  openssh-server openssh-client s6 tini gosu "${erlang[@]}"
 )
 (($# == 0)) || packages=("$@")
 listed=$(dpkg --listfiles "${packages[@]}") || { echo 'run `e2e/setup.sh all` as root, as `make test-real` does' >&2; exit 1; }

@@ -4,7 +4,7 @@ import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { reasonFieldsOf } from '#model/explain/reasons.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
-import { commitsWaitNote } from '#plan/databases/member-script.ts';
+import { commitsWaitNote } from '#plan/databases/members.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
 import { clusterId } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { lossWrites } from '#plan/install/recovery/total-loss.ts';

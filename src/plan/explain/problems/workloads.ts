@@ -28,7 +28,7 @@ import { localNameStates } from '#plan/explain/why/local-names.ts';
 import { runFailure } from '#plan/explain/why/run.ts';
 import { type ClusterProblem, type ProblemFacts, clusterProblemOf } from './problem.ts';
 import { changeFailure } from '#plan/databases/change.ts';
-import { commitsWaitNote } from '#plan/databases/member-script.ts';
+import { commitsWaitNote } from '#plan/databases/members.ts';
 import { serverOf } from '#plan/databases/records.ts';
 import { hasOutdatedScripts } from '#plan/databases/replicas.ts';
 import { imageReference } from '#model/apps/startable.ts';

@@ -2,6 +2,8 @@
 // itself.
 // Guarantees: refuses before the first machine changes. A machine that lies can stop an upgrade, but chooses no release
 // for another one.
+import { embed } from '#model/core/embed.ts';
+import { withVariables } from '#model/core/shell-word.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { adviceOnOlderFormat, formatMisfit } from '#model/store/format.ts';
 import {
@@ -13,11 +15,16 @@ import {
   unitPrograms,
 } from '#model/install/installation.ts';
 
+const describeInstallation = embed(import.meta, './describe-installation.sh');
+
 /** Prints what `readInstalled` reads. Changes nothing. */
-export const installedScript = `echo "current=$(cat ${installPaths.current}/release.json 2>/dev/null)"
-  echo "previous=$(cat ${installPaths.previous}/release.json 2>/dev/null)"
-  [ ! -e ${installPaths.revertUnit} ] || echo trial=yes; [ ! -d ${installPaths.ca} ] || echo ca=yes
-  ${unitProgramNames.map((program) => `[ ! -e ${unitPrograms[program].settings} ] || echo ${program}=yes`).join('; ')}`;
+export const installedScript = withVariables(describeInstallation, {
+  current: installPaths.current,
+  previous: installPaths.previous,
+  revert_unit: installPaths.revertUnit,
+  ca: installPaths.ca,
+  settings: unitProgramNames.map((program) => `${program}=${unitPrograms[program].settings}`).join(' '),
+});
 
 export interface Installed {
   nodeId: string;

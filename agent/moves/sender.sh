@@ -1,0 +1,22 @@
+#!/bin/sh
+# sender.sh ROOT ARGUMENT…: becomes rsync, which sees only the working directory and the machine's programs, read-only.
+# ROOT is an empty directory. Runs in a mount namespace of its own.
+set -e
+root=$1
+shift
+
+mount -n -t tmpfs -o mode=700 tmpfs "$root"
+mkdir "$root/volume" "$root/dev"
+: >"$root/dev/null"
+mount -n --no-canonicalize --bind -o ro,nodev . "$root/volume"
+
+for directory in /usr /bin /lib /lib64; do
+  if [ -L "$directory" ]; then
+    cp -P "$directory" "$root"
+  elif [ -d "$directory" ]; then
+    mkdir "$root$directory"
+    mount -n --bind -o ro,nodev "$directory" "$root$directory"
+  fi
+done
+
+exec chroot "$root" env -C /volume rsync "$@"

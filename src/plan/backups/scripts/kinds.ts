@@ -1,0 +1,46 @@
+// The scripts that dump and load each kind of database server. `common.sh` describes their input.
+import { embed } from '#model/core/embed.ts';
+import type { DatabaseKind } from '#plan/volumes/database-detection.ts';
+
+interface KindScripts {
+  defaultPort: number;
+  /** The options of the server that change its port. */
+  portOptions: RegExp;
+  /** If it saves less than all, it prints each database that it lacks. */
+  dump: string;
+  /** Starts a server on empty volumes, and defines `end_load`. */
+  server: string;
+  /** Runs `server`, and loads the dump. */
+  load: string;
+}
+
+export const kindScripts: Record<DatabaseKind, KindScripts> = {
+  postgres: {
+    defaultPort: 5432,
+    portOptions: /-p|(?:--)?port/,
+    dump: embed(import.meta, './postgres/dump.sh'),
+    server: embed(import.meta, './postgres/server.sh'),
+    load: embed(import.meta, './postgres/load.sh'),
+  },
+  mysql: {
+    defaultPort: 3306,
+    portOptions: /-P|--port/,
+    dump: embed(import.meta, './mysql/dump.sh'),
+    server: embed(import.meta, './mysql/server.sh'),
+    load: embed(import.meta, './mysql/load.sh'),
+  },
+  mongo: {
+    defaultPort: 27_017,
+    portOptions: /--port/,
+    dump: embed(import.meta, './mongo/dump.sh'),
+    server: embed(import.meta, './mongo/server.sh'),
+    load: embed(import.meta, './mongo/load.sh'),
+  },
+  redis: {
+    defaultPort: 6379,
+    portOptions: /--port/,
+    dump: embed(import.meta, './redis/dump.sh'),
+    server: embed(import.meta, './redis/server.sh'),
+    load: embed(import.meta, './redis/load.sh'),
+  },
+};

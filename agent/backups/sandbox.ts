@@ -5,7 +5,6 @@
 // no symlink of an app or of a snapshot leads it to another file. It starts only after every step has succeeded.
 import { existsSync, lstatSync, realpathSync } from 'node:fs';
 import { embed } from '#model/core/embed.ts';
-import { killedFirst } from '#model/apps/oom-score.ts';
 import { isolated } from '#agent/processes/isolated.ts';
 import type { OpenCopy } from '#agent/volumes/orders/copies.ts';
 import { PhotonError } from '#model/core/errors.ts';

@@ -10,7 +10,6 @@ import { installPorts } from '#model/install/installation.ts';
 import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
 import { unroutedHost } from '#plan/explain/doctor/ingress.ts';
 import { busyWriteCalls } from '#platform/system/hangs.ts';
-import { commandLine } from '#agent/processes/command-line.ts';
 
 const steps = embed(import.meta, './keepalived-steps.sh');
 

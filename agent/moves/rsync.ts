@@ -6,7 +6,6 @@ import { spawn } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import type { Duplex } from 'node:stream';
 import { embed } from '#model/core/embed.ts';
-import { killedFirst } from '#model/apps/oom-score.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { hasTool } from '#platform/system/exec.ts';
 import { isolated } from '#agent/processes/isolated.ts';

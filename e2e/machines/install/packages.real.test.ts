@@ -56,7 +56,7 @@ for (const system of systemNames) {
     const shown = script
       .replaceAll('|| echo "WARN', () => '&& echo "$said" || echo "WARN')
       .replace(/>\/dev\/null$/, '');
-    const output = await inImage(shown.replace(/ update /, ' --version '));
+    const output = await inImage(shown.replace('apt update ', 'apt --version '));
     const installed = installedIn(output);
     assert.match(
       output.match(/^WARN .*/gm)?.join('\n') ?? '',

@@ -3,7 +3,7 @@
 import { embed } from '#model/core/embed.ts';
 import type { Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { partHost, slotVariable } from '#model/network/subsets.ts';
+import { partHost } from '#model/network/subsets.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { memberFiles, memberPorts, memberScripts } from './members.ts';
 import type { Server } from './records.ts';

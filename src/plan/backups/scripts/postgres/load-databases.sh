@@ -7,8 +7,8 @@ work=$(mktemp -d)
 cd "$work"
 password=$(cat /proc/sys/kernel/random/uuid)
 secret_entry='^[0-9; ]*(USER MAPPING|((COMMENT|SECURITY LABEL) - )?SUBSCRIPTION) '
-. ./guard-superuser.sh
-. ./load-list.sh
+. ../postgres/guard-superuser.sh
+. ../postgres/load-list.sh
 
 # The image may have created roles. The superuser keeps its present password until the end.
 load_roles() {

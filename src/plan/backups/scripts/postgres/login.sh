@@ -3,6 +3,7 @@
 
 PGUSER=$(value POSTGRES_USER) PGPASSWORD=$(value POSTGRES_PASSWORD)
 [ "$PGUSER" ] || PGUSER=postgres
+# shellcheck disable=SC2031 # This is in no subshell.
 export PGUSER PGPASSWORD PGHOST=127.0.0.1 PGPORT="$port" PGDATABASE=postgres
 
 # The owner of a database can set its defaults, which would also apply to our sessions.

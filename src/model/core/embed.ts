@@ -1,4 +1,4 @@
-// Loads the programs in other languages that we run: shell, awk, SQL, Python and Perl (ADR 57).
+// Loads the programs in other languages that we run: shell, awk, SQL, Python and Perl (ADR 59).
 // Guarantees: a program has the same text in a checkout and in the built executables, where build.ts has replaced each
 // call of `embed` by its result. A change of a comment line changes no such text.
 // oxlint-disable-next-line no-restricted-imports -- As with `import`, the file is part of the code, and is no input.

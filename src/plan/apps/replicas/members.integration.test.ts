@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { reasonFieldsOf } from '#model/explain/reasons.ts';
-import { commitsWaitNote } from '#plan/databases/member-script.ts';
+import { commitsWaitNote } from '#plan/databases/members.ts';
 import { lossWrites } from '#plan/install/recovery/total-loss.ts';
 import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
 import { seededRandom } from '#platform/testing/seeded-random.ts';

@@ -7,7 +7,7 @@ import { explain } from '#model/explain/reasons.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
 import { changeFailure } from '#plan/databases/change.ts';
-import { commitsWaitNote } from '#plan/databases/member-script.ts';
+import { commitsWaitNote } from '#plan/databases/members.ts';
 import { serverOf } from '#plan/databases/records.ts';
 import { hasOutdatedScripts } from '#plan/databases/replicas.ts';
 import { earliest, type IndexedFacts, recordsOf } from './facts.ts';

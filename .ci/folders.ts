@@ -30,6 +30,7 @@ const subjects = [
   'stacks',
   'access',
   'reboots',
+  'activities',
   'install',
   'loops',
   'explain',

@@ -1,13 +1,14 @@
 // `node reboot` in the simulation, with the real operation, agents and controllers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { previewReboot, startReboot, waitRebooted } from '#ops/reboots/reboot.ts';
+import { previewReboot, startReboot } from '#ops/reboots/reboot.ts';
 import { collect } from '#ops/testing/context.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { openAuditChain } from '#store/audit/chain.ts';
 import type { Scene } from './operations/scene.ts';
 import { simulate } from './simulation.ts';
 import { clusterId } from '#e2e/sim/world/world.ts';
+import { followActivity } from '#ops/activities/follow.ts';
 
 const nodes = ['node-3', 'node-4', 'node-5'];
 
@@ -24,15 +25,15 @@ async function reboot({ history, machines, world }: Scene, rebooted: string[], s
   const context = { store, clusterId, clock, random, audit, signal, operator: 'anna', openAgents: () => assert.fail() };
   const { steps } = await previewReboot(context, { nodes });
   const input = { steps, timeoutMs: 600_000 };
-  await startReboot(context, input);
-  const interrupted = await collect(waitRebooted({ ...context, signal: AbortSignal.abort() }, input));
+  const run = { ...(await startReboot(context, input)), timeoutMs: input.timeoutMs };
+  const interrupted = await collect(followActivity({ ...context, signal: AbortSignal.abort() }, run));
   assert.equal(interrupted.result.outcome, 'interrupted');
   while (rebooted.length < nodes.length) await clock.sleep(1000, signal);
-  const { events, result } = await collect(waitRebooted(context, input));
+  const { events, result } = await collect(followActivity(context, run));
   if (result.outcome !== 'done') return JSON.stringify([result, events.at(-1)]);
   // As after a lost answer.
   await startReboot(context, input);
-  return (await collect(waitRebooted(context, input))).result.outcome;
+  return (await collect(followActivity(context, run))).result.outcome;
 }
 
 test('machines reboot one after another without the command while leaders end, and a repeated call reboots none again', async (t) => {

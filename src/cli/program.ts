@@ -101,6 +101,7 @@ import { addExplainCommand } from '#cli/help/explain.ts';
 import { translateHabits } from '#cli/help/habits.ts';
 import { addHelp } from '#cli/help/index.ts';
 import { showWait } from './output/wait.ts';
+import { addActivityCommands } from '#cli/activities/activity.ts';
 
 const outputs: OutputFormat[] = ['table', 'wide', 'json', 'yaml'];
 
@@ -325,6 +326,7 @@ function build(host: Host, open: Open, ran: (code: number) => void): Command {
   addRolloutCommands(program);
   addScaleCommand(program);
   addRebalanceCommand(program);
+  addActivityCommands(program);
   addGrantCommands(program);
   addSecretCommands(program, host);
   // All arguments after `join` are for the agent, even if they look like global flags.

@@ -22,7 +22,7 @@ export {
   stackWebhook,
   waitCommit,
 } from './stacks/following.ts';
-export { handBackStack, waitTakeover } from './stacks/hand-back.ts';
+export { handBackStack } from './stacks/hand-back.ts';
 export { compareDeployments, exportStack, stackHistory } from './stacks/history.ts';
 export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 export { editStack, readStackFile, rollbackStack, setStackVariables } from './stacks/redeploy.ts';
@@ -77,7 +77,7 @@ export { pushImage } from '#ops/images/push.ts';
 
 // Volumes
 export { bindVolume } from '#ops/volumes/bind.ts';
-export { cancelMove, chooseVolume, copyVolume, listMoves, moveVolume, waitMove } from '#ops/moves/moves.ts';
+export { chooseVolume, copyVolume, moveVolume } from '#ops/moves/moves.ts';
 export { startEmpty } from '#ops/volumes/start-empty.ts';
 export { startUnchecked } from '#ops/volumes/start-unchecked.ts';
 export { releaseVolumes } from '#ops/volumes/release.ts';
@@ -86,8 +86,8 @@ export { listPreviousData, listVolumes, showVolume } from '#ops/volumes/read.ts'
 
 // Backups
 export { includeInBackups } from './backups/coverage.ts';
-export { deleteBackups, waitBackupDeletion } from './backups/delete.ts';
-export { listBackups, readBackupAccess, runBackup, waitBackup } from './backups/backups.ts';
+export { deleteBackups } from './backups/delete.ts';
+export { listBackups, readBackupAccess, runBackup } from './backups/backups.ts';
 export { restoreBackup, restoreRevision } from '#ops/moves/restore.ts';
 export { addBackupTarget, listBackupTargets, removeBackupTarget, testBackupTarget } from './backups/targets.ts';
 export { confirmRestore, readRestore, setNodeAddress } from '#ops/install/restore.ts';
@@ -97,7 +97,11 @@ export { startDatabaseRestore } from './databases/restore.ts';
 export { startDatabaseRotation } from './databases/rotate.ts';
 export { allowDatabases, createDatabaseServer, listDatabases } from './databases/servers.ts';
 export { startDatabaseUpgrade } from './databases/upgrade.ts';
-export { cancelDatabaseChange, waitDatabaseChange } from './databases/change.ts';
+
+// Activities
+export { cancelActivity } from '#ops/activities/cancel.ts';
+export { followActivity } from '#ops/activities/follow.ts';
+export { listActivities } from '#ops/activities/list.ts';
 
 // Routes and networks
 export { waitFloatingAddress } from '#ops/ingress/floating-address.ts';
@@ -113,9 +117,9 @@ export { findTunnelDestination } from '#ops/network/tunnels.ts';
 
 // Nodes and upgrades
 export { deleteNode, leaveNode } from './nodes/delete.ts';
-export { cordonNode, drainNode, resumeNode, uncordonNode, waitDrained } from './nodes/intent.ts';
-export { cancelRebalance, previewRebalance, startRebalance, waitRebalanced } from '#ops/moves/rebalance.ts';
-export { cancelReboot, previewReboot, startReboot, waitRebooted } from '#ops/reboots/reboot.ts';
+export { cordonNode, drainNode, resumeNode, uncordonNode } from './nodes/intent.ts';
+export { previewRebalance, startRebalance } from '#ops/moves/rebalance.ts';
+export { previewReboot, startReboot } from '#ops/reboots/reboot.ts';
 export { labelNode } from './nodes/labels.ts';
 export { createToken, revokeToken } from './nodes/tokens.ts';
 export { approveMachine, listPendingMachines, rejectMachine } from './nodes/waiting-machines.ts';

@@ -148,7 +148,7 @@ test("a stack's deployer cannot write a restore, or a change that names another 
     assert.match((await write(caller, fields)).text, /you may not write/);
   assert.match((await write(data, { stack: 'data', upgrade })).text, /"created"/);
   assert.match((await write(operator, { stack: 'data', restore })).text, /"updated"/);
-  assert.match((await data('cancelDatabaseChange', { server: 'data-main' })).text, /"changed":true/);
+  assert.match((await data('cancelActivity', { kind: 'database-change', name: 'data-main' })).text, /"changed":true/);
 });
 
 test("a stack's deployer rotates a password of its stack, unless an app has a grant for its present one", async (t) => {

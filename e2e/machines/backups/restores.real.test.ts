@@ -222,6 +222,8 @@ test("a new machine in the place of the lost one restores that node's data when 
   await restoreCluster(first);
   await ctl(`backup restore --yes notes --to ${first.name} --detach`);
   await ctl('cluster confirm-restore');
-  await waitFor('the restore', async () => /^notes\/0 +node-1 +node-1 +done/m.test(await ctl('volume moves')));
+  await waitFor('the restore', async () =>
+    /^move\/notes\/\S+ +succeeded/m.test(await ctl('activity list move notes/0')),
+  );
   assert.equal(await inside(first, 'notes', 'cat /data/row'), 'newer\n');
 });

@@ -65,14 +65,14 @@ after(async () => {
 
 test('a move shows its progress and can be cancelled; another one goes to the node that its dialog showed, and leaves a copy to delete', async () => {
   await ctl('volume move notes --to node-3 --bandwidth 10K --detach');
-  await page.getByRole('meter', { name: 'Copied of notes' }).waitFor();
+  await page.getByRole('meter', { name: 'Progress of the move of notes/0' }).waitFor();
   await act('Cancel move');
   await table('moves').getByText('Cancelled', { exact: true }).waitFor();
   await act('Move', async () => {
     await ctl('node uncordon node-2');
     await page.getByRole('dialog').getByRole('option', { name: 'node-2' }).waitFor({ state: 'attached' });
   });
-  await table('moves').getByText('Done', { exact: true }).waitFor();
+  await table('moves').getByText('Succeeded', { exact: true }).waitFor();
   assert.equal((await readyInstances(cluster, 'notes', 1))[0]?.node_id, 'node-3');
   await table('volumes').getByRole('row').filter({ hasText: 'node-1' }).getByText('Outdated').waitFor();
   await act('Delete');
@@ -97,7 +97,10 @@ test('a backup shows that it is readable, and a restore returns the data of the 
     await readableRow(3).waitFor();
   };
   await act('Restore', backUpAgain, /The restore of notes\/0 from backup \w+ has started/);
-  await waitFor('the restore', async () => (await table('moves').getByText('Done', { exact: true }).count()) === 2);
+  await waitFor(
+    'the restore',
+    async () => (await table('moves').getByText('Succeeded', { exact: true }).count()) === 2,
+  );
   assert.equal((await node.must(`cat ${file}`)).trim(), 'first');
   await checkAccessible(page);
   await updateScreenshot(page, 'volumes');

@@ -143,7 +143,7 @@ test('volume move shows its progress, and the outdated copy is deleted at the ti
   await open(source, 'rsync');
   await reach('done');
   const printed = await moving;
-  t.diagnostic(printed + (await ctl('volume', 'moves')));
+  t.diagnostic(printed + (await ctl('activity', 'list', 'move')));
   assert.match(
     printed,
     new RegExp(`db/0 moved from ${source.name} to ${target.name}: [\\d.]+ MiB, stopped for [\\d.]+ s\n$`),
@@ -193,7 +193,7 @@ test('a move waits for a link that is cut during the copy, and during the last p
     await source.must(`ip route add blackhole ${target.ip}`);
     await open(source, 'rsync');
     await waitFor('the report of the cut', async () =>
-      (await ctl('volume', 'moves', '-o', 'json')).includes(`"problem": "node `),
+      / moves to .*; node \S+: /.test(await ctl('activity', 'list', 'move', '-o', 'json')),
     );
     await source.must(`ip route del blackhole ${target.ip}`);
   };

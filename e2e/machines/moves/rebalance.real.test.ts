@@ -105,10 +105,10 @@ test('the dashboard shows the steps, starts a rebalance, and cancels it', async 
   };
   await page.getByRole('link', { name: 'Nodes', exact: true }).click();
   await act('Rebalance', 'late/1 to node-2');
-  await page.getByText('late/1 to node-2: moving').waitFor();
+  await page.getByText('late/1 from node-1 to node-2').waitFor();
   await waitFor('the successor', () => containerOf(joined, 'late'));
   await act('Cancel rebalance', 'stay on their new nodes');
-  await page.getByText('Rebalancing').waitFor({ state: 'detached' });
+  await page.getByRole('heading', { name: 'Under way' }).waitFor({ state: 'detached' });
   await cluster.admin.apply([routed('late', 2)]);
   const left = await waitFor('the end of one instance', async () => {
     const [first = 0, second = 0] = await containersOf('late');

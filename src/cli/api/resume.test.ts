@@ -10,10 +10,23 @@ const resumptions = rows as Required<typeof rows>;
 
 test('a wait continues with the rest of its time, and times out without a controller', async () => {
   const context = testContext();
-  const wait = resumptions.waitDrained({ node: 'a', timeoutMs: 5000 }, context);
+  const wait = resumptions.followActivity({ kind: 'drain', name: 'a', timeoutMs: 5000 }, context);
   await context.clock.advance(2000);
-  assert.deepEqual(await wait.again?.(), { input: { node: 'a', timeoutMs: 3000 } });
+  assert.deepEqual(await wait.again?.(), { input: { kind: 'drain', name: 'a', timeoutMs: 3000 } });
   await context.clock.advance(3000);
+  assert.deepEqual(await wait.again?.(), { result: { outcome: 'timed_out' } });
+});
+
+test('the wait for a reboot continues with the whole time of a machine, and times out a whole time after the last one', async () => {
+  const context = testContext();
+  const input = { kind: 'reboot', name: 'a', timeoutMs: 5000 } as const;
+  const wait = resumptions.followActivity(input, context);
+  await context.clock.advance(4000);
+  const rows = (['done', 'waiting'] as const).map((state) => ({ name: state, state, text: '' }));
+  wait.pass?.({ type: 'progress', rows });
+  await context.clock.advance(4000);
+  assert.deepEqual(await wait.again?.(), { input });
+  await context.clock.advance(1000);
   assert.deepEqual(await wait.again?.(), { result: { outcome: 'timed_out' } });
 });
 

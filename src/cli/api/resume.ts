@@ -7,6 +7,7 @@ import { newOutput } from '#plan/jobs/progress.ts';
 import type { RecordChange } from '#ops/records/watch.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from '#ops/types.ts';
 import type { Context } from '#cli/core/context.ts';
+import { countDone } from '#ops/store/wait-rows.ts';
 
 /** The state of one call. */
 export interface Resumption<Input, Progress, Result> {
@@ -142,17 +143,23 @@ const readLogs: Resume<'readLogs'> = (input, { clock }) => {
   };
 };
 
-/** Its timeout holds for each machine, so here it counts from the loss of the controller. */
-const waitRebooted: Resume<'waitRebooted'> = (input, { clock }) => {
-  let lostMs: number | undefined;
+/** With several rows, the timeout holds for each, so it counts from the end of the previous row. */
+const followActivity: Resume<'followActivity'> = (input, outside) => {
+  let rowWait = wait(input, outside);
+  let rowCount = 0;
+  let doneCount = 0;
   return {
-    interrupted: () => ({ outcome: 'interrupted' }),
-    again: () => {
-      const isLate = clock.monotonic() - (lostMs ??= clock.monotonic()) >= input.timeoutMs;
-      return Promise.resolve(isLate ? { result: { outcome: 'timed_out' } } : { input });
+    interrupted: rowWait.interrupted,
+    again: async () => {
+      const next = await rowWait.again();
+      // The time that is left for this row would be too short for the later ones.
+      return 'input' in next && rowCount > 1 ? { input } : next;
     },
     pass: (event) => {
-      lostMs = undefined;
+      if (event.type === 'store') return event;
+      if (countDone(event.rows) > doneCount) rowWait = wait(input, outside);
+      rowCount = event.rows.length;
+      doneCount = countDone(event.rows);
       return event;
     },
   };
@@ -163,6 +170,7 @@ const runOnce = () => ({ interrupted: () => undefined });
 /** An operation without a row runs `once`. */
 export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [never] ? never : N]?: Resume<N> } = {
   watchRecords,
+  followActivity,
   followEvents,
   followJobOutput,
   readLogs,
@@ -171,19 +179,11 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   watchUsage: endless,
   listUsage: () => ({ interrupted: () => [] }),
   leaveNode: wait,
-  waitBackup: wait,
-  waitBackupDeletion: wait,
   waitCommit: wait,
   waitConnected: wait,
-  waitDatabaseChange: wait,
   waitDeployed: wait,
-  waitDrained: wait,
   waitEnforced: wait,
   waitGone: wait,
-  waitMove: wait,
-  waitRebalanced: wait,
-  waitRebooted,
   waitRun: wait,
   waitServices: wait,
-  waitTakeover: wait,
 };

@@ -5,7 +5,6 @@ import { bytesText } from '#model/core/bytes.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { BackupDeletion } from '#ops/backups/delete.ts';
 import type { BackupRun, ListedBackups } from '#ops/backups/backups.ts';
-import { forEverMs } from '#ops/jobs/runs.ts';
 import { yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { backupCells } from '#cli/output/backups.ts';
@@ -14,9 +13,9 @@ import { withConfirmation } from '#cli/output/host-access.ts';
 import { printResult, printText } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
-import { showWait } from '#cli/output/wait.ts';
 import { addRestoreCommand } from './restore.ts';
 import { addTargetCommands } from './target.ts';
+import { showActivity } from '#cli/activities/show.ts';
 
 export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
   const group = program.command('backup');
@@ -55,7 +54,7 @@ export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Ar
 async function run(context: Context, input: BackupRun): Promise<number> {
   const requested = await context.ops.runBackup(input);
   printResult(context, requested, () => undefined);
-  return showWait(context, context.ops.waitBackup(requested), forEverMs);
+  return showActivity(context, { kind: 'backup-request', name: requested.request });
 }
 
 async function deleteBackups(context: Context, input: BackupDeletion, yes: boolean): Promise<number> {
@@ -68,8 +67,15 @@ async function deleteBackups(context: Context, input: BackupDeletion, yes: boole
         'the controller deletes the inherited backups of the cluster itself after the next cluster backup\n',
       );
   });
-  if (input.keepFiles || started.repositories.length === 0) return exitCodes.done;
-  return showWait(context, ops.waitBackupDeletion({ repositories: started.repositories }), forEverMs);
+  if (input.keepFiles) return exitCodes.done;
+
+  let code: number = exitCodes.done;
+  for (const name of started.repositories) {
+    const ended = await showActivity(context, { kind: 'backup-deletion', name });
+    if (ended === exitCodes.interrupted) return ended;
+    if (ended !== exitCodes.done) code = ended;
+  }
+  return code;
 }
 
 async function include(context: Context, name: string, isIncluded: boolean): Promise<void> {

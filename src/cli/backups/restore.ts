@@ -11,6 +11,7 @@ import { allowFlag, type GrantFlags, withConfirmation, withConsent } from '#cli/
 import { printPreviousData } from '#cli/output/previous-data.ts';
 import { printResult, printsData, progressContext } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
+import { showActivity } from '#cli/activities/show.ts';
 
 const forRows = 'For rows of a database: photoncloud-ctl explain restore-rows\n';
 
@@ -53,7 +54,7 @@ export function addRestoreCommand(group: Command): void {
         });
         const [first] = started.moves;
         if (detach || !first) return exitCodes.done;
-        const code = await showWait(context, context.ops.waitMove({ move: first.id }), 0);
+        const code = await showActivity(context, { kind: 'move', name: first.id });
         if (code !== exitCodes.done || printsData(context)) return code;
         if (as === undefined) await printPreviousData(context, started.service);
         else context.terminal.out(started.is_database ? readingAdvice + forRows : readingAdvice);

@@ -1,10 +1,8 @@
-// db create|list|attach|detach|allow|disallow|shell|rotate|upgrade|restore|cancel: database servers, and the databases
+// db create|list|attach|detach|allow|disallow|shell|rotate|upgrade|restore: database servers, and the databases
 // that apps have on them.
 import type { Command } from '@commander-js/extra-typings';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange } from '#model/core/generated.ts';
-import { forEverMs } from '#ops/jobs/runs.ts';
-import { followWait } from '#cli/output/wait.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
 import { describeWindow } from '#plan/backups/archives.ts';
 import { parseImage } from '#plan/databases/engines.ts';
@@ -24,6 +22,7 @@ import { changeServiceFrom } from '#cli/stacks/change-service.ts';
 import { attach, type Streams, terminalOf } from '#cli/apps/debug.ts';
 import type { RequestedChange } from '#ops/databases/change.ts';
 import { describeSinglePoints } from '#cli/output/single-points.ts';
+import { showActivity } from '#cli/activities/show.ts';
 
 export function addDatabaseCommands(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   const db = program.command('db');
@@ -150,7 +149,7 @@ function addRestore(db: Command): void {
       );
       const { at, kept_as: kept, server } = started;
       printWarnings(context, started);
-      const { code } = await showChange(context, server, started);
+      const code = await showChange(context, server, started);
       if (code !== exitCodes.done) return code;
       const place = kept === undefined ? 'on its node' : `in the database ${kept}`;
       const previous = as === undefined ? `; any previous data stays ${place}` : '';
@@ -177,7 +176,7 @@ function addChanges(db: Command): void {
       const started = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
         context.ops.startDatabaseRotation({ server, database, ...consent }),
       );
-      const { code } = await showChange(context, server, started);
+      const code = await showChange(context, server, started);
       if (code !== exitCodes.done) return code;
       const rotated = started.databases;
       printText(context, rotated, () => rotated.map((name) => `${name} has a new password\n`).join(''));
@@ -189,10 +188,10 @@ function addChanges(db: Command): void {
       const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image, trust });
       if (id !== undefined)
         progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
-      const { change, code = exitCodes.done } =
-        id === undefined ? {} : await showChange(context, server, { ...started, request_id: id });
+      const code =
+        id === undefined ? exitCodes.done : await showChange(context, server, { ...started, request_id: id });
       if (code !== exitCodes.done) return code;
-      const volume = change?.upgrade?.previous_volume;
+      const volume = id === undefined ? undefined : await readPreviousVolume(context, server);
       const { members } = (await context.ops.listDatabases()).find((database) => database.server === server) ?? {};
       const kept = volume === undefined ? ' already' : `; ${describePreviousData(volume, members?.length)}`;
       printText(
@@ -202,31 +201,18 @@ function addChanges(db: Command): void {
       );
       return exitCodes.done;
     });
-  db.command('cancel <server>').runOnService(async (context, server) => {
-    printText(context, await context.ops.cancelDatabaseChange({ server }), ({ changed }) =>
-      changed ? `cancelled; for the state: photoncloud-ctl why ${server}\n` : 'there is nothing to cancel\n',
-    );
-  });
 }
 
-/** Shows a change until its end, and returns the exit code and its last record. */
-async function showChange(
-  context: Context,
-  server: string,
-  { request_id: id, under_way: isUnderWay }: RequestedChange,
-): Promise<{ code: number; change: DatabaseChange | undefined }> {
-  if (isUnderWay) progressContext(context).terminal.out('it is under way already\n');
-  const { change, code } = await followWait(
-    context,
-    context.ops.waitDatabaseChange({ server, request_id: id }),
-    forEverMs,
-  );
-  for (const line of change?.output ?? []) context.terminal.err(`${visible(line)}\n`);
-  if (code === exitCodes.interrupted)
-    context.terminal.err(
-      `To follow it: photoncloud-ctl why ${server}. To cancel it: photoncloud-ctl db cancel ${server}\n`,
-    );
-  return { code, change };
+/** Shows a change until its end, and returns the exit code. */
+function showChange(context: Context, server: string, requested: RequestedChange): Promise<number> {
+  if (requested.under_way) progressContext(context).terminal.out('it is under way already\n');
+  return showActivity(context, { kind: 'database-change', name: `${server}/${requested.request_id}` });
+}
+
+/** Returns the volume in which the last upgrade of a server has left its previous data. */
+async function readPreviousVolume(context: Context, server: string): Promise<string | undefined> {
+  const [listed] = await context.ops.listRecords({ kind: 'database-change', ids: [server] });
+  return listed?.valid ? (listed.record as unknown as DatabaseChange).upgrade?.previous_volume : undefined;
 }
 
 function keptTextOf({ restore, server }: ListedServer): string {

@@ -6,7 +6,7 @@ export const layouts: Readonly<Record<string, Readonly<Record<string, string>>>>
     'Daily work': 'stack status get logs why exec scale rollout env domain top dashboard explain',
     'More about apps': 'secret job run cp port-forward app catalog registry image grant',
     Data: 'volume backup db',
-    'Monitoring and troubleshooting': 'problems events alert doctor debug log-forwarding',
+    'Monitoring and troubleshooting': 'problems events activity alert doctor debug log-forwarding',
     'Machines and the cluster': 'install node rebalance control-plane upgrade cluster uninstall',
     'Users and logins': 'login logout context user token audit auth session passkey',
     Networking: 'tls policy mesh network peer',

@@ -2,7 +2,7 @@
 import { asPhotonError } from '#model/core/errors.ts';
 import type { PlacedInstance } from '#ops/core/agents.ts';
 import type { LastOutput } from '#ops/explain/last-output.ts';
-import type { Wait } from '#ops/store/wait-rows.ts';
+import type { Wait, WaitResult } from '#ops/store/wait-rows.ts';
 import type { Context } from '#cli/core/context.ts';
 import { type Terminal, visible } from '#platform/terminal.ts';
 import { followWait } from '#cli/output/wait.ts';
@@ -15,8 +15,14 @@ const maxServices = 10;
  * instances on stderr.
  */
 export async function showWaitWithOutput(context: Context, wait: Wait, timeoutMs: number): Promise<number> {
-  const { ops, terminal } = context;
-  const { cause, code, outcome, unfinished = [] } = await followWait(context, wait, timeoutMs);
+  const result = await followWait(context, wait, timeoutMs);
+  await printFailedOutput(context, result);
+  return result.code;
+}
+
+/** Prints on stderr the last output of the failed instances of the services that a wait has left unfinished. */
+export async function printFailedOutput({ ops, terminal }: Context, result: WaitResult): Promise<void> {
+  const { cause, outcome, unfinished = [] } = result;
   const services = outcome === 'interrupted' || cause === 'store_unreachable' ? [] : unfinished;
   const texts = services.slice(0, maxServices).map((service) =>
     ops.readFailedOutput({ service }).then(
@@ -30,7 +36,6 @@ export async function showWaitWithOutput(context: Context, wait: Wait, timeoutMs
     ),
   );
   terminal.err((await Promise.all(texts)).flat().join(''));
-  return code;
 }
 
 /** Prints the last output of these instances on stdout, if their nodes answer. */

@@ -1,16 +1,16 @@
 // rebalance [SERVICE…]: moves instances to nodes that have joined or returned.
 import { type Command, Option } from '@commander-js/extra-typings';
 import { count } from '#model/core/count.ts';
-import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { RebalanceSteps } from '#ops/moves/rebalance.ts';
 import { slotsOfStep } from '#plan/volumes/rebalance-step.ts';
 import { waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { printResult, printText } from '#cli/output/result.ts';
+import { printResult } from '#cli/output/result.ts';
 import { renderTable } from '#cli/output/table.ts';
 import { visible } from '#platform/terminal.ts';
-import { showWait } from '#cli/output/wait.ts';
 import { bandwidthFlag, deleteAfterFlag, moveInputOf, pathsFlag } from './volume-move.ts';
+import { showActivity } from '#cli/activities/show.ts';
 
 export function addRebalanceCommand(program: Command): void {
   program
@@ -22,34 +22,14 @@ export function addRebalanceCommand(program: Command): void {
     .addOption(pathsFlag())
     .addOption(bandwidthFlag())
     .addOption(deleteAfterFlag())
-    .addOption(
-      new Option('--cancel', 'cancel the rebalance').conflicts([
-        'dryRun',
-        'wait',
-        'withData',
-        'withPaths',
-        'bandwidth',
-        'deleteAfter',
-      ]),
-    )
-    .run(async (context, names, { cancel, dryRun, wait, withData, ...flags }) => {
-      if (cancel) return cancelAll(context, names);
+    .run(async (context, names, { dryRun, wait, withData, ...flags }) => {
       const services = await Promise.all(names.map((name) => context.ops.completeName({ name })));
       const input = { services, withData, ...moveInputOf(flags) };
       const result = await (dryRun ? context.ops.previewRebalance(input) : context.ops.startRebalance(input));
       printResult(context, result, () => printSteps(context, result, dryRun === true));
       if (wait === undefined || result.steps.length === 0) return exitCodes.done;
-      return showWait(context, context.ops.waitRebalanced({ timeoutMs: wait }), wait);
+      return showActivity(context, { kind: 'rebalance' }, wait);
     });
-}
-
-async function cancelAll(context: Context, names: readonly string[]): Promise<number> {
-  if (names.length > 0)
-    throw new PhotonError('invalid_argument', '--cancel ends the whole rebalance', { expected: 'no service' });
-  printText(context, await context.ops.cancelRebalance(), ({ changed }) =>
-    changed ? 'cancelled: instances that have moved stay on their new nodes\n' : 'there is nothing to cancel\n',
-  );
-  return exitCodes.done;
 }
 
 function printSteps(

@@ -1,16 +1,15 @@
-// volume move|choose|copy|moves: moves data to another node, uses a marked copy, and lists the moves.
+// volume move|choose|copy: moves data to another node, or uses a marked copy.
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
-import { bytesText, parseBytes } from '#model/core/bytes.ts';
+import { parseBytes } from '#model/core/bytes.ts';
 import { parseDuration } from '#model/core/duration.ts';
-import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import type { MoveInput } from '#ops/moves/moves.ts';
-import { type MoveView, slotName } from '#plan/volumes/move-record.ts';
+import { slotName } from '#plan/volumes/move-record.ts';
 import { yesFlag } from '#cli/core/command.ts';
 import { readingAdvice } from '#cli/output/backups.ts';
-import { ageOf } from '#cli/output/columns.ts';
 import { withConfirmation } from '#cli/output/host-access.ts';
-import { printChange, printResult, printTable, printText } from '#cli/output/result.ts';
-import { showWait } from '#cli/output/wait.ts';
+import { printResult, printText } from '#cli/output/result.ts';
+import { showActivity } from '#cli/activities/show.ts';
 
 export function pathsFlag() {
   return new Option('--with-paths', 'also move bind mounts and external volumes');
@@ -45,7 +44,7 @@ export function moveInputOf(flags: { withPaths?: boolean; bandwidth?: number; de
 export function addMoveCommands(volume: Command): void {
   volume
     .command('move <name>')
-    .option('--to <node>', 'the node that gets the data')
+    .requiredOption('--to <node>', 'the node that gets the data')
     .addOption(pathsFlag())
     .addOption(bandwidthFlag())
     .addOption(deleteAfterFlag())
@@ -53,31 +52,19 @@ export function addMoveCommands(volume: Command): void {
       new Option(
         '--machine-is-off',
         'state that the machine with the data is off, and use the outdated copy on the target, without the later writes',
-      ).conflicts(['withPaths', 'bandwidth', 'deleteAfter', 'cancel']),
+      ).conflicts(['withPaths', 'bandwidth', 'deleteAfter']),
     )
     .option('--detach', 'do not wait', false)
-    .addOption(new Option('--cancel', 'cancel its move').conflicts(['to', 'withPaths', 'bandwidth', 'deleteAfter']))
-    .run(async (context, name, { cancel, detach, machineIsOff, to, ...flags }) => {
-      if (cancel) {
-        const texts = { done: 'cancelled: the data stays where it is', already: 'is cancelled already' };
-        printChange(context, await context.ops.cancelMove({ name }), texts);
-        return exitCodes.done;
-      }
-      if (to === undefined)
-        throw new PhotonError('invalid_argument', 'the target is missing', { expected: '--to NODE, or --cancel' });
+    .run(async (context, name, { detach, machineIsOff, to, ...flags }) => {
       const started = await context.ops.moveVolume({ name, to, machineIsOff, ...moveInputOf(flags) });
       printResult(context, started, ({ changed, move: { from, slots = [], volumes = [] } }) => {
         const what = `${volumes.join(', ') || name} from ${from} to ${to}, with ${slots.map(slotName).join(', ')}`;
         context.terminal.out(`${changed ? 'moving' : 'already moving'} ${what}\n`);
         if (machineIsOff) context.terminal.out(`${to} uses its outdated copy; the later writes stay on ${from}\n`);
       });
-      return detach ? exitCodes.done : showWait(context, context.ops.waitMove({ move: started.id }), 0);
+      return detach ? exitCodes.done : showActivity(context, { kind: 'move', name: started.id });
     });
   addCopyCommands(volume);
-  volume.command('moves').run(async (context) => {
-    const header = ['DATA OF', 'FROM', 'TO', 'PHASE', 'COPIED', 'STOP', 'AGE', 'PROBLEM'];
-    printTable(context, await context.ops.listMoves(), header, (move) => cellsOf(move, context.clock.now()));
-  });
 }
 
 function addCopyCommands(volume: Command): void {
@@ -95,7 +82,7 @@ function addCopyCommands(volume: Command): void {
         ({ move: { from, volumes = [] } }) =>
           `switching to ${volumes.join(', ')} on ${node}; the writes that it lacks stay on ${from}\n`,
       );
-      return showWait(context, context.ops.waitMove({ move: started.id }), 0);
+      return showActivity(context, { kind: 'move', name: started.id });
     });
   volume
     .command('copy <name> <new-name>')
@@ -104,34 +91,6 @@ function addCopyCommands(volume: Command): void {
       const started = await context.ops.copyVolume({ name, as, node });
       const mount = `to mount ${as}, name it in a service, then run: photoncloud-ctl volume bind SERVICE/0 ${node}`;
       printText(context, started, () => `${mount}\n${readingAdvice}`);
-      return showWait(context, context.ops.waitMove({ move: started.id }), 0);
+      return showActivity(context, { kind: 'move', name: started.id });
     });
-}
-
-function cellsOf(move: MoveView, nowMs: number): string[] {
-  const {
-    bytes,
-    copied_bytes: copied,
-    created_at: createdAt,
-    from = '',
-    phase,
-    problem = '',
-    stop_s: stopS,
-    switched_at: at,
-    to,
-  } = move;
-  const size =
-    copied === undefined
-      ? bytesText(at === undefined ? undefined : bytes)
-      : `${bytesText(copied)} of ${bytesText(bytes)}`;
-  return [
-    slotName(move),
-    from,
-    to,
-    phase,
-    size,
-    stopS === undefined ? '' : `${stopS}s`,
-    ageOf(createdAt, nowMs),
-    problem,
-  ];
 }

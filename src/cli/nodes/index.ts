@@ -13,9 +13,10 @@ import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { enforcementFlag, warnIfUnenforced } from '#cli/output/enforcement.ts';
 import { printChange, printText, printWarnings, progressContext } from '#cli/output/result.ts';
-import { followWait, showWait } from '#cli/output/wait.ts';
+import { followWait } from '#cli/output/wait.ts';
 import { addJoinCommands, listPending } from './join.ts';
 import { addRebootCommand, addUpdateOsCommand } from '#cli/reboots/reboot.ts';
+import { showActivity } from '#cli/activities/show.ts';
 
 /** Adds `node` and its commands. `join` runs photoncloud-agent join. */
 export function addNodeCommands(program: Command, env: Environment, join: () => Promise<void>): void {
@@ -103,13 +104,12 @@ const drainText = ({ id, changed }: DrainStarted): string =>
   `node/${id} ${changed ? 'draining' : 'is draining already'}\n`;
 
 async function drain(context: Context, input: InputOf<'drainNode'>, timeoutMs: number | undefined): Promise<number> {
-  const { node } = input;
   const started = await context.ops.drainNode(input);
   printText(context, started, () => drainText(started));
   printWarnings(context, started);
   return timeoutMs === undefined
     ? exitCodes.done
-    : showWait(context, context.ops.waitDrained({ node, timeoutMs }), timeoutMs);
+    : showActivity(context, { kind: 'drain', name: started.id }, timeoutMs);
 }
 
 async function leave(context: Context, node: string, timeoutMs: number): Promise<number> {

@@ -6,40 +6,24 @@ import { readMachineId } from '#platform/system/machine-id.ts';
 import { timeoutFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { confirm } from '#cli/output/host-access.ts';
-import { printResult, printText, printWarnings } from '#cli/output/result.ts';
+import { printResult, printWarnings } from '#cli/output/result.ts';
 import { visible } from '#platform/terminal.ts';
-import { showWait } from '#cli/output/wait.ts';
-import type { RollingReboot } from '#model/core/generated.ts';
-import type { RebootInput } from '#ops/reboots/reboot.ts';
+import { showActivity } from '#cli/activities/show.ts';
 
 interface RebootFlags {
   all: boolean;
   ifRequired?: boolean;
   dryRun: boolean;
-  follow?: true;
-  cancel?: true;
   yes: boolean;
   wait: number;
 }
 
 /** The words in which the two commands differ. */
 const verbs = {
-  reboot: {
-    noun: 'reboot',
-    question: 'Reboot anyway?',
-    stop: 'further machine reboots',
-    follow: 'photoncloud-ctl node reboot --follow',
-  },
-  'update-os': {
-    noun: 'update',
-    question: 'Update anyway?',
-    stop: 'further machine is updated',
-    follow: 'photoncloud-ctl node update-os --follow',
-  },
+  reboot: { noun: 'reboot', question: 'Reboot anyway?' },
+  'update-os': { noun: 'update', question: 'Update anyway?' },
 };
 type Verb = keyof typeof verbs;
-
-const ofNewRun = ['all', 'ifRequired', 'dryRun', 'wait'];
 
 function addRunCommand(
   parent: Command,
@@ -52,11 +36,7 @@ function addRunCommand(
     .option('--dry-run', own.dryRun, false)
     .addOption(yesFlag('accept the downtime of services without asking'))
     .addOption(timeoutFlag('how long to wait for each machine', own.wait))
-    .addOption(
-      new Option('--follow', 'show the last run until it has ended, and start none').conflicts([...ofNewRun, 'cancel']),
-    )
-    .addOption(new Option('--cancel', 'cancel the run, or acknowledge its failure').conflicts(ofNewRun))
-    .run((context, names, flags) => run(context, verb, names, flags));
+    .run((context, names, flags) => start(context, verb, names, flags));
 }
 
 export function addRebootCommand(parent: Command): void {
@@ -74,34 +54,6 @@ export function addUpdateOsCommand(parent: Command): void {
     dryRun: 'show the order and what is down during a reboot, and change nothing',
     wait: '1h',
   });
-}
-
-function run(context: Context, verb: Verb, names: string[], flags: RebootFlags): Promise<number> {
-  if (!flags.follow && !flags.cancel) return start(context, verb, names, flags);
-  if (names.length > 0)
-    throw new PhotonError('invalid_argument', 'this option is about the whole run', { expected: 'no node' });
-  return flags.cancel ? cancel(context, verb) : followLast(context, verb);
-}
-
-async function followLast(context: Context, verb: Verb): Promise<number> {
-  const [listed] = await context.ops.listRecords({ kind: 'reboot' });
-  if (!listed?.valid)
-    throw new PhotonError('not_found', 'there is no run to follow', { next: 'To start one, name nodes or add --all' });
-  const { steps, timeout_s: timeoutS } = listed.record as unknown as RollingReboot;
-  // Both commands share the record, and the success of a reboot is none of an update.
-  const own = steps[0]?.update === undefined ? 'reboot' : 'update-os';
-  if (own !== verb)
-    throw new PhotonError('not_found', `the last run is one of node ${own}`, {
-      next: `To follow it: ${verbs[own].follow}`,
-    });
-  return showRun(context, verb, { steps, timeoutMs: 1000 * timeoutS });
-}
-
-async function cancel(context: Context, verb: Verb): Promise<number> {
-  printText(context, await context.ops.cancelReboot(), ({ changed }) =>
-    changed ? `cancelled: no ${verbs[verb].stop}\n` : 'there is nothing to cancel\n',
-  );
-  return exitCodes.done;
 }
 
 async function start(context: Context, verb: Verb, names: string[], flags: RebootFlags): Promise<number> {
@@ -128,17 +80,5 @@ async function start(context: Context, verb: Verb, names: string[], flags: Reboo
     throw new PhotonError('invalid_argument', `the ${noun} was not confirmed; nothing was changed`, {
       next: 'To accept this, add --yes',
     });
-  await ops.startReboot({ steps, timeoutMs: wait });
-  return showRun(context, verb, { steps, timeoutMs: wait });
-}
-
-async function showRun(context: Context, verb: Verb, input: RebootInput): Promise<number> {
-  const { ops, terminal } = context;
-  const code = await showWait(context, ops.waitRebooted(input), input.timeoutMs);
-  if (code === exitCodes.interrupted) terminal.err(`To follow it: ${verbs[verb].follow}. To cancel it, use --cancel\n`);
-  else if (code !== exitCodes.done)
-    terminal.err(
-      `No ${verbs[verb].stop}. If one is still off, check its console. To continue, name the same nodes again.\n`,
-    );
-  return code;
+  return showActivity(context, await ops.startReboot({ steps, timeoutMs: wait }), wait);
 }

@@ -1,7 +1,6 @@
 // Shows a deployment of a stack: its plan, the question for a grant, and the wait for its services.
 import { exitCodes } from '#model/core/errors.ts';
 import { follow } from '#ops/core/stream.ts';
-import { forEverMs } from '#ops/jobs/runs.ts';
 import type { ChangeEvent } from '#ops/stacks/events.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
@@ -13,6 +12,7 @@ import { printResult, progressContext } from '#cli/output/result.ts';
 import { followCompose, printPublished, printStackEvent, printUnproven, printUrls } from '#cli/output/stack.ts';
 import { warnIfUnenforced } from '#cli/output/enforcement.ts';
 import { exitCodeOf, finishDryRun, printPreview } from '#cli/output/written.ts';
+import { showActivity } from '#cli/activities/show.ts';
 
 /** Prints what a deployment would change, and returns the exit code. */
 export async function preview(context: Context, diff: ReturnType<Operations['diffStack']>): Promise<number> {
@@ -42,8 +42,7 @@ export async function deploy(
   const code = exitCodeOf(deployed) || (await warnIfUnenforced(context, deployed));
   if (code !== exitCodes.done || timeoutMs === undefined || deployed.length === 0) return code;
   if (isTakeover && stack !== undefined) {
-    const taken = await showWaitWithOutput(context, context.ops.waitTakeover({ stack, until: 'running' }), forEverMs);
-    if (taken === exitCodes.interrupted) context.terminal.err('to see its progress: photoncloud-ctl get takeovers\n');
+    const taken = await showActivity(context, { kind: 'takeover', name: stack });
     if (taken !== exitCodes.done) return taken;
   }
   const ended = await showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);

@@ -4,7 +4,6 @@ import { dirname, resolve } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { parseDuration } from '#model/core/duration.ts';
 import { follow } from '#ops/core/stream.ts';
-import { forEverMs } from '#ops/jobs/runs.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { collect, defaultWait, deploymentFlags, timeoutOf, waitFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -15,13 +14,13 @@ import { type Tone, visible } from '#platform/terminal.ts';
 import { type Cell, renderTable } from '#cli/output/table.ts';
 import { composeOptions } from './compose.ts';
 import { finishDeletion } from '#cli/records/delete.ts';
-import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 import { deploy, preview } from './deployment.ts';
 import { addFollowingCommands, deployFrom, gitOptions, printCommitNotes, refuseGitFlags } from './following.ts';
 import { addStackHistory } from './history.ts';
 import { withNeededBuild } from './rebuild.ts';
 import { addStackRedeploy, deployFlags, type StackHost } from './redeploy.ts';
 import { addStackControl } from './stack-control.ts';
+import { showActivity } from '#cli/activities/show.ts';
 
 /** Adds the commands below `stack`. Those that read compose files load their code on demand: its schema is large. */
 export function addStackCommands(program: Command, host: StackHost): void {
@@ -40,7 +39,7 @@ export function addStackCommands(program: Command, host: StackHost): void {
     .option('--force', 'even if the stack or the place of its data has changed since the takeover', false)
     .run(async (context, stack, { force }) => {
       printResult(context, await context.ops.handBackStack({ stack, force }), () => undefined);
-      return showWaitWithOutput(context, context.ops.waitTakeover({ stack, until: 'returned' }), forEverMs);
+      return showActivity(context, { kind: 'hand-back', name: stack });
     });
   stacks
     .command('delete <stack>')

@@ -6,7 +6,7 @@ import { planCluster } from '#plan/loops/cluster/cluster.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { memoryOfRecords } from '#plan/explain/why/why.ts';
 import { progressOf } from '#plan/apps/rollouts/progress.ts';
-import { drainProgress } from '#ops/nodes/drain-progress.ts';
+import { drainActivity } from '#plan/activities/drain.ts';
 import { exitCodeOfRun } from '#cli/jobs/job.ts';
 import { runProgress } from '#plan/jobs/progress.ts';
 import { ctl, testContext } from './context.ts';
@@ -67,7 +67,7 @@ async function ask(cluster: ModelCluster): Promise<void> {
   for (const name of tables.services.keys()) await run(`why ${name}`, ctl(context, 'why', 'service', name));
   for (const name of tables.nodes.keys()) {
     await run(`why ${name}`, ctl(context, 'why', 'node', name));
-    tell(`drain ${name}`, drainProgress(tables, name, cluster.key('node', name)).state);
+    tell(`drain ${name}`, drainActivity(tables, name).state);
   }
   for (const [service, row] of tables.jobRuns)
     for (const [id, { record }] of row) {

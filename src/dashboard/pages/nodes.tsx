@@ -11,9 +11,10 @@ import { Amount, Meter, unknown } from '#dashboard/ui/usage.tsx';
 import { AddNode, WaitingMachines } from './add-node.tsx';
 import { History } from './events.tsx';
 import { Peers } from './peers.tsx';
-import { RebalanceProgress, StartRebalance } from './rebalance.tsx';
+import { StartRebalance } from './rebalance.tsx';
 import { RebootNode, SystemState } from './reboot.tsx';
 import { InstanceStatus, NodeStatus } from './subjects.tsx';
+import { ActivitiesUnderWay } from './activities.tsx';
 
 const UsageHistory = lazy(() => import('./usage/history.tsx'));
 
@@ -47,7 +48,7 @@ function NodeList() {
         </>
       }
     >
-      <RebalanceProgress />
+      <ActivitiesUnderWay kind="rebalance" />
       <WaitingMachines />
       {usage.error && nodes.isSuccess && <Failure error={usage.error} />}
       <LoadedTable

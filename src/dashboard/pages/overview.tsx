@@ -18,6 +18,7 @@ import {
   stateOf,
   withProblems,
 } from './subjects.tsx';
+import { ActivitiesUnderWay } from './activities.tsx';
 
 export function Overview() {
   const problems = useOperation('listProblems', {});
@@ -57,6 +58,7 @@ export function Overview() {
           }
         </Loaded>
       </Section>
+      <ActivitiesUnderWay />
       <Stacks services={all} />
       <Section title="Services" note={services.data?.length || undefined}>
         <Loaded query={services}>

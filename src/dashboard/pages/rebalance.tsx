@@ -1,12 +1,11 @@
-// The action that starts a rebalance, and the steps of the one that is under way.
+// The action that starts a rebalance.
 import { useState } from 'react';
-import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { type Change, Changes } from '#dashboard/ui/changes.tsx';
-import { Loaded, Notice } from '#dashboard/ui/layout.tsx';
-import { ctl, printable, Sentence } from '#dashboard/ui/text.tsx';
-import { Meter } from '#dashboard/ui/usage.tsx';
+import { Loaded } from '#dashboard/ui/layout.tsx';
+import { ctl, printable } from '#dashboard/ui/text.tsx';
 
 type Preview = ResultOf<'previewRebalance'>;
 type Step = Preview['steps'][number];
@@ -54,37 +53,5 @@ export function StartRebalance() {
         {(found) => (found.under_way ? <p>A rebalance is under way.</p> : <Changes changes={changesOf(found)} />)}
       </Loaded>
     </Action>
-  );
-}
-
-export function RebalanceProgress() {
-  const [rebalance] = useRecords('rebalance').data ?? [];
-  const steps = rebalance?.steps ?? [];
-  const open = steps.filter(({ state }) => state === undefined || state === 'waiting' || state === 'moving');
-  if (open.length === 0) return null;
-  const done = steps.filter(({ state }) => state === 'done').length;
-  return (
-    <Notice tone="busy" title={`Rebalancing: ${done} of ${steps.length} done`}>
-      <Meter label="Steps that have ended" share={1 - open.length / steps.length} />
-      {steps
-        .filter(({ state }) => state !== undefined && state !== 'done')
-        .map((step) => (
-          <p key={`${nameOf(step)} ${step.to}`}>
-            <Sentence text={`${nameOf(step)} to ${step.to}: ${step.state}${step.problem ? `, ${step.problem}` : ''}`} />
-          </p>
-        ))}
-      <div className="row">
-        <Action
-          label="Cancel rebalance"
-          title="Cancel the rebalance"
-          operation="cancelRebalance"
-          input={{}}
-          changes={[
-            { subject: 'rebalance', action: 'update', notes: ['instances that have moved stay on their new nodes'] },
-          ]}
-          command={ctl('rebalance', '--cancel')}
-        />
-      </div>
-    </Notice>
   );
 }

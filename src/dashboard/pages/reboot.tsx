@@ -1,10 +1,11 @@
 // The reboot of a node: whether one is pending or under way, and its start.
 import { useState } from 'react';
-import { useOperation, useRecords } from '#dashboard/api/queries.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Loaded, Notice } from '#dashboard/ui/layout.tsx';
 import { ctl, Paragraph, Sentence } from '#dashboard/ui/text.tsx';
+import { hasEnded, useActivities } from './activities.tsx';
 
 const timeoutMs = 30 * 60_000;
 
@@ -48,22 +49,23 @@ export function RebootNode({ node }: { node: string }) {
       isIncomplete={preview.isFetching || !preview.isSuccess}
       onOpen={() => setOpen(true)}
       onClose={() => setOpen(false)}
-      showResult={() => <RebootProgress node={node} />}
+      showResult={({ name }) => <RebootProgress node={node} name={name} />}
     >
       <Loaded query={preview}>{() => null}</Loaded>
     </Action>
   );
 }
 
-function RebootProgress({ node }: { node: string }) {
-  const { data: [run] = [], isFetchedAfterMount } = useRecords('reboot');
-  const { advice = '', message = 'waiting for a controller', outcome } = (isFetchedAfterMount && run) || {};
-  const isOwn = run?.steps.some(({ node_id: id }) => id === node);
-  const ended = outcome === 'done' && isOwn ? `${node} has rebooted` : `Stopped: ${message}. `;
+/** `name`: that of the activity. */
+function RebootProgress({ node, name }: { node: string; name: string | undefined }) {
+  const { data: [run] = [], isFetchedAfterMount } = useActivities('reboot');
+  if (!isFetchedAfterMount) return <p role="status">Waiting for a controller</p>;
+  if (!run || run.name !== name) return <p role="status">Another request has replaced this reboot</p>;
+  if (run.state === 'succeeded') return <p role="status">{node} has rebooted</p>;
   return (
     <p role="status">
-      <Sentence text={outcome === undefined ? message : ended} />
-      <Sentence text={outcome === undefined ? '' : advice} isAdvice />
+      <Sentence text={hasEnded(run) ? `Stopped: ${run.message}. ` : run.message} />
+      {hasEnded(run) && <Sentence text={run.advice ?? ''} isAdvice />}
     </p>
   );
 }

@@ -3630,6 +3630,10 @@ export interface DatabaseChange {
    */
   cancelled?: boolean;
   /**
+   * It was cancelled before it ended. Without it, `cancelled` has only acknowledged its failure.
+   */
+  was_cancelled?: boolean;
+  /**
    * The first four are those of an upgrade. Absent until a controller has seen it.
    */
   phase?: 'stopping' | 'loading' | 'returning' | 'settling' | 'adding' | 'switching' | 'removing';

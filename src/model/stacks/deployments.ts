@@ -24,11 +24,14 @@ export const maxStepMs = 1_800_000;
  */
 export const statusBytesPerMs = 32;
 
-const outcomes: readonly DeploymentState[] = ['succeeded', 'failed', 'rolled_back', 'superseded', 'cancelled'];
+const outcomes = ['succeeded', 'failed', 'rolled_back', 'superseded', 'cancelled'] as const;
 
-/** Checks whether a deployment has its outcome. */
-export function hasOutcome(status: DeploymentStatus | undefined): boolean {
-  return status !== undefined && outcomes.includes(status.state);
+/** How a deployment or an activity has ended. */
+export type Outcome = (typeof outcomes)[number];
+
+/** Checks whether a deployment or an activity has its outcome. */
+export function hasOutcome(status: { state: string } | undefined): boolean {
+  return outcomes.some((outcome) => outcome === status?.state);
 }
 
 /** Returns the deployments of one stack with their statuses, newest first. */

@@ -13,6 +13,14 @@ export function isUnderWay({ phase }: Takeover): boolean {
   return phase !== 'running' && phase !== 'returned';
 }
 
+/** Returns the record with which the controller begins the way back. `problem`: why, unless a user has asked for it. */
+export function returning(takeover: Takeover, now: string, problem?: string): Takeover {
+  if (takeover.phase === 'returning') return takeover;
+
+  const { message: _message, return_problem: _problem, ...kept } = takeover;
+  return { ...kept, phase: 'returning', since: now, ...(problem !== undefined && { problem }) };
+}
+
 /** Groups containers by their stage, in the order in which they start. */
 export function stagesOf(containers: readonly OldContainer[]): OldContainer[][] {
   return [...Map.groupBy(containers, ({ stage }) => stage)].sort(([a], [b]) => a - b).map(([, some]) => some);

@@ -1,31 +1,23 @@
-// Lists the backups of volumes, requests a backup or a verification, and waits for it.
+// Lists the backups of volumes, and requests a backup or a verification.
 import { passwordSecret } from '#model/backups/backups.ts';
-import { bytesText } from '#model/core/bytes.ts';
 import { restoreCommand } from '#model/core/commands.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseRecords } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Backup, BackupRequest } from '#model/core/generated.ts';
-import { keyOf, prefixOf } from '#model/core/keys.ts';
-import type { Kind, RecordByKind } from '#model/core/kinds.ts';
-import { statusOfStep } from '#model/volumes/orders.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { commitChange } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { forEverMs } from '#ops/jobs/runs.ts';
 import { readValid, validated } from '#ops/store/change.ts';
-import { parseIds, parseWholeIds } from '#ops/store/kinds.ts';
+import { parseIds } from '#ops/store/kinds.ts';
 import { checkExists, readRecord, readRecords } from '#ops/store/read.ts';
 import { completeName } from '#ops/store/short-names.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import type { Progress } from '#plan/apps/rollouts/progress.ts';
-import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { agesOf, type BackupAges, backupFindings, mayLackBackups } from '#plan/backups/findings.ts';
 import { listedIn } from '#plan/backups/damage.ts';
 import { repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
-import type { Mirror } from '#store/mirror.ts';
 
 export interface ListedBackups extends Backup, BackupAges {
   /** Failed and overdue attempts, in words. */
@@ -117,7 +109,8 @@ export interface BackupRun {
 }
 
 /**
- * Requests a backup or a verification now. `request` is for `waitBackup`. Throws `not_found` and `invalid_argument`.
+ * Requests a backup or a verification now. `request` is the name of that activity. Throws `not_found` and
+ * `invalid_argument`.
  * @role deployer for stacks, changes
  */
 export async function runBackup(
@@ -149,57 +142,4 @@ export async function runBackup(
   const outcome = await commitChange(context, { key, value: encodeRecord(record), expect: 0 }, undefined);
   if (outcome.status === 'failed') throw outcome.error;
   return { request: `${record.service}/${record.request_id}` };
-}
-
-/** Waits until each slot of a request has a result; without `timeoutMs`, for any time. @role viewer for stacks */
-export function waitBackup(
-  context: OpContext,
-  { request, timeoutMs = forEverMs }: { request: string; timeoutMs?: number | undefined },
-): Wait {
-  const { clusterId } = context;
-  const [service = '', id = ''] = parseWholeIds('backup-request', request);
-  const watched = [
-    keyOf(clusterId, 'backup-request', service, id),
-    prefixOf(clusterId, 'backup', service),
-    prefixOf(clusterId, 'volume-order'),
-  ];
-  const evaluate = (mirror: Mirror): Progress => progressOf(clusterId, mirror, service, id);
-  return waitRows(context, { rows: [{ name: service, about: `service/${service}`, evaluate }], watched }, timeoutMs);
-}
-
-function successOf(task: BackupRequest['task'], id: string | undefined, warning: string | undefined): string {
-  if (task === 'backup') return warning === undefined ? `saved ${id}` : `saved ${id}, but ${warning}`;
-  return warning === undefined ? `verified ${id}` : `${id} is readable, but not verified: ${warning}`;
-}
-
-function progressOf(clusterId: string, mirror: Mirror, service: string, id: string): Progress {
-  const recordsBelow = <K extends Kind>(kind: K, first: string): RecordByKind[K][] =>
-    parseRecords(clusterId, kind, mirror.entries(prefixOf(clusterId, kind, first)));
-  const [request] = recordsBelow('backup-request', service);
-  if (!request) return { state: 'failed', text: 'the request is deleted' };
-  const { ended_at: endedAt, results = [], slot: only, task } = request;
-  const doing = task === 'backup' ? 'saving' : 'restoring and checking';
-  const open = recordsBelow('backup', service).filter(
-    ({ slot }) => (only ?? slot) === slot && !results.some((result) => result.slot === slot),
-  );
-  if (results.length > 0 && (endedAt !== undefined || open.length === 0)) {
-    const texts = results.map(
-      ({ problem, slot, snapshot, warning }) =>
-        `${results.length > 1 ? `slot ${slot}: ` : ''}${problem === undefined ? successOf(task, snapshot, warning) : `failed: ${problem}`}`,
-    );
-    const state = results.some(({ problem }) => problem !== undefined) ? 'failed' : 'done';
-    return { state: endedAt === undefined ? 'waiting' : state, text: texts.join('; ') };
-  }
-  const { obstacle, running } = open[0] ?? {};
-  if (!running) return { state: 'waiting', text: obstacle ?? 'waiting for a controller' };
-  if (!running.requests?.includes(id))
-    return { state: 'waiting', text: 'waiting for an earlier backup or verification' };
-  const order = recordsBelow('volume-order', running.node_id).find((order) => order.order_id === running.order_id);
-  const status = order && statusOfStep(order);
-  const { bytes, problem, total_bytes: total } = status?.state === 'running' ? status : {};
-  const detail = problem ?? (bytes && total ? `${bytesText(bytes)} of ${bytesText(total)}` : undefined);
-  return {
-    state: 'waiting',
-    text: `${doing} on ${running.node_id}${running.held_at ? ', stopped' : ''}${detail ? `: ${detail}` : ''}`,
-  };
 }

@@ -4,22 +4,16 @@
 import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
-import { prefixOf } from '#model/core/keys.ts';
 import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
-import { parseRecords } from '#model/validation/parse-entry.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { forEverMs } from '#ops/jobs/runs.ts';
 import { changeRecord } from '#ops/store/change.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
-import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
-import type { Progress } from '#plan/apps/rollouts/progress.ts';
-import { type Catalog, distinctPlaces, isDeletion, type Place, placeOf, withWork } from '#plan/backups/damage.ts';
+import { type Catalog, distinctPlaces, type Place, placeOf, withWork } from '#plan/backups/damage.ts';
 import { inheritedPlacesOf, withoutPlace } from '#plan/backups/inherited.ts';
 import { isInherited } from '#plan/backups/repository.ts';
 import { minRetentionDaysOf } from '#plan/backups/retention.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
-import type { Mirror } from '#store/mirror.ts';
 import { slotsNamed } from './backups.ts';
 
 export interface BackupDeletion {
@@ -32,7 +26,7 @@ export interface BackupDeletion {
 }
 
 export interface DeletionStarted {
-  /** The repositories that have such backups, for `waitBackupDeletion`. */
+  /** The repositories that have such backups. Each names an activity `backup-deletion`. */
   repositories: string[];
   /** The leading controller deletes the inherited backups of the cluster itself too, after its next one. */
   includes_cluster: boolean;
@@ -134,27 +128,4 @@ function unconfirmed(
       : `this deletes the inherited backups of ${owners} in their targets. The original cluster and its other copies lose them too; if one of those still runs, add --keep-files`,
   };
   return new PhotonError('unconfirmed', effects[which], { next: 'To confirm, add --yes' });
-}
-
-/** Waits until the deletions in these repositories have ended; without `timeoutMs`, for any time. @role viewer */
-export function waitBackupDeletion(
-  context: OpContext,
-  { repositories, timeoutMs = forEverMs }: { repositories: string[]; timeoutMs?: number | undefined },
-): Wait {
-  const { clusterId } = context;
-  const kinds = ['backup', 'archive'] as const;
-  const evaluate = (mirror: Mirror): Progress => {
-    const deletions = kinds
-      .flatMap((kind): Catalog[] => parseRecords(clusterId, kind, mirror.entries(prefixOf(clusterId, kind))))
-      .flatMap(({ maintenance = [] }) => maintenance)
-      .filter((work) => isDeletion(work) && repositories.includes(work.repository));
-    const problems = deletions.flatMap(({ problem, repository }) =>
-      problem === undefined ? [] : `${repository}: ${problem}`,
-    );
-    const open = deletions.length - problems.length;
-    if (open > 0) return { state: 'waiting', text: `deleting in ${open} of ${repositories.length} repositories` };
-    return problems.length > 0 ? { state: 'failed', text: problems.join('; ') } : { state: 'done', text: 'deleted' };
-  };
-  const watched = kinds.map((kind) => prefixOf(clusterId, kind));
-  return waitRows(context, { rows: [{ name: 'backups', evaluate }], watched }, timeoutMs);
 }

@@ -1,4 +1,4 @@
-// Requests, follows and cancels the upgrade, rotation or restore of a database server. The controller carries it out.
+// Requests the upgrade, rotation or restore of a database server. The controller carries it out.
 import { PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -6,19 +6,15 @@ import { timestamp } from '#model/core/time.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { changeOf, commitAudited } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { forEverMs } from '#ops/jobs/runs.ts';
-import { changeRecord, validated } from '#ops/store/change.ts';
+import { validated } from '#ops/store/change.ts';
 import { readOne } from '#ops/store/read.ts';
-import { mirroredEntry } from '#ops/store/mirrored-records.ts';
-import { type Row, type WaitEvent, type WaitResult, waitRows } from '#ops/store/wait-rows.ts';
 import { explainChange } from '#plan/databases/change.ts';
 import type { Write } from '#store/commit.ts';
-import { readServer } from './servers.ts';
 import { recordIn, modRevisionOf } from '#plan/core/entries.ts';
 
 /** A change that the controller carries out. */
 export interface RequestedChange {
-  /** For `waitDatabaseChange`. */
+  /** Its activity has the name `SERVER/REQUEST_ID`. */
   request_id: string;
   /** The same change was requested before, and nothing was written. */
   under_way: boolean;
@@ -70,51 +66,4 @@ export async function requestChange(
   const acts = writes.map((write) => changeOf(context, write, undefined));
   await commitAudited(context, { writes }, acts);
   return { request_id: record.request_id, under_way: false };
-}
-
-/** The end of a wait for a change. */
-export interface ChangeWaitResult extends WaitResult {
-  /** Its latest record; absent if that was deleted or replaced. */
-  change?: DatabaseChange;
-}
-
-/** Waits until a change has ended; without `timeoutMs`, for any time. Throws nothing. @role viewer for stacks */
-export async function* waitDatabaseChange(
-  context: OpContext,
-  {
-    request_id: id,
-    server,
-    timeoutMs = forEverMs,
-  }: { server: string; request_id: string; timeoutMs?: number | undefined },
-): AsyncGenerator<WaitEvent, ChangeWaitResult> {
-  const { clusterId } = context;
-  const key = keyOf(clusterId, 'database-change', server);
-  const last: { change?: DatabaseChange } = {};
-  const evaluate: Row['evaluate'] = (mirror) => {
-    const change = mirroredEntry(clusterId, mirror, 'database-change', server)?.record;
-    if (change?.request_id !== id) return { state: 'failed', text: 'the record of its change was deleted or replaced' };
-    last.change = change;
-    const { message = 'waiting for a controller', outcome, problem = 'done' } = change;
-    return outcome === undefined ? { state: 'waiting', text: message } : { state: outcome, text: problem };
-  };
-  return {
-    ...(yield* waitRows(context, { rows: [{ name: server, about: server, evaluate }], watched: [key] }, timeoutMs)),
-    ...last,
-  };
-}
-
-/**
- * Cancels the open change of a server, or acknowledges its failure. `changed` is false if there is neither. Throws as
- * `readServer`.
- * @role deployer for stacks, changes
- */
-export async function cancelDatabaseChange(
-  context: OpContext,
-  { server }: { server: string },
-): Promise<{ changed: boolean }> {
-  await readServer(context, server);
-  if (!(await readOne(context, 'database-change', [server]))) return { changed: false };
-  const cancel = (change: DatabaseChange): DatabaseChange =>
-    change.outcome === 'done' ? change : { ...change, cancelled: true };
-  return { changed: (await changeRecord(context, 'database-change', [server], cancel)).changed };
 }

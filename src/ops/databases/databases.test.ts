@@ -198,9 +198,11 @@ test('a server and its jobs satisfy a quota, and deployments of their stack leav
   await assert.rejects(deploy('db', []), /is a database server/);
 });
 
+const changeOf = (id: string) => ({ kind: 'database-change', name: `${server}/${id}` }) as const;
+
 async function rotate(context: TestOpContext, failing?: RegExp) {
   const { request_id } = await ops.startDatabaseRotation(context, { server });
-  return withController(context, ops.waitDatabaseChange(context, { server, request_id }), failing);
+  return withController(context, ops.followActivity(context, changeOf(request_id)), failing);
 }
 
 test('a rotation changes no current version itself, completes after its command is interrupted, and stores no password as text', async () => {
@@ -211,15 +213,12 @@ test('a rotation changes no current version itself, completes after its command 
   const before = await both();
   const { request_id } = await ops.startDatabaseRotation(context, { server });
   const interrupted = await collect(
-    ops.waitDatabaseChange({ ...context, signal: AbortSignal.abort() }, { server, request_id }),
+    ops.followActivity({ ...context, signal: AbortSignal.abort() }, changeOf(request_id)),
   );
   assert.deepEqual([interrupted.result.outcome, await both()], ['interrupted', before]);
   assert.partialDeepStrictEqual(await ops.startDatabaseRotation(context, { server }), { request_id, under_way: true });
   await assert.rejects(ops.startDatabaseUpgrade(context, { server, image: 'postgres:18' }), { code: 'conflict' });
-  assert.equal(
-    (await withController(context, ops.waitDatabaseChange(context, { server, request_id }))).outcome,
-    'done',
-  );
+  assert.equal((await withController(context, ops.followActivity(context, changeOf(request_id)))).outcome, 'done');
   const [url = '', login = ''] = await both();
   const [, password = assert.fail()] = /^app_web\.b (\w+)\n$/.exec(login) ?? [];
   assert.ok(url.includes(password));
@@ -245,7 +244,7 @@ test('a rotation whose job fails keeps the URL, and the next one continues with 
   const url = () => show(context, 'database.main.web.url');
   const logins = () => show(context, 'database.main.app_web.logins');
   const before = await url();
-  assert.match((await rotate(context, /^main-web/)).change?.problem ?? '', /has failed/);
+  assert.match((await rotate(context, /^main-web/)).activity?.message ?? '', /has failed/);
   assert.equal(await url(), before);
   const [next = '', previous = ''] = (await logins()).split('\n');
   assert.ok(before.includes(previous.replace(' ', ':')));
@@ -265,17 +264,17 @@ test('a rotation restarts an app with the image that its deployment has pinned',
 
 async function upgrade(context: TestOpContext, failing?: RegExp) {
   const { request_id: id = '' } = await ops.startDatabaseUpgrade(context, { server, image: 'postgres:18' });
-  return withController(context, ops.waitDatabaseChange(context, { server, request_id: id }), failing);
+  return withController(context, ops.followActivity(context, changeOf(id)), failing);
 }
 
 for (const step of ['dump', 'load'])
   test(`if the ${step} of an upgrade fails, the server has its previous record, and no job is left`, async () => {
     const context = await start();
     const before = await read(context, server);
-    const { change, outcome } = await upgrade(context, new RegExp(step));
+    const { activity, outcome } = await upgrade(context, new RegExp(step));
     assert.equal(outcome, 'failed');
-    assert.match(change?.problem ?? '', new RegExp(`main-${step}-.* has failed.* rolls back to postgres:17`));
-    assert.equal((await ops.listDatabases(context))[0]?.problem, change?.problem);
+    assert.match(activity?.message ?? '', new RegExp(`main-${step}-.* has failed.* rolls back to postgres:17`));
+    assert.equal((await ops.listDatabases(context))[0]?.problem, activity?.message);
     assert.deepEqual(await readRecords(context, 'service'), [before]);
   });
 
@@ -307,17 +306,12 @@ test('an upgrade completes after its command is interrupted, and only the same c
   const context = await start();
   const input = { server, image: 'postgres:18' };
   const { request_id: id = '' } = await ops.startDatabaseUpgrade(context, input);
-  const interrupted = await collect(
-    ops.waitDatabaseChange({ ...context, signal: AbortSignal.abort() }, { server, request_id: id }),
-  );
+  const interrupted = await collect(ops.followActivity({ ...context, signal: AbortSignal.abort() }, changeOf(id)));
   assert.equal(interrupted.result.outcome, 'interrupted');
   assert.equal((await ops.listDatabases(context))[0]?.state, 'upgrading');
   await assert.rejects(ops.startDatabaseUpgrade(context, { server, image: 'postgres:19' }), { code: 'conflict' });
   assert.partialDeepStrictEqual(await ops.startDatabaseUpgrade(context, input), { request_id: id, under_way: true });
-  assert.equal(
-    (await withController(context, ops.waitDatabaseChange(context, { server, request_id: id }))).outcome,
-    'done',
-  );
+  assert.equal((await withController(context, ops.followActivity(context, changeOf(id)))).outcome, 'done');
   assert.match(
     (await ops.listDatabases(context))[0]?.change ?? '',
     /^the upgrade to postgres:18 of main has succeeded, \w+ ago$/,
@@ -326,10 +320,7 @@ test('an upgrade completes after its command is interrupted, and only the same c
     (await readRecords(context, 'service')).map(({ after, run }) => [run?.image, after]),
     [['postgres:18', undefined]],
   );
-  assert.equal(
-    (await withController(context, ops.waitDatabaseChange(context, { server, request_id: 'abcdef' }))).outcome,
-    'failed',
-  );
+  assert.equal((await withController(context, ops.followActivity(context, changeOf('abcdef')))).outcome, 'failed');
 });
 
 test('no operation adds an instance to a server, and scaling down stays possible', async () => {

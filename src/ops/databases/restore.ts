@@ -44,7 +44,7 @@ export interface DatabaseRestoreInput {
 
 /** The result of `startDatabaseRestore`. */
 export interface StartedRestore extends RequestedChange {
-  /** The server that gets the data, for `waitDatabaseChange`. */
+  /** The server that gets the data, and has the activity. */
   server: string;
   at: string;
   /** With `database`: the new name of the one that it replaces. */

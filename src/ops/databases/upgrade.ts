@@ -23,7 +23,7 @@ export interface DatabaseUpgradeInput {
 /** The result of `startDatabaseUpgrade`. */
 export interface StartedUpgrade {
   image: string;
-  /** For `waitDatabaseChange`. Absent if the server has the image already. */
+  /** Its activity has the name `SERVER/REQUEST_ID`. Absent if the server has the image already. */
   request_id?: string;
   /** The same upgrade was requested before, and nothing was written. */
   under_way: boolean;

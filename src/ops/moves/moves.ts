@@ -1,26 +1,13 @@
-// Starts, cancels and lists moves of data, and waits for their end.
+// Starts moves of data, which the controller carries out.
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, Volume } from '#model/core/generated.ts';
-import { keyOf, prefixOf } from '#model/core/keys.ts';
-import { adviceOn } from '#model/explain/advice.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { revertCommand } from '#model/core/commands.ts';
 import { createContext } from '#plan/placement/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { overlaps } from '#plan/volumes/holds.ts';
 import { groupOfSlot, obstacleOf } from '#plan/moves/group.ts';
-import {
-  concerns,
-  explainMove,
-  hasEnded,
-  isBeforeSwitch,
-  type MoveView,
-  activeMoveOf,
-  movesOf,
-  newMove,
-  slotName,
-  viewMove,
-} from '#plan/volumes/move-record.ts';
+import { isBeforeSwitch, activeMoveOf, movesOf, newMove, slotName } from '#plan/volumes/move-record.ts';
 import { nodesWithOldCopy, whyNotReverted } from '#plan/moves/revert.ts';
 import { targetCheck } from '#plan/moves/target.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -28,14 +15,16 @@ import { outdatedSuffix } from '#model/volumes/slot-volumes.ts';
 import { takenName } from '#plan/moves/restore-request.ts';
 import { commitWrite } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { forEverMs } from '#ops/jobs/runs.ts';
-import { type Changed, changeRecord, readValid, validated } from '#ops/store/change.ts';
+import { type Changed, readValid, validated } from '#ops/store/change.ts';
 import { idOf, parseWholeIds } from '#ops/store/kinds.ts';
-import { checkExists } from '#ops/store/read.ts';
 import { readSnapshot, tableReader } from '#ops/store/snapshot.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
-import { type Rows, type Wait, waitRows } from '#ops/store/wait-rows.ts';
+import type { Rows, Wait } from '#ops/store/wait-rows.ts';
 import type { Write } from '#store/commit.ts';
+import { lostProgress, progressOfActivity } from '#ops/activities/follow.ts';
+import { activityPrefixes } from '#ops/activities/list.ts';
+import { moveActivity, moveName } from '#plan/activities/moves.ts';
+import { recordsNamed } from '#plan/moves/named.ts';
 
 /** How data moves. */
 export interface MoveInput {
@@ -66,7 +55,7 @@ export interface MoveVolumeInput extends MoveInput {
   machineIsOff?: boolean | undefined;
 }
 
-/** The result of starting a move, which the controller then carries out. `id` is `SERVICE/MOVE_ID`. */
+/** The result of starting a move, which the controller then carries out. `id` is the name of its activity. */
 export interface MoveStarted extends Changed {
   move: Move;
 }
@@ -225,19 +214,7 @@ export async function createMove(context: OpContext, request: Parameters<typeof 
 }
 
 export function startedOf(move: Move, changed: boolean, revision: number): MoveStarted {
-  return { kind: 'move', id: `${move.service}/${move.move_id}`, changed, mod_revision: revision, move };
-}
-
-/** Returns the records with a volume of this name or path; else that of `SERVICE/SLOT`, or those of a service. */
-function recordsNamed({ volumes }: ClusterTables, name: string): Volume[] {
-  const all = [...volumes.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
-  const named = all.filter(({ sources }) => sources.some((source) => overlaps(source, name)));
-  const found =
-    named.length > 0 ? named : all.filter(({ service, slot }) => name === service || name === `${service}/${slot}`);
-  if (found.length > 0) return found;
-  throw new PhotonError('not_found', `no service has data in a volume ${name}`, {
-    next: 'List the volumes: photoncloud-ctl volume list',
-  });
+  return { kind: 'move', id: moveName(move), changed, mod_revision: revision, move };
 }
 
 function recordNamed(tables: ClusterTables, name: string): Volume {
@@ -252,93 +229,22 @@ function recordNamed(tables: ClusterTables, name: string): Volume {
   });
 }
 
-/**
- * Cancels the last move of a volume or of `SERVICE/SLOT`. A failed move is then no longer a problem, and a drain does
- * not repeat it. Throws `not_found`, and `unsupported` after the switch.
- * @role operator, changes
- */
-export async function cancelMove(context: OpContext, { name }: { name: string }): Promise<Changed> {
-  const { tables } = (await readSnapshot(context)).snapshot;
-  // The slot of a restore may have no volume record.
-  const restoring = movesOf(tables).flatMap(({ record }) =>
-    record.restore && !hasEnded(record) && slotName(record) === name ? record : [],
-  );
-  const slots =
-    restoring.length > 0
-      ? restoring
-      : recordsNamed(tables, name).map(({ service, slot }) => ({ service, slot: Number(slot) }));
-  const moves = movesOf(tables).flatMap(({ record }) => (slots.some((slot) => concerns(record, slot)) ? record : []));
-  if (moves.filter(isBeforeSwitch).length > 1)
-    throw new PhotonError('invalid_argument', `several moves of ${name} are under way`, { expected: 'SERVICE/SLOT' });
-  const move = moves.find(isBeforeSwitch) ?? moves.at(-1);
-  if (!move) throw new PhotonError('not_found', `there is no move of ${name}`);
-  return changeRecord(context, 'move', [move.service, move.move_id], (record) => {
-    if (record.switched_at === undefined) return { ...record, desired: 'cancelled' };
-    throw new PhotonError('unsupported', `can't cancel its move: the data is on node ${record.to} already`, {
-      where: `volume ${name}`,
-      next: `To move it back: photoncloud-ctl volume move ${slotName(record)} --to ${record.from ?? 'NODE'}`,
-    });
-  });
-}
-
-/** Returns the moves that are under way, and those of the last day; the newest first. @role viewer for stacks */
-export async function listMoves(context: OpContext): Promise<MoveView[]> {
-  const prefixes = movePrefixes(context);
-  const lists = await Promise.all(prefixes.map((prefix) => context.store.list(prefix)));
-  const tables = tableReader(
-    context.clusterId,
-    prefixes,
-  )({ entries: (prefix) => lists[prefixes.indexOf(prefix)]?.kvs ?? [] });
-  if (tables.moves.size === 0) await checkExists(context);
-  return movesOf(tables)
-    .map(({ record }) => viewMove(tables, record))
-    .reverse();
-}
-
-export function movePrefixes({ clusterId }: OpContext): string[] {
-  return [prefixOf(clusterId, 'move'), prefixOf(clusterId, 'volume-order')];
-}
-
-/**
- * Waits until the move `SERVICE/MOVE_ID` has ended; without `timeoutMs`, for any time. The outcome is `done` only if
- * all data has moved.
- * @role viewer for stacks
- */
-export function waitMove(
-  context: OpContext,
-  { move, timeoutMs = forEverMs }: { move: string; timeoutMs?: number | undefined },
-): Wait {
-  return waitRows(context, moveRows(context, [move]), timeoutMs);
-}
-
-/** Returns the rows of a wait for moves, which are named `SERVICE/MOVE_ID`. */
+/** Returns the rows of a wait for several moves, which are named `SERVICE/MOVE_ID`. */
 export function moveRows(context: OpContext, moves: readonly string[], until: 'ended' | 'switched' = 'ended'): Rows {
-  const watched = movePrefixes(context);
-  const read = tableReader(context.clusterId, watched);
-  const rows = moves.map((move) => {
-    const [service = '', id = ''] = parseWholeIds('move', move);
+  const watched = activityPrefixes(context, 'move');
+  const readTables = tableReader(context.clusterId, watched);
+  const rows = moves.map((name) => {
+    const [service = '', id = ''] = parseWholeIds('move', name);
     const evaluate = (mirror: Mirror): Progress => {
-      const tables = read(mirror);
-      const record = tables.moves.get(keyOf(context.clusterId, 'move', service, id))?.record;
-      if (!record) return { state: 'failed', text: 'the record of its move is deleted or invalid' };
-      const { details, message: text, reason } = explainMove(tables, record);
-      if (until === 'switched' && record.phase === 'starting') return { state: 'done', text };
-      if (!hasEnded(record)) return { state: 'waiting', text, share: copiedShare([viewMove(tables, record)]) };
-      // The problem of a completed restore says which data it lacks.
-      const isWhole = until === 'switched' || record.restore === undefined || record.problem === undefined;
-      return record.phase === 'done' && isWhole
-        ? { state: 'done', text }
-        : { state: 'failed', text, advice: adviceOn(reason, {}, details) };
+      const tables = readTables(mirror);
+      const move = tables.moves.get(keyOf(context.clusterId, 'move', service, id))?.record;
+      if (!move) return lostProgress;
+
+      const progress = progressOfActivity(moveActivity(tables, move));
+      const hasSwitched = move.phase === 'starting' || move.phase === 'done';
+      return until === 'switched' && hasSwitched ? { state: 'done', text: progress.text } : progress;
     };
     return { name: service, about: service, evaluate };
   });
   return { rows, watched };
-}
-
-/** Returns how much of the data of these moves is copied, from 0 to 1. */
-export function copiedShare(moves: readonly MoveView[]): number {
-  const copied = ({ bytes = 0, copied_bytes: part = 0, pass = 1, stopped_at: stoppedAt }: MoveView): number =>
-    stoppedAt || pass > 1 ? bytes : Math.min(part, bytes);
-  const total = moves.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
-  return total === 0 ? 0 : moves.reduce((sum, move) => sum + copied(move), 0) / total;
 }

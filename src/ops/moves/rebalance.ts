@@ -1,23 +1,19 @@
-// Previews, starts and cancels a rebalance, and waits for its end.
-import { count } from '#model/core/count.ts';
+// Previews and starts a rebalance, which the controller carries out.
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { commitWrite, retryOnConflict } from '#ops/store/audited-commit.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
-import { type MoveInput, moveOptionsOf, movePrefixes } from './moves.ts';
-import { changeRecord, readValid, validated } from '#ops/store/change.ts';
+import { type MoveInput, moveOptionsOf } from './moves.ts';
+import { readValid, validated } from '#ops/store/change.ts';
 import { idOf } from '#ops/store/kinds.ts';
-import { checkExists, readOne } from '#ops/store/read.ts';
-import { readSnapshot, tableReader } from '#ops/store/snapshot.ts';
-import type { Progress } from '#plan/apps/rollouts/progress.ts';
-import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
+import { checkExists } from '#ops/store/read.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
 import { planRebalance, type RebalancePlan } from '#plan/moves/rebalance/plan.ts';
-import { describeStep, isOpen, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';
+import { isOpen } from '#plan/volumes/rebalance-step.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
-import { explainMove, activeMoveOf } from '#plan/volumes/move-record.ts';
 
 /** What may move. */
 export interface RebalanceInput extends MoveInput {
@@ -88,56 +84,4 @@ export function startRebalance(context: OpContext, input: RebalanceInput): Promi
     await commitWrite(context, write);
     return result;
   });
-}
-
-/**
- * Ends a rebalance: instances that have moved stay on their new nodes. `changed` is false if none is under way, or it
- * is cancelled.
- * @role operator, changes
- */
-export async function cancelRebalance(context: OpContext): Promise<{ changed: boolean }> {
-  if (!(await readOne(context, 'rebalance', []))) return { changed: false };
-  const { changed } = await changeRecord(context, 'rebalance', [], (rebalance) =>
-    rebalance.steps.some(isOpen) ? { ...rebalance, cancelled: true } : rebalance,
-  );
-  return { changed };
-}
-
-/** Waits until the last rebalance has ended. The outcome is `done` only if all its steps are done. @role viewer */
-export function waitRebalanced(context: OpContext, { timeoutMs }: { timeoutMs: number }): Wait {
-  const watched = [keyOf(context.clusterId, 'rebalance'), ...movePrefixes(context)];
-  const read = tableReader(context.clusterId, watched);
-  return waitRows(
-    context,
-    { rows: [{ name: 'rebalance', evaluate: (mirror) => progressOf(read(mirror)) }], watched },
-    timeoutMs,
-  );
-}
-
-const shown = 3;
-
-function progressOf(tables: ClusterTables): Progress {
-  const steps = tables.rebalance?.record.steps;
-  if (!steps) return { state: 'failed', text: 'its record is missing or invalid' };
-  const open = steps.filter(isOpen);
-  const undone = steps.filter(({ state }) => state !== 'done');
-  const counts = `${steps.length - undone.length} of ${count(steps.length, 'step')} done`;
-  const describe = (step: RebalanceStep): string => {
-    const move = step.state === 'moving' && step.data_of ? activeMoveOf(tables, step) : undefined;
-    return move ? explainMove(tables, move).message : describeStep(step);
-  };
-  const textOf = (some: readonly RebalanceStep[]): string => [counts, ...some.slice(0, shown).map(describe)].join('; ');
-  if (undone.length === 0) return { state: 'done', text: counts };
-  if (open.length === 0)
-    return {
-      state: 'failed',
-      text: textOf(undone),
-      advice: 'remove the cause, then run photoncloud-ctl rebalance again',
-    };
-  const begun = open.filter(({ state }) => state !== undefined);
-  return {
-    state: 'waiting',
-    text: begun.length > 0 ? textOf(begun) : `${counts}; waiting for a controller`,
-    share: 1 - open.length / steps.length,
-  };
 }

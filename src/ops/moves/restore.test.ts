@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
-import { cancelMove, listMoves } from './moves.ts';
+import { cancelActivity } from '#ops/activities/cancel.ts';
+import { readRecords } from '#ops/store/read.ts';
 import { drainNode } from '#ops/nodes/intent.ts';
 import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { putUpdatedService, restoreReaches } from '#ops/testing/restores.ts';
@@ -34,7 +35,7 @@ test('a revision that needs a grant starts no restore until the operator has con
   await putUpdatedService(context, { privileged: true });
   const needed = await collect(restoreRevision(context, input)).catch((thrown: unknown) => thrown);
   assert.ok(needed instanceof GrantNeeded);
-  assert.deepEqual(await listMoves(context), []);
+  assert.deepEqual(await readRecords(context, 'move'), []);
   const restoring = collect(restoreRevision(context, { ...input, confirmed: needed.requests.map(({ id }) => id) }));
   await restoreReaches(context, 'done');
   assert.equal((await settle(context, restoring)).result.outcome, 'done');
@@ -45,11 +46,11 @@ test('a drain keeps the record of a cancelled restore', async () => {
   const context = opContext();
   await putUpdatedService(context);
   await restoreBackup(context, { slots: 'notes', confirm: true });
-  await cancelMove(context, { name: 'notes/0' });
+  await cancelActivity(context, { kind: 'move', name: 'notes/0' });
   await restoreReaches(context, 'cancelled');
   await drainNode(context, { node: 'home' });
   assert.deepEqual(
-    (await listMoves(context)).map(({ from, phase }) => [from, phase]),
+    (await readRecords(context, 'move')).map(({ from, phase }) => [from, phase]),
     [['home', 'cancelled']],
   );
 });

@@ -19,10 +19,11 @@ import { type Found, listKind, readEntries, readExisting, readOne, readRecords }
 import { revocationWrites } from '#ops/certificates/revocation-records.ts';
 import { refuseNodeInUse } from '#ops/write/node-in-use.ts';
 import { hostsOfController } from './controller-hosts.ts';
-import { type DrainStarted, startDrain, waitDrained } from './intent.ts';
+import { type DrainStarted, startDrain } from './intent.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import type { WaitEvent, WaitResult } from '#ops/store/wait-rows.ts';
 import { modRevisionOf, recordsIn, keyAndRevisionOf, recordIn } from '#plan/core/entries.ts';
+import { followActivity } from '#ops/activities/follow.ts';
 
 /** Writes in one transaction; leaves room for their audit records. */
 const maxAtOnce = 100;
@@ -72,7 +73,8 @@ export async function* leaveNode(
   if ((await controllersOn(context, await readExisting(context, 'node', [node]))) === 'all') throw onlyController(node);
   const started = await startDrain(context, input);
   yield { type: 'draining', ...started };
-  const { outcome, ...rest } = yield* waitDrained(context, input);
+  const drain = { kind: 'drain', name: idOf('node', input.node), timeoutMs: input.timeoutMs } as const;
+  const { activity: _activity, outcome, ...rest } = yield* followActivity(context, drain);
   if (outcome !== 'done') return { outcome, ...rest };
   // The agent responds only until its certificate is revoked.
   const staying = await warnOfData(context, node);

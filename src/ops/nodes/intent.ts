@@ -3,19 +3,14 @@
 import { machineUseOf } from '#model/apps/machine-use.ts';
 import { intentOf } from '#model/nodes/defaults.ts';
 import type { Node } from '#model/core/generated.ts';
-import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { suspended, suspensionOf } from '#plan/store/suspension.ts';
-import type { Mirror } from '#store/mirror.ts';
 import { type Changed, changeRecord } from '#ops/store/change.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { drainProgress } from './drain-progress.ts';
 import { idOf } from '#ops/store/kinds.ts';
 import { readEntries, readRecords } from '#ops/store/read.ts';
-import { tableReader } from '#ops/store/snapshot.ts';
 import { commitWrite } from '#ops/store/audited-commit.ts';
-import { type MoveInput, moveOptionsOf, movePrefixes } from '#ops/moves/moves.ts';
+import { type MoveInput, moveOptionsOf } from '#ops/moves/moves.ts';
 import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
-import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { withIntent } from '#plan/nodes/intent.ts';
 
 const draining = 'draining';
@@ -46,7 +41,7 @@ export interface DrainStarted extends Changed {
 
 /**
  * Makes the controller move the instances of a node elsewhere, with their data unless `leaveData` is set. Moves that
- * failed or were cancelled start again. `waitDrained` waits for the end. Throws `conflict` during a mass loss, unless
+ * failed or were cancelled start again. It is the activity `drain`. Throws `conflict` during a mass loss, unless
  * forced.
  * @role operator, changes
  */
@@ -100,27 +95,4 @@ async function warnOfBound(context: OpContext, node: string): Promise<string[]> 
       ? []
       : `service/${name} ${use} on ${node}. Once it has moved, it does that on its next node, even after uncordon`;
   });
-}
-
-/** Waits until a draining node is empty. Fails if the drain is cancelled or the node is deleted. @role viewer */
-export function waitDrained(context: OpContext, input: { node: string; timeoutMs: number }): Wait {
-  const node = idOf('node', input.node);
-  const { clusterId } = context;
-  const nodeKey = keyOf(clusterId, 'node', node);
-  const watched = [
-    nodeKey,
-    prefixOf(clusterId, 'assignment', node),
-    prefixOf(clusterId, 'instance'),
-    prefixOf(clusterId, 'service'),
-    prefixOf(clusterId, 'service-status'),
-    prefixOf(clusterId, 'volume'),
-    ...movePrefixes(context),
-  ];
-  const read = tableReader(clusterId, watched);
-  const row = {
-    name: node,
-    about: `node/${node}`,
-    evaluate: (mirror: Mirror) => drainProgress(read(mirror), node, nodeKey),
-  };
-  return waitRows(context, { rows: [row], watched }, input.timeoutMs);
 }

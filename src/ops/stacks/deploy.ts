@@ -30,7 +30,7 @@ import { type Basis, type DeployInput, type StackRequest, stageVariables } from 
  * `invalid_argument` if a record belongs to another stack or to none, `GrantNeeded`, and as `findExisting`,
  * `protectValues`, `planPulls`, `refuseRenames`, `refuseSecondWriters`, `checkLeftData` and `findOldProject`. For a
  * bundle with built images, it throws as `sendBuiltImages`.
- * `takeOver` needs the role `operator` for the cluster; `waitTakeover` then shows its progress. Throws `conflict` if
+ * `takeOver` needs the role `operator` for the cluster; it starts the activity `takeover`. Throws `conflict` if
  * another deployment of the stack has begun meanwhile, and as `refuseBeyondStack`.
  * @role deployer for stacks, changes
  */

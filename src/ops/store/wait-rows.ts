@@ -26,6 +26,14 @@ export interface Rows {
   watched: string[];
 }
 
+/** Like `Rows`, for a wait that may learn its rows only from the records. */
+interface WaitFor {
+  rows: Row[] | ((mirror: Mirror) => Row[]);
+  watched: string[];
+  /** The timeout begins again whenever another row is done. */
+  isTimeoutPerRow?: boolean;
+}
+
 /** `progress` has every row, in the same order each time. */
 export type WaitEvent = { type: 'progress'; rows: (Progress & { name: string })[] } | StoreEvent;
 
@@ -43,15 +51,19 @@ export interface WaitResult {
 export type Wait = AsyncGenerator<WaitEvent, WaitResult>;
 
 /** Waits until every row is done, one fails, or `timeoutMs` has passed. Throws `too_large`, as `compute`. */
-export function waitRows(context: OpContext, { rows, watched }: Rows, timeoutMs: number): Wait {
+export function waitRows(context: OpContext, waitFor: WaitFor, timeoutMs: number): Wait {
   return stream(context.signal, async (emit, signal) => {
-    const result = await withMirror(context, watched, emit, (mirror) =>
-      evaluateRows({ ...context, signal }, mirror, rows, timeoutMs, emit),
+    const result = await withMirror(context, waitFor.watched, emit, (mirror) =>
+      evaluateRows({ ...context, signal }, mirror, waitFor, timeoutMs, emit),
     );
     if (result.outcome !== 'timed_out' || result.cause) return result;
     const leader = await context.store.get(leaderKey(context.clusterId)).catch(() => undefined);
     return leader && !leader.kv ? { ...result, cause: 'no_leader' } : result;
   });
+}
+
+export function countDone(rows: readonly Progress[]): number {
+  return rows.filter(({ state }) => state === 'done').length;
 }
 
 function explainFailure(thrown: unknown): unknown {
@@ -64,12 +76,14 @@ function explainFailure(thrown: unknown): unknown {
 async function evaluateRows(
   context: OpContext,
   mirror: Mirror,
-  rows: readonly Row[],
+  { isTimeoutPerRow, rows: source }: WaitFor,
   timeoutMs: number,
   emit: (event: WaitEvent) => void,
 ): Promise<WaitResult> {
   const { clock, signal } = context;
   const { promise, reject, resolve } = Promise.withResolvers<WaitResult['outcome']>();
+  const startTimer = () => clock.after(timeoutMs, () => resolve('timed_out'));
+  let rows = Array.isArray(source) ? source : [];
   let isListed = false;
   let all: (Progress & { name: string })[] = [];
   let isOver = false;
@@ -77,11 +91,17 @@ async function evaluateRows(
   let isQueued = false;
   const progress = (): typeof all => {
     isQueued = false;
-    return isOver ? all : rows.map((row) => ({ name: row.name, ...row.evaluate(mirror) }));
+    if (isOver) return all;
+    if (!Array.isArray(source)) rows = source(mirror);
+    return rows.map((row) => ({ name: row.name, ...row.evaluate(mirror) }));
   };
   const report = (next: typeof all): void => {
     if (isOver) return;
     if (!sameJson(all, next)) emit({ type: 'progress', rows: next });
+    if (isTimeoutPerRow && countDone(next) > countDone(all)) {
+      timer.cancel();
+      timer = startTimer();
+    }
     all = next;
     if (all.some(({ state }) => state === 'failed')) resolve('failed');
     else if (all.every(({ state }) => state === 'done')) resolve('done');
@@ -101,7 +121,7 @@ async function evaluateRows(
     () => undefined,
   );
   const changes = mirror.onChange(evaluate);
-  const timer = clock.after(timeoutMs, () => resolve('timed_out'));
+  let timer = startTimer();
   const interrupt = (): void => resolve('interrupted');
   if (signal.aborted) interrupt();
   signal.addEventListener('abort', interrupt);

@@ -31,7 +31,8 @@ export function waiting(change: DatabaseChange, message: string): Step {
 
 /** Returns the step that ends a change. It has failed if it has a `problem`. */
 export function ending({ message: _message, ...change }: DatabaseChange, problem = change.problem): Step {
-  return { change: { ...change, ...(problem === undefined ? { outcome: 'done' } : { outcome: 'failed', problem }) } };
+  if (problem === undefined) return { change: { ...change, outcome: 'done' } };
+  return { change: { ...change, outcome: 'failed', problem, ...(change.cancelled && { was_cancelled: true }) } };
 }
 
 export function recordsIn<R>(table: ReadonlyMap<string, Entry<R>> | undefined): R[] {

@@ -30,11 +30,6 @@ export const dataTexts: CommandTexts = {
     examples: { 'Move a database to another machine': 'volume move shop_data --to node-2' },
     guides: ['move-data'],
   },
-  'volume moves': {
-    summary: 'list the running moves, and those of the last day',
-    examples: { 'See the progress of moves and restores': 'volume moves' },
-    guides: ['move-data'],
-  },
   'volume delete': {
     summary: 'delete a volume with its data',
     text: 'Delete a volume with its data. This cannot be undone, and is refused while a service uses the volume. The command shows how much data that is, and asks.',
@@ -238,11 +233,6 @@ export const dataTexts: CommandTexts = {
   'db rotate': {
     summary: 'give the databases new passwords, and restart their apps',
     examples: { 'Rotate all passwords of a server': 'db rotate main' },
-  },
-  'db cancel': {
-    summary: 'cancel an upgrade, a rotation or a restore',
-    text: 'Cancel the upgrade, rotation or restore of a server, or acknowledge its failure.',
-    examples: { 'Cancel an upgrade': 'db cancel main' },
   },
   'db allow': {
     summary: "let a stack's deployers create databases on a server",

@@ -125,7 +125,6 @@ export const machineTexts: CommandTexts = {
     args: { nodes: 'ids of the nodes' },
     examples: {
       'Update all machines': 'node update-os --all',
-      'Show the result after your machine has rebooted': 'node update-os --follow',
     },
     guides: ['os-updates'],
   },

@@ -1,7 +1,12 @@
 // Help of the commands that show the state of a cluster and the causes of problems.
 import type { CommandTexts } from './text.ts';
+import { activityKinds } from '#model/activities/activity.ts';
 
 const channel = { name: 'name of the channel' };
+const activity = {
+  kind: `${activityKinds.join(', ')}; or an id from \`activity list\``,
+  name: 'the service, server, stack or node; for a move also a volume, or SERVICE/SLOT',
+};
 
 export const observeTexts: CommandTexts = {
   status: {
@@ -15,6 +20,36 @@ export const observeTexts: CommandTexts = {
     args: { subject: 'SERVICE, STACK, instance/ID, node/ID or job-run/JOB/RUN' },
     examples: { 'Find out why a service does not start': 'why shop-web', 'Examine a node': 'why node/node-2' },
     guides: ['troubleshooting'],
+  },
+  activity: {
+    summary: 'list, follow and cancel moves, reboots and other long work',
+    text: 'An activity is long work that the controller carries out, such as a move of data, a restore, a drain, a reboot, a database upgrade or a backup that you have requested. It continues if you interrupt its command.',
+    guides: ['activities'],
+  },
+  'activity list': {
+    summary: 'list the activities that are under way, or of the last day',
+    text: 'List the activities that are under way, and those that ended within the last day. With a kind, it lists all that the cluster still knows.',
+    args: activity,
+    examples: { 'See what the cluster is doing': 'activity list', 'See moves and restores': 'activity list move' },
+  },
+  'activity follow': {
+    summary: 'show the progress of an activity until it ends',
+    text: 'Show the progress of the newest activity that matches, until it ends. The exit code is 0 only if it has succeeded.',
+    args: activity,
+    examples: {
+      'Follow the move of a volume': 'activity follow move shop_data',
+      'Show the result after your machine has rebooted': 'activity follow os-update',
+    },
+  },
+  'activity cancel': {
+    summary: 'cancel an activity, or acknowledge its failure',
+    text: 'Cancel a move, a restore, a rebalance, a reboot, an update of the operating system, a database change or a takeover. If it has failed, acknowledge that, so that it is no longer a problem.',
+    args: activity,
+    examples: {
+      'Cancel the move of a volume': 'activity cancel move shop_data',
+      'Cancel the upgrade of a database server': 'activity cancel database-change main',
+      'Stop a rolling reboot': 'activity cancel reboot',
+    },
   },
   logs: {
     summary: 'print and search the logs of services',

@@ -1,6 +1,6 @@
 // One database server: its state, databases and backups, and the changes that the controller carries out.
 import { Link, useLocation } from 'wouter';
-import { useOperation, useRecords, useServers } from '#dashboard/api/queries.ts';
+import { useOperation, useServers } from '#dashboard/api/queries.ts';
 import { Problems, ServiceLinks, serviceOf } from '#dashboard/pages/subjects.tsx';
 import { Backups } from '#dashboard/pages/volumes/backups.tsx';
 import { Moves } from '#dashboard/pages/volumes/moves.tsx';
@@ -13,6 +13,7 @@ import { ctl, flags, Output, Sentence } from '#dashboard/ui/text.tsx';
 import { ConnectionString, CreateDatabase } from './consumers.tsx';
 import { KeptDatabases, RestoreWindows } from './restore.tsx';
 import { consumersOf, type Server, ServerStatus } from './servers.tsx';
+import { CancelActivity, useActivities } from '#dashboard/pages/activities.tsx';
 
 export function ServerPage({ name }: { name: string }) {
   const servers = useServers();
@@ -88,30 +89,20 @@ function Details(server: Server) {
 }
 
 /** The upgrade, rotation or restore that is under way, or has ended within a day. */
-function Change({ change, problem, server, stack }: Server) {
-  const [record] = useRecords('database-change', server).data ?? [];
+function Change({ change, problem, server }: Server) {
+  const activity = useActivities('database-change').data?.find(({ service }) => service === server);
   const text = problem ?? change;
   if (text === undefined) return null;
-  const tone = problem !== undefined ? 'bad' : record?.outcome === 'done' ? 'good' : 'busy';
-  const label = problem === undefined ? 'Cancel the change' : 'Dismiss';
+  const tone = problem !== undefined ? 'bad' : activity?.state === 'succeeded' ? 'good' : 'busy';
+  const output = activity?.failure?.output;
   return (
     <div role="status">
       <Notice tone={tone} title={<Sentence text={text} />}>
-        {record?.cancelled && record.outcome === undefined && (
-          <p>A user has asked to cancel it. The controller has not ended it yet.</p>
-        )}
-        {record?.output && <Output label="Output of the change" text={record.output.join('\n')} />}
-        {record && record.outcome !== 'done' && !record.cancelled && (
+        {activity?.state === 'cancelling' && <p>A user has asked to cancel it. The controller has not ended it yet.</p>}
+        {output && <Output label="Output of the change" text={output.join('\n')} />}
+        {activity?.is_cancellable && (
           <div>
-            <Action
-              label={label}
-              title={`${label}: ${server}`}
-              operation="cancelDatabaseChange"
-              input={{ server }}
-              stack={stack}
-              changes={[changeOf(`database-change/${server}`, {}, { cancelled: true })]}
-              command={ctl('db', 'cancel', server)}
-            />
+            <CancelActivity activity={activity} />
           </div>
         )}
       </Notice>

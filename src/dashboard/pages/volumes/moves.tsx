@@ -1,97 +1,61 @@
-// Moves and restores of the last day, and the actions that start and cancel a move.
+// Moves and restores of the last day, and the action that starts a move.
 import { useState } from 'react';
-import { useOperation, useRecords, useServers } from '#dashboard/api/queries.ts';
+import { useRecords, useServers } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { SelectField } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, Sentence, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
-import { Meter } from '#dashboard/ui/usage.tsx';
+import { ctl, Time } from '#dashboard/ui/text.tsx';
+import {
+  type Activity,
+  ActivityProgress,
+  ActivityState,
+  CancelActivity,
+  idOf,
+  useActivities,
+} from '#dashboard/pages/activities.tsx';
 
-type Move = ResultOf<'listMoves'>[number];
-
-/** A move, or the restore of one database, which needs none. */
-interface Row {
-  key: string;
-  service: string;
-  phase: string;
-  message: string;
-  move?: Move;
-}
-
-const tones: Partial<Record<string, Tone>> = { done: 'good', failed: 'bad', cancelled: 'idle' };
-
-function rowsOf(moves: readonly Move[], servers: ResultOf<'listDatabases'> = []): Row[] {
+/** Returns the restores of single databases, which need no move. */
+function databaseRestores(changes: readonly Activity[] = [], servers: ResultOf<'listDatabases'> = []): Activity[] {
   // A server has `change` or `problem` for a day.
-  const restores = servers.flatMap(({ change, problem, restore, server }): Row[] => {
-    if (!restore || (problem ?? change) === undefined) return [];
+  return servers.flatMap(({ change, problem, restore, server }) => {
+    const activity = changes.find(({ service }) => service === server);
+    if (!activity || !restore || (problem ?? change) === undefined) return [];
     const kept = restore.kept_as === undefined ? '' : `; the previous one was kept as ${restore.kept_as}`;
     const message =
       problem ?? `restore of the database ${restore.database} to ${new Date(restore.at).toLocaleString()}${kept}`;
-    return [{ key: server, service: server, phase: restore.state, message }];
+    // The page of the server has the action.
+    return { ...activity, message, is_cancellable: false };
   });
-  return [...restores, ...moves.map((move) => ({ ...move, key: `${move.service}/${move.move_id}`, move }))];
 }
 
 /** Without `service`: those of all services. */
 export function Moves({ service: only }: { service?: string }) {
-  const moves = useOperation('listMoves', {}, { watch: ['move', 'volume-order'] });
-  const servers = useServers();
+  const moves = useActivities('move');
+  const restores = databaseRestores(useActivities('database-change').data, useServers().data);
   return (
     <Section title="Moves and restores" note="of the last day">
       <Loaded query={moves}>
         {(found) => (
           <Table
             label="moves"
-            rows={rowsOf(found, servers.data).filter(({ service }) => (only ?? service) === service)}
-            keyOf={({ key }) => key}
+            rows={[...restores, ...found].filter(({ service }) => (only ?? service) === service)}
+            keyOf={idOf}
             textOf={({ message, service }) => `${service} ${message}`}
             empty={<Empty title="No data has moved" />}
             columns={[
-              { title: 'Service', cell: ({ service }) => <ServiceLinks names={[service]} /> },
-              { title: 'State', cell: ({ phase }) => <Status tone={tones[phase] ?? 'busy'}>{wordsOf(phase)}</Status> },
-              {
-                title: 'Details',
-                cell: ({ message, move }) => (move ? <Details {...move} /> : <Sentence text={message} />),
-              },
-              { title: 'Started', kind: 'detail', cell: ({ move }) => move && <Time at={move.created_at} /> },
-              {
-                title: 'Actions',
-                kind: 'actions',
-                cell: ({ move }) => move && !move.ended_at && !move.switched_at && <Cancel {...move} />,
-              },
+              { title: 'Service', cell: ({ service = '' }) => <ServiceLinks names={[service]} /> },
+              { title: 'State', cell: (move) => <ActivityState activity={move} /> },
+              { title: 'Details', cell: (move) => <ActivityProgress activity={move} /> },
+              { title: 'Since', kind: 'detail', cell: ({ since }) => <Time at={since} /> },
+              { title: 'Actions', kind: 'actions', cell: (move) => <CancelActivity activity={move} /> },
             ]}
           />
         )}
       </Loaded>
     </Section>
-  );
-}
-
-function Details({ bytes, copied_bytes: copied, message, service }: Move) {
-  return (
-    <>
-      <Sentence text={message} />
-      {bytes && copied !== undefined ? (
-        <Meter label={`Copied of ${service}`} share={Math.min(1, copied / bytes)} />
-      ) : null}
-    </>
-  );
-}
-
-function Cancel({ service, slot }: Move) {
-  const name = `${service}/${slot}`;
-  return (
-    <Action
-      label="Cancel move"
-      title={`Cancel the move of ${name}`}
-      operation="cancelMove"
-      input={{ name }}
-      changes={[{ subject: `move of ${name}`, action: 'update', notes: ['the service keeps its data where it is'] }]}
-      command={ctl('volume', 'move', name, '--cancel')}
-    />
   );
 }
 

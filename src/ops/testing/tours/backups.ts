@@ -87,7 +87,7 @@ export const tour: Tour = async (ops, context) => {
     [{ problem: 'it is damaged' }, 'failed'],
   ] as const) {
     const { request } = await ops.runBackup(context, { slots: 'db', task: 'verify', snapshot: '4bba301e' });
-    const waiting = collect(ops.waitBackup(context, { request }));
+    const waiting = collect(ops.followActivity(context, { kind: 'backup-request', name: request }));
     const key = keyOf('demo', 'backup-request', ...request.split('/'));
     await putAs(context, key, {
       ...JSON.parse((await context.store.get(key)).kv?.value ?? ''),
@@ -116,7 +116,7 @@ export const tour: Tour = async (ops, context) => {
   await restoredBefore(30);
   await assert.rejects(ops.deleteBackups(context, inherited), { code: 'unconfirmed' });
   const { repositories } = await ops.deleteBackups(context, { ...inherited, confirm: true });
-  const deleting = collect(ops.waitBackupDeletion(context, { repositories }));
+  const deleting = collect(ops.followActivity(context, { kind: 'backup-deletion', name: repositories[0] ?? '' }));
   await ops.deleteBackups(context, { ...inherited, keepFiles: true, confirm: true });
   assert.equal((await settle(context, deleting)).result.outcome, 'done');
   assert.deepEqual((await ops.listBackups(context, { slots: 'deleted' }))[0]?.snapshots, []);

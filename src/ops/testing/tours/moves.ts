@@ -29,15 +29,16 @@ export const tour: Tour = async (ops, context) => {
   await assert.rejects(ops.moveVolume(context, { name: 'data', to: 'n2', maxBytesPerS: 1 }), {
     code: 'invalid_argument',
   });
-  await assert.rejects(ops.cancelMove(context, { name: 'data' }), { code: 'not_found' });
-  assert.deepEqual(await ops.listMoves(context), []);
+  await assert.rejects(ops.cancelActivity(context, { kind: 'move', name: 'data' }), { code: 'not_found' });
+  assert.deepEqual(await ops.listActivities(context, { kind: 'move' }), []);
 
   const { id, move } = await ops.moveVolume(context, { name: 'data', to: 'n2', deleteAfterMs: 60_000 });
   assert.deepEqual([move.from, move.volumes, move.options], ['n1', ['data'], { delete_after_s: 60 }]);
   assert.equal((await ops.moveVolume(context, { name: 'db', to: 'n2' })).changed, false);
   await assert.rejects(ops.moveVolume(context, { name: 'db/0', to: 'n3' }), /it is moving to n2/);
-  for (const changed of [true, false]) assert.equal((await ops.cancelMove(context, { name: 'data' })).changed, changed);
-  assert.equal((await ops.listMoves(context))[0]?.desired, 'cancelled');
+  for (const changed of [true, false])
+    assert.equal((await ops.cancelActivity(context, { kind: 'move', name: 'data' })).changed, changed);
+  assert.equal((await ops.listActivities(context, {}))[0]?.state, 'cancelling');
 
   await putAs(context, keyOf('demo', 'move', 'db', move.move_id), {
     ...move,
@@ -45,8 +46,11 @@ export const tour: Tour = async (ops, context) => {
     switched_at: since,
     ended_at: since,
   });
-  await assert.rejects(ops.cancelMove(context, { name: 'data' }), /the data is on node n2 already/);
-  assert.equal((await settle(context, collect(ops.waitMove(context, { move: id })))).result.outcome, 'done');
+  await assert.rejects(ops.cancelActivity(context, { kind: 'move', name: 'data' }), /the data is on node n2 already/);
+  assert.equal(
+    (await settle(context, collect(ops.followActivity(context, { kind: 'move', name: id })))).result.outcome,
+    'done',
+  );
 
   await assert.rejects(ops.startEmpty(context, { slots: 'db' }), /no instance of db reports missing data/);
   await assert.rejects(ops.startUnchecked(context, { slots: 'db' }), /no node has seen a database of db/);

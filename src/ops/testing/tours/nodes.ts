@@ -56,7 +56,8 @@ export const tour: Tour = async (ops, cluster) => {
   const conditions = [{ type: 'draining', reason: 'done', message: 'nothing in use is left on it', since }];
   await putAs(context, keyOf('demo', 'node', node), { node_id: node, ip: '10.0.0.7', intent: 'draining', conditions });
   assert.equal(
-    (await settle(context, collect(ops.waitDrained(context, { node, timeoutMs: 1000 })))).result.outcome,
+    (await settle(context, collect(ops.followActivity(context, { kind: 'drain', name: node, timeoutMs: 1000 })))).result
+      .outcome,
     'done',
   );
   assert.equal(

@@ -11,7 +11,7 @@ const revision = '0123456789abcdef';
 export const tour: Tour = async (ops, context) => {
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'dev', created_at: since });
   assert.deepEqual(await ops.startRebalance(context, {}), { steps: [], stays: [], under_way: false });
-  assert.deepEqual(await ops.cancelRebalance(context), { changed: false });
+  assert.deepEqual(await ops.cancelActivity(context, { kind: 'rebalance' }), { changed: false });
   for (const [at, id] of ['n1', 'n2'].entries()) {
     await putAs(context, keyOf('demo', 'node', id), { node_id: id, ip: `10.0.0.${at + 1}` });
     await putAlive(context, id);
@@ -52,9 +52,11 @@ export const tour: Tour = async (ops, context) => {
   });
   assert.match(blocked.find(({ reason }) => reason === 'rebalancing')?.message ?? '', /moves web\/1 from n1 to n2/);
   const wait = async () =>
-    (await settle(context, collect(ops.waitRebalanced(context, { timeoutMs: 1000 })))).result.outcome;
+    (await settle(context, collect(ops.followActivity(context, { kind: 'rebalance', timeoutMs: 1000 })))).result
+      .outcome;
   assert.equal(await wait(), 'timed_out');
-  for (const changed of [true, false]) assert.deepEqual(await ops.cancelRebalance(context), { changed });
+  for (const changed of [true, false])
+    assert.deepEqual(await ops.cancelActivity(context, { kind: 'rebalance' }), { changed });
   for (const [state, outcome] of [
     ['skipped', 'failed'],
     ['done', 'done'],

@@ -23,16 +23,16 @@ export const tour: Tour = async (ops, cluster) => {
   await assert.rejects(ops.previewReboot(context, { ifRequired: true }), { code: 'conflict' });
   const { steps } = await ops.previewReboot(context, { nodes: ['n1'], ifRequired: true });
   const input = { steps, timeoutMs: 1000 };
-  const wait = async () => (await settle(cluster, collect(ops.waitRebooted(context, input)))).result.outcome;
-  assert.deepEqual(await ops.cancelReboot(context), { changed: false });
-  await ops.startReboot(context, input);
+  assert.deepEqual(await ops.cancelActivity(context, { kind: 'reboot' }), { changed: false });
+  const run = { ...(await ops.startReboot(context, input)), timeoutMs: 1000 };
+  const wait = async () => (await settle(cluster, collect(ops.followActivity(context, run)))).result.outcome;
   await assert.rejects(
     ops.startReboot(context, { ...input, steps: steps.map((step) => ({ ...step, node_id: 'silent' })) }),
     {
       code: 'conflict',
     },
   );
-  assert.deepEqual(await ops.cancelReboot(context), { changed: true });
+  assert.deepEqual(await ops.cancelActivity(context, { kind: 'reboot' }), { changed: true });
   const { record } = await readValid(cluster, 'reboot', []);
   for (const [change, outcome] of [
     [{}, 'timed_out'],

@@ -55,7 +55,9 @@ export const tour: Tour = async (ops, context) => {
   await assert.rejects(ops.restoreBackup(context, { slots: 'db/0' }), /is under way/);
   const [lost] = (await ops.restoreBackup(context, { slots: 'db/1', isMachineOff: true })).moves;
   assert.deepEqual([lost?.move.to, lost?.move.restore?.is_source_off], ['n2', true]);
-  assert.equal((await ops.cancelMove(context, { name: 'db/1' })).id, lost?.id);
+  await ops.cancelActivity(context, { kind: 'move', name: 'db/1' });
+  const [cancelled] = await ops.listActivities(context, { kind: 'move', name: lost?.id ?? '' });
+  assert.equal(cancelled?.state, 'cancelling');
 
   await putUpdatedService(context);
   const current = async () =>

@@ -83,6 +83,6 @@ export const tour: Tour = async (ops, cluster) => {
   await putAs(context, keyOf('demo', 'takeover', stack), { ...takeover, phase: 'starting' });
   assert.equal((await ops.handBackStack(context, { stack })).changed, true);
   await putAs(context, keyOf('demo', 'takeover', stack), { ...takeover, phase: 'returned', failed_service: 'shop-db' });
-  const { result } = await settle(context, collect(ops.waitTakeover(context, { stack, until: 'running' })));
+  const { result } = await settle(context, collect(ops.followActivity(context, { kind: 'takeover', name: stack })));
   assert.deepEqual([result.outcome, result.unfinished], ['failed', ['shop-db']]);
 };

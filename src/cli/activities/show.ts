@@ -1,0 +1,32 @@
+// Shows an activity until its outcome, for `activity follow` and for each command that starts one.
+import { type ActivityId, activityIdText } from '#model/activities/activity.ts';
+import { exitCodes } from '#model/core/errors.ts';
+import { forEverMs } from '#ops/jobs/runs.ts';
+import { visible } from '#platform/terminal.ts';
+import type { Context } from '#cli/core/context.ts';
+import { printFailedOutput } from '#cli/logs/last-output.ts';
+import { followWait } from '#cli/output/wait.ts';
+
+/** The controller has the same timeout for a machine. With this margin, it has stopped the run when the wait ends. */
+const rebootMarginMs = 10_000;
+
+const stops: Partial<Record<ActivityId['kind'], string>> = {
+  reboot: 'No further machine reboots',
+  'os-update': 'No further machine is updated',
+};
+
+/** Shows the progress and the outcome of an activity, and returns the exit code. Without `timeoutMs`, waits forever. */
+export async function showActivity(context: Context, id: ActivityId, timeoutMs = forEverMs): Promise<number> {
+  const { ops, terminal } = context;
+  const stop = stops[id.kind];
+  const limitMs = stop === undefined ? timeoutMs : Math.min(timeoutMs + rebootMarginMs, forEverMs);
+  const result = await followWait(context, ops.followActivity({ ...id, timeoutMs: limitMs }), timeoutMs);
+
+  for (const line of result.activity?.failure?.output ?? []) terminal.err(`${visible(line)}\n`);
+  await printFailedOutput(context, result);
+  if (result.code === exitCodes.interrupted)
+    terminal.err(`To follow it: photoncloud-ctl activity follow ${activityIdText(id)}\n`);
+  else if (result.code !== exitCodes.done && stop !== undefined)
+    terminal.err(`${stop}. If one is still off, check its console. To continue, name the same nodes again.\n`);
+  return result.code;
+}

@@ -1,0 +1,130 @@
+// Cancels an activity. Only marks its record: the controller then ends it, and undoes what its kind undoes.
+import { type ActivityId, type ActivityKind, activityIdText } from '#model/activities/activity.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { timestamp } from '#model/core/time.ts';
+import { isUnderWay, returning } from '#model/stacks/takeover.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { changeRecord, readValid } from '#ops/store/change.ts';
+import { readOne } from '#ops/store/read.ts';
+import { completeName } from '#ops/store/short-names.ts';
+import { readSnapshot } from '#ops/store/snapshot.ts';
+import { rebootId } from '#plan/activities/reboot.ts';
+import { movesNamed } from '#plan/moves/named.ts';
+import { isBeforeSwitch, slotName } from '#plan/volumes/move-record.ts';
+import { isOpen } from '#plan/volumes/rebalance-step.ts';
+import { whyNotCancelled } from './access.ts';
+
+/** The result of `cancelActivity`. */
+export interface Cancellation {
+  /** False if there was nothing to cancel. */
+  changed: boolean;
+}
+
+/**
+ * Cancels an activity, or acknowledges its failure, so that it is no longer a problem. `name`: as for
+ * `listActivities`. A deployer of its stack may cancel a database change; each other kind needs the role `operator`
+ * for the cluster. Throws `api_denied`, `not_found`, and `unsupported` if it can't be cancelled.
+ * @role deployer for stacks, changes
+ */
+export async function cancelActivity(context: OpContext, id: ActivityId): Promise<Cancellation> {
+  const refusal = whyNotCancelled(context, id.kind);
+  if (refusal !== undefined) throw new PhotonError('api_denied', refusal);
+
+  const { changed } = await cancellers[id.kind](context, id);
+  return { changed };
+}
+
+const cancellers: Record<ActivityKind, (context: OpContext, id: ActivityId) => Promise<Cancellation>> = {
+  move: cancelMove,
+  rebalance: cancelRebalance,
+  drain: (_context, id) => refuse(id, `To end it: photoncloud-ctl node uncordon ${id.name ?? 'NODE'}`),
+  reboot: cancelReboot,
+  'os-update': cancelReboot,
+  'database-change': cancelDatabaseChange,
+  takeover: cancelTakeover,
+  'hand-back': (_context, id) => refuse(id, 'Wait for its end'),
+  'backup-request': (_context, id) => refuse(id, 'Wait for its end'),
+  'backup-deletion': (_context, id) => refuse(id, 'Wait for its end'),
+};
+
+const unchanged: Cancellation = { changed: false };
+
+function refuse(id: ActivityId, next: string): never {
+  throw new PhotonError('unsupported', `a ${id.kind} can't be cancelled`, { where: activityIdText(id), next });
+}
+
+function requiredName({ kind, name }: ActivityId): string {
+  if (name !== undefined) return name;
+  throw new PhotonError('invalid_argument', `the name of the ${kind} is missing`, {
+    next: `To list them: photoncloud-ctl activity list ${kind}`,
+  });
+}
+
+/** Cancels the move that is under way, or else the last one. A drain does not repeat a cancelled move. */
+async function cancelMove(context: OpContext, id: ActivityId): Promise<Cancellation> {
+  const name = requiredName(id);
+  const { tables } = (await readSnapshot(context)).snapshot;
+  const moves = movesNamed(tables, name);
+  if (moves.filter(isBeforeSwitch).length > 1)
+    throw new PhotonError('invalid_argument', `several moves of ${name} are under way`, { expected: 'SERVICE/SLOT' });
+  const move = moves.find(isBeforeSwitch) ?? moves.at(-1);
+  if (!move) throw new PhotonError('not_found', `there is no move of ${name}`);
+
+  return changeRecord(context, 'move', [move.service, move.move_id], (record) => {
+    if (record.switched_at === undefined) return { ...record, desired: 'cancelled' };
+    throw new PhotonError('unsupported', `can't cancel its move: the data is on node ${record.to} already`, {
+      where: `volume ${name}`,
+      next: `To move it back: photoncloud-ctl volume move ${slotName(record)} --to ${record.from ?? 'NODE'}`,
+    });
+  });
+}
+
+async function cancelRebalance(context: OpContext, { name }: ActivityId): Promise<Cancellation> {
+  if (name !== undefined)
+    throw new PhotonError('invalid_argument', 'only the whole rebalance can be cancelled', { expected: 'no name' });
+  if (!(await readOne(context, 'rebalance', []))) return unchanged;
+
+  return changeRecord(context, 'rebalance', [], (rebalance) =>
+    rebalance.steps.some(isOpen) ? { ...rebalance, cancelled: true } : rebalance,
+  );
+}
+
+/** Without a name, cancels the last run, whether it reboots or updates. */
+async function cancelReboot(context: OpContext, id: ActivityId): Promise<Cancellation> {
+  if (!(await readOne(context, 'reboot', []))) return unchanged;
+
+  return changeRecord(context, 'reboot', [], (run) => {
+    if (id.name !== undefined && id.name !== rebootId(run).name) throw notTheLast(id);
+    return run.outcome === 'done' ? run : { ...run, cancelled: true };
+  });
+}
+
+async function cancelDatabaseChange(context: OpContext, id: ActivityId): Promise<Cancellation> {
+  const [name = '', requestId] = requiredName(id).split('/');
+  const server = await completeName(context, { name });
+  await readValid(context, 'service', [server]);
+  if (!(await readOne(context, 'database-change', [server]))) return unchanged;
+
+  return changeRecord(context, 'database-change', [server], (change) => {
+    if (requestId !== undefined && requestId !== change.request_id) throw notTheLast(id);
+    return change.outcome === 'done' ? change : { ...change, cancelled: true };
+  });
+}
+
+function notTheLast(id: ActivityId): PhotonError {
+  return new PhotonError('not_found', `there is no ${activityIdText(id)}; nothing was cancelled`, {
+    next: `To see the last one: photoncloud-ctl activity list ${id.kind}`,
+  });
+}
+
+function cancelTakeover(context: OpContext, id: ActivityId): Promise<Cancellation> {
+  const stack = requiredName(id);
+  return changeRecord(context, 'takeover', [stack], (takeover) => {
+    if (takeover.phase === 'running')
+      throw new PhotonError('unsupported', "can't cancel the takeover: it has succeeded", {
+        where: activityIdText(id),
+        next: `To undo it: photoncloud-ctl stack hand-back ${stack}`,
+      });
+    return isUnderWay(takeover) ? returning(takeover, timestamp(context.clock.now())) : takeover;
+  });
+}

@@ -1,0 +1,94 @@
+// Shows moves, restores and the rebalance as activities. Pure.
+import { type Activity, type ActivityStatus, openState, waitingForController } from '#model/activities/activity.ts';
+import { count } from '#model/core/count.ts';
+import type { Move, Rebalance } from '#model/core/generated.ts';
+import { adviceOn } from '#model/explain/advice.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { activeMoveOf, explainMove, hasEnded, type MoveView, slotName, viewMove } from '#plan/volumes/move-record.ts';
+import { describeStep, isOpen, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';
+
+/** Returns the name of a move's activity. */
+export function moveName({ move_id: id, service }: Move): string {
+  return `${service}/${id}`;
+}
+
+export function moveActivity(tables: ClusterTables, move: Move): Activity {
+  return {
+    kind: 'move',
+    name: moveName(move),
+    description: describeMove(move),
+    service: move.service,
+    since: move.ended_at ?? move.created_at,
+    ...(!hasEnded(move) && { step: move.phase ?? 'pending' }),
+    is_cancellable: move.desired !== 'cancelled' && move.phase !== 'cancelled' && move.switched_at === undefined,
+    ...moveStatus(tables, move),
+  };
+}
+
+function describeMove(move: Move): string {
+  if (move.copy_as !== undefined) return `copy of ${slotName(move)} as ${move.copy_as} on ${move.to}`;
+  if (move.restore) return `restore of ${slotName(move)} on ${move.to}`;
+  return `move of ${slotName(move)} to ${move.to}`;
+}
+
+function moveStatus(tables: ClusterTables, move: Move): ActivityStatus {
+  const { details, message, reason } = explainMove(tables, move);
+  if (!hasEnded(move)) {
+    const state = openState({ hasBegun: move.phase !== undefined, isCancelled: move.desired === 'cancelled' });
+    return { state, message, share: copiedShare([viewMove(tables, move)]) };
+  }
+
+  // The problem of a completed restore says which data it lacks.
+  const lacksData = move.restore !== undefined && move.problem !== undefined;
+  if (move.phase === 'done' && !lacksData) return { state: 'succeeded', message };
+
+  const state = move.phase === 'cancelled' ? 'cancelled' : 'failed';
+  return { state, message, advice: adviceOn(reason, {}, details) };
+}
+
+/** Returns how much of the data of these moves is copied, from 0 to 1. */
+export function copiedShare(moves: readonly MoveView[]): number {
+  const copied = ({ bytes = 0, copied_bytes: part = 0, pass = 1, stopped_at: stoppedAt }: MoveView): number =>
+    stoppedAt || pass > 1 ? bytes : Math.min(part, bytes);
+  const total = moves.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
+  return total === 0 ? 0 : moves.reduce((sum, move) => sum + copied(move), 0) / total;
+}
+
+const maxStepsShown = 3;
+
+export function rebalanceActivity(tables: ClusterTables, rebalance: Rebalance): Activity {
+  const { cancelled, requested_at: requestedAt, steps } = rebalance;
+  const times = steps.flatMap((step) => step.since ?? []);
+  return {
+    kind: 'rebalance',
+    description: `rebalance in ${count(steps.length, 'step')}`,
+    since: times.sort().at(-1) ?? requestedAt,
+    is_cancellable: !cancelled && steps.some(isOpen),
+    ...rebalanceStatus(tables, rebalance),
+  };
+}
+
+function rebalanceStatus(tables: ClusterTables, { cancelled, steps }: Rebalance): ActivityStatus {
+  const undone = steps.filter((step) => step.state !== 'done');
+  const counts = `${steps.length - undone.length} of ${count(steps.length, 'step')} done`;
+  if (undone.length === 0) return { state: 'succeeded', message: counts };
+
+  const countsWith = (shown: readonly RebalanceStep[]): string =>
+    [counts, ...shown.slice(0, maxStepsShown).map((step) => describeWithMove(tables, step))].join('; ');
+  const open = steps.filter(isOpen);
+  if (open.length === 0) {
+    const advice = 'remove the cause, then run photoncloud-ctl rebalance again';
+    return { state: cancelled ? 'cancelled' : 'failed', message: countsWith(undone), advice };
+  }
+
+  const share = 1 - open.length / steps.length;
+  const begun = open.filter((step) => step.state !== undefined);
+  const state = openState({ hasBegun: steps.some((step) => step.state !== undefined), isCancelled: cancelled });
+  return { state, message: begun.length > 0 ? countsWith(begun) : `${counts}; ${waitingForController}`, share };
+}
+
+/** Describes a step, with the progress of its move if it has one. */
+function describeWithMove(tables: ClusterTables, step: RebalanceStep): string {
+  const move = step.state === 'moving' && step.data_of ? activeMoveOf(tables, step) : undefined;
+  return move ? explainMove(tables, move).message : describeStep(step);
+}

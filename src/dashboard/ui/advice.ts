@@ -87,6 +87,7 @@ const rows: readonly Row[] = [
   ['secret (?:set|create|list|delete)', 'open the secrets', '/secrets'],
   ['node (?:uncordon|drain|reboot) *', 'open the node $1', '/nodes/$1'],
   ['(?:node (?:list|add|approve|reject|token|leave$|(?:reboot|update-os)(?! --cancel))|get nodes|peer (?:list|delete)|rebalance(?! --cancel))', 'open the nodes', '/nodes'],
+  ['activity list', 'open the overview', '/'],
   ['audit', 'open the audit log', '/audit'],
   ['(?:user|token|session|passkey)', 'open the users', '/users'],
   ['auth whoami', 'open your account', '/account'],

@@ -22,7 +22,7 @@ export const observeTexts: CommandTexts = {
     guides: ['troubleshooting'],
   },
   activity: {
-    summary: 'list, follow and cancel moves, reboots and other long work',
+    summary: 'list, follow and cancel long work, such as moves',
     text: 'An activity is long work that the controller carries out, such as a move of data, a restore, a drain, a reboot, a database upgrade or a backup that you have requested. It continues if you interrupt its command.',
     guides: ['activities'],
   },

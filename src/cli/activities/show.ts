@@ -6,6 +6,7 @@ import { visible } from '#platform/terminal.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printFailedOutput } from '#cli/logs/last-output.ts';
 import { followWait } from '#cli/output/wait.ts';
+import { maxDurationMs } from '#model/core/duration.ts';
 
 /** The controller has the same timeout for a machine. With this margin, it has stopped the run when the wait ends. */
 const rebootMarginMs = 10_000;
@@ -16,11 +17,12 @@ const stops: Partial<Record<ActivityId['kind'], string>> = {
 };
 
 /** Shows the progress and the outcome of an activity, and returns the exit code. Without `timeoutMs`, waits forever. */
-export async function showActivity(context: Context, id: ActivityId, timeoutMs = forEverMs): Promise<number> {
+export async function showActivity(context: Context, id: ActivityId, timeoutMs?: number): Promise<number> {
   const { ops, terminal } = context;
   const stop = stops[id.kind];
-  const limitMs = stop === undefined ? timeoutMs : Math.min(timeoutMs + rebootMarginMs, forEverMs);
-  const result = await followWait(context, ops.followActivity({ ...id, timeoutMs: limitMs }), timeoutMs);
+  const limitMs =
+    timeoutMs !== undefined && stop !== undefined ? Math.min(timeoutMs + rebootMarginMs, maxDurationMs) : timeoutMs;
+  const result = await followWait(context, ops.followActivity({ ...id, timeoutMs: limitMs }), timeoutMs ?? forEverMs);
 
   for (const line of result.activity?.failure?.output ?? []) terminal.err(`${visible(line)}\n`);
   await printFailedOutput(context, result);

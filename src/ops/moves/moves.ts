@@ -19,7 +19,7 @@ import { type Changed, readValid, validated } from '#ops/store/change.ts';
 import { idOf, parseWholeIds } from '#ops/store/kinds.ts';
 import { readSnapshot, tableReader } from '#ops/store/snapshot.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
-import type { Rows, Wait } from '#ops/store/wait-rows.ts';
+import type { Rows } from '#ops/store/wait-rows.ts';
 import type { Write } from '#store/commit.ts';
 import { lostProgress, progressOfActivity } from '#ops/activities/follow.ts';
 import { activityPrefixes } from '#ops/activities/list.ts';

@@ -4,7 +4,15 @@ import { count } from '#model/core/count.ts';
 import type { Move, Rebalance } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { activeMoveOf, explainMove, hasEnded, type MoveView, slotName, viewMove } from '#plan/volumes/move-record.ts';
+import {
+  activeMoveOf,
+  explainMove,
+  hasEnded,
+  isBeforeSwitch,
+  type MoveView,
+  slotName,
+  viewMove,
+} from '#plan/volumes/move-record.ts';
 import { describeStep, isOpen, type RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 
 /** Returns the name of a move's activity. */
@@ -20,7 +28,7 @@ export function moveActivity(tables: ClusterTables, move: Move): Activity {
     service: move.service,
     since: move.ended_at ?? move.created_at,
     ...(!hasEnded(move) && { step: move.phase ?? 'pending' }),
-    is_cancellable: move.desired !== 'cancelled' && move.phase !== 'cancelled' && move.switched_at === undefined,
+    is_cancellable: move.desired !== 'cancelled' && (isBeforeSwitch(move) || move.phase === 'failed'),
     ...moveStatus(tables, move),
   };
 }

@@ -6,7 +6,6 @@ import { visible } from '#platform/terminal.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printFailedOutput } from '#cli/logs/last-output.ts';
 import { followWait } from '#cli/output/wait.ts';
-import { maxDurationMs } from '#model/core/duration.ts';
 
 /** The controller has the same timeout for a machine. With this margin, it has stopped the run when the wait ends. */
 const rebootMarginMs = 10_000;
@@ -21,7 +20,7 @@ export async function showActivity(context: Context, id: ActivityId, timeoutMs?:
   const { ops, terminal } = context;
   const stop = stops[id.kind];
   const limitMs =
-    timeoutMs !== undefined && stop !== undefined ? Math.min(timeoutMs + rebootMarginMs, maxDurationMs) : timeoutMs;
+    timeoutMs !== undefined && stop !== undefined ? Math.min(timeoutMs + rebootMarginMs, forEverMs) : timeoutMs;
   const result = await followWait(context, ops.followActivity({ ...id, timeoutMs: limitMs }), timeoutMs ?? forEverMs);
 
   for (const line of result.activity?.failure?.output ?? []) terminal.err(`${visible(line)}\n`);

@@ -98,6 +98,7 @@ import { addExplainCommand } from '#cli/help/explain.ts';
 import { translateHabits } from '#cli/help/habits.ts';
 import { addHelp } from '#cli/help/index.ts';
 import { showWait } from './output/wait.ts';
+import { addActivityCommands } from '#cli/activities/activity.ts';
 
 const outputs: OutputFormat[] = ['table', 'wide', 'json', 'yaml'];
 
@@ -344,6 +345,7 @@ function addRecordAndDiagnosisCommands(program: Command, { env, stdin }: Host): 
   addTopCommand(program);
   addProblemsCommand(program);
   addEventsCommand(program);
+  addActivityCommands(program);
   addDoctorCommand(program, env);
 }
 

@@ -5,7 +5,7 @@ export const layouts: Readonly<Record<string, Readonly<Record<string, string>>>>
   '': {
     'Daily work': 'stack status get logs why exec scale rollout env domain',
     'Apps and their data': 'app secret job cp volume backup db',
-    Troubleshooting: 'top problems events doctor explain',
+    Troubleshooting: 'top problems events activity doctor explain',
     'Machines and users': 'install login node cluster network user',
     'Manifests and records': 'apply describe edit delete',
   },

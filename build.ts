@@ -1,5 +1,5 @@
-// Builds the programs in dist/ as single files that need only Node 24. The store also needs LMDB's native part, built
-// for one platform.
+// Builds the programs in dist/ as single files that need only Node 24, each with a source map for its stack traces. The
+// store also needs LMDB's native part, built for one platform.
 // Guarantees: the same sources give the same bytes, and no program loads code from other files, except the starter that
 // packages put before the CLI. Each program is valid as a script and as an ES module, so that it runs from any
 // directory, and an old Node.js can read it and report its version.
@@ -15,6 +15,7 @@ import {
   minNodeVersion,
   nativeName,
   packageName,
+  programHead,
   type ProgramName,
   programs,
 } from '#package/programs.ts';
@@ -86,6 +87,10 @@ async function buildProgram(
     bundle: true,
     write: false,
     metafile: true,
+    // The map names its sources relative to this file, which is not written.
+    outfile: join(root, name),
+    sourcemap: 'external',
+    sourcesContent: false,
     platform: 'node',
     target: `node${minNodeVersion}`,
     format: 'esm',
@@ -109,14 +114,24 @@ async function buildProgram(
     ],
     logLevel: 'warning',
   });
-  const [output] = result.outputFiles;
-  if (!output) throw new Error(`esbuild returned no output for ${name}`);
-  const code = asAscii(output.text.replace(/^#!.*\n/, ''));
+  const [map, output] = result.outputFiles;
+  if (!map || !output) throw new Error(`esbuild returned no output for ${name}`);
+
+  // The line of a shebang stays, because the map counts it.
+  const code = asAscii(output.text.replace(/^#!.*/, ''));
   const first = `"use strict";${requireOfBundle}${heapFlags[name] ?? ''}`;
   // A script allows `await` only inside a function.
-  const script = `${refuseOldNode(name)}\n(async()=>{${first}\n${code}})();\n`;
-  await replaceFile(file, `#!/usr/bin/env node\n${script}`, 0o755);
+  const head = `${programHead}${refuseOldNode(name)}\n(async()=>{${first}\n`;
+  await replaceFile(file, `${head}${code}})();\n`, 0o755);
+  await replaceFile(`${file}.map`, mapAfter(head, map.text), 0o644);
   return result.metafile;
+}
+
+/** Returns the source map of code that follows the lines of `head`. */
+function mapAfter(head: string, map: string): string {
+  const { mappings, ...rest } = JSON.parse(map) as { mappings: string };
+  const emptyLines = ';'.repeat(head.split('\n').length - 1);
+  return JSON.stringify({ ...rest, mappings: emptyLines + mappings });
 }
 
 /**
@@ -411,7 +426,8 @@ async function licenseOf(packageDir: string): Promise<string> {
 // ---------------------------------------------------------------- make build
 
 const dist = join(root, 'dist');
-const outputs = [...Object.keys(programs), ctlStarterName, nativeName, 'THIRD-PARTY-LICENSES.txt'];
+const scripts = [...Object.keys(programs), ctlStarterName];
+const outputs = [...scripts, ...scripts.map((name) => `${name}.map`), nativeName, 'THIRD-PARTY-LICENSES.txt'];
 
 /** Returns a digest of the names and contents of the matching files, except tests. */
 function digestOf(patterns: readonly string[]): string {

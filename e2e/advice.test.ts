@@ -8,7 +8,7 @@ import { adviceOn, reportedMark } from '#model/explain/advice.ts';
 
 /** They need root on a machine, its files or SSH, or the network or the files of the user's computer. */
 const inTerminal = [
-  /^(install|uninstall|init|dev|upgrade|store|control-plane|cluster (reconnect|recovery-key|seal))\b/,
+  /^(install|uninstall|init|dev|upgrade|store|control-plane|node replace|cluster (reconnect|recovery-key|seal))\b/,
   /^(cert (init|root|rotate-ca$)|doctor (ingress|store with direct access))/,
   /^(image push|secret encrypt|put|port-forward|login|dashboard)\b/,
   // The CLI's own help, and a database's client that asks for a password.

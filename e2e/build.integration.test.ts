@@ -8,6 +8,7 @@ import { after, before, describe, test } from 'node:test';
 import { buildPrograms } from '#build.ts';
 import { ctlCodeName, ctlStarterName, type ProgramName, programs } from '#package/programs.ts';
 import { version } from '#platform/version.ts';
+import { breakTimer, positionOfTimer } from '#testing/stack-trace.ts';
 import { startStore } from '#testing/etcd.ts';
 
 interface Ran {
@@ -50,6 +51,18 @@ describe('built programs', () => {
     const validators = await readFile(new URL('../src/model/validation/validators.ts', import.meta.url), 'utf8');
     const [short, long] = [/withError\(/g, /schemaPath:/g].map((form) => validators.match(form)?.length ?? 0);
     assert.ok(Number(short) > 20 * Number(long), `${short} short and ${long} long: adapt shortenErrors to ajv`);
+  });
+
+  test('a stack trace of each program names the file and the line of its source', async () => {
+    const preload = join(empty, 'broken.cjs');
+    await writeFile(preload, breakTimer);
+    const position = await positionOfTimer();
+
+    for (const name of Object.keys(programs)) {
+      const { stderr } = await run(process.execPath, '--require', preload, join(dist, name));
+      assert.ok(stderr.includes(`at runMain (${position})`), stderr);
+      assert.ok(!stderr.includes(dist), stderr);
+    }
   });
 
   /** Lays out the CLI as a package does, in a new home directory. */
@@ -153,9 +166,10 @@ describe('built programs', () => {
   });
 
   test('programs contain no native or SSH code, and licences and the native store module are separate files', async () => {
+    const scripts = [ctlStarterName, ...Object.keys(programs)].flatMap((name) => [name, `${name}.map`]);
     assert.deepEqual(
       (await readdir(dist)).sort(),
-      ['THIRD-PARTY-LICENSES.txt', 'photoncloud-chainfire.node', ctlStarterName, ...Object.keys(programs)].sort(),
+      ['THIRD-PARTY-LICENSES.txt', 'photoncloud-chainfire.node', ...scripts].sort(),
     );
     for (const name of Object.keys(programs))
       assert.doesNotMatch(

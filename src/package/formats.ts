@@ -3,6 +3,7 @@
 // deletes no data.
 import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
+import { dependencies } from '#model/install/dependencies.ts';
 import { architectures, installPaths, linkedPrograms } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import { type Release, removeShortLinkScript } from '#platform/system/release.ts';
@@ -54,7 +55,7 @@ Maintainer: PhotonCloud developers
 Section: admin
 Priority: optional
 Installed-Size: ${Number.parseInt(await runProgram('du', ['-sk', tree]))}
-Depends: libc6 (>= 2.34), libstdc++6, nftables, iproute2, mount
+Depends: libc6 (>= 2.34), libstdc++6, ${dependencies.map(({ deb }) => deb).join(', ')}
 Recommends: docker.io | docker-ce | moby-engine | podman, docker-buildx | docker-buildx-plugin | moby-buildx, caddy, keepalived, git, openssh-client, rsync, restic, rclone, sqlite3, iputils-ping, bsdutils, conntrack
 Suggests: wireguard-tools
 Description: ${summary}
@@ -93,7 +94,7 @@ Release: 1
 Summary: ${summary}
 License: Apache-2.0
 AutoReqProv: no
-Requires: glibc >= 2.34, libstdc++, nftables, iproute, util-linux, perl-interpreter, tar
+Requires: glibc >= 2.34, libstdc++, ${dependencies.map(({ rpm }) => rpm).join(', ')}, perl-interpreter, tar
 Recommends: (moby-engine or docker-ce or podman), (docker-buildx or docker-buildx-plugin), caddy, keepalived, git, openssh-clients, rsync, restic, rclone, sqlite, iputils, wireguard-tools, /usr/bin/script
 %description
 ${description}

@@ -42,6 +42,7 @@ export async function packNpm(programDir: string, work: string, outDir: string):
   for (const page of pages) await writeFile(join(work, page), manual);
   await copyFile(join(programDir, ctlStarterName), join(work, program));
   await copyFile(join(programDir, name), join(work, ctlCodeName));
+  await copyFile(join(programDir, `${name}.map`), join(work, `${ctlCodeName}.map`));
   await copyFile(join(programDir, 'THIRD-PARTY-LICENSES.txt'), join(work, 'THIRD-PARTY-LICENSES.txt'));
   await copyFile(join(import.meta.dirname, '../../LICENSE'), join(work, 'LICENSE'));
   return join(outDir, (await runProgram('npm', ['pack', '--silent', '--pack-destination', outDir, work])).trim());

@@ -11,6 +11,9 @@ export const programs = {
 
 export type ProgramName = keyof typeof programs;
 
+/** The first lines of a built program. A release replaces them with as many, so that the source map still fits. */
+export const programHead = '#!/usr/bin/env node\n\n';
+
 /** The native part of LMDB, in the same directory as the store's program. */
 export const nativeName = 'photoncloud-chainfire.node';
 

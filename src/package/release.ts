@@ -1,12 +1,13 @@
-// Builds a release: one directory with the programs, their units, a private Node.js, completions, man pages and the
-// documentation.
+// Builds a release: one directory with the programs, their source maps and units, a private Node.js, completions, man
+// pages and the documentation.
 // Guarantees: the directory works at any place, and needs nothing of the machine but a shell and glibc.
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { copyFile, cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { ctlCodeName, ctlStarterName, nativeName, programs } from './programs.ts';
+import { ctlCodeName, ctlStarterName, nativeName, programHead, programs } from './programs.ts';
 import { scripts } from '#cli/completion/scripts.ts';
+import { dependencies } from '#model/install/dependencies.ts';
 import { type Architecture, type ReleaseInfo, shortName } from '#model/install/installation.ts';
 import { runProgram } from '#platform/system/exec.ts';
 import type { Release } from '#platform/system/release.ts';
@@ -49,8 +50,12 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
     const program = await readFile(join(programDir, name === 'photoncloud-ctl' ? ctlStarterName : name), 'utf8');
     await write(
       name,
-      program.replace(/^#!.*\n/, () => launcherOf(name)),
+      program.replace(programHead, () => launcherOf(name)),
       0o755,
+    );
+    await write(
+      `${name === 'photoncloud-ctl' ? ctlCodeName : name}.map`,
+      await readFile(join(programDir, `${name}.map`)),
     );
   }
   await write(ctlCodeName, await readFile(join(programDir, 'photoncloud-ctl')));
@@ -60,7 +65,8 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
   for (const name of Object.keys(programs))
     await write(`share/man/man1/${name}.1`, await manPage(programDir, name, info.version));
   await write(`share/man/man1/${shortName}.1`, '.so man1/photoncloud-ctl.1\n');
-  const release = { id: `${info.version}-${digest.copy().digest('hex').slice(0, 8)}`, ...info };
+  digest.update(JSON.stringify(dependencies));
+  const release = { id: `${info.version}-${digest.copy().digest('hex').slice(0, 8)}`, ...info, dependencies };
   await write('release.json', `${JSON.stringify(release)}\n`);
   const node = await npmPackage(`node-linux-${npmArchitectures[info.arch]}`, process.versions.node);
   await copyFile(join(node, 'bin/node'), join(dir, 'node'));

@@ -9,6 +9,7 @@ import { prettyFactory } from 'pino-pretty';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { LogOutput } from './log-output.ts';
 import type { Log } from './ports.ts';
+import { sourceStack } from './source-stack.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export type LogFormat = 'json' | 'pretty';
@@ -38,7 +39,7 @@ function errorFields(thrown: unknown): unknown {
       ...(thrown.cause === undefined ? {} : { cause: asPhotonError(thrown.cause).message }),
     };
   }
-  return thrown instanceof Error ? { message: thrown.message, stack: thrown.stack } : thrown;
+  return thrown instanceof Error ? { message: thrown.message, stack: sourceStack(thrown) } : thrown;
 }
 
 function wrap(logger: Logger): Log {

@@ -115,6 +115,7 @@ export async function chooseApi(
 const overSsh: Readonly<Record<string, string>> = {
   'node add':
     'Log in to a machine of the control plane with ssh -A, and run it there. Or create a join token from here, and run the printed command on the new machine: photoncloud-ctl node token create',
+  'node replace': 'Log in to a machine of the control plane with ssh -A, and run it there',
   'cluster reconnect': 'Log in to the first machine with ssh -A, and run it there',
 };
 

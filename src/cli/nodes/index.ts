@@ -15,6 +15,7 @@ import { enforcementFlag, warnIfUnenforced } from '#cli/output/enforcement.ts';
 import { printChange, printText, printWarnings, progressContext } from '#cli/output/result.ts';
 import { followWait, showWait } from '#cli/output/wait.ts';
 import { addJoinCommands, listPending } from './join.ts';
+import { addReplaceCommand } from './replace.ts';
 import { addRebootCommand, addUpdateOsCommand } from '#cli/reboots/reboot.ts';
 
 /** Adds `node` and its commands. `join` runs photoncloud-agent join. */
@@ -72,6 +73,7 @@ export function addNodeCommands(program: Command, env: Environment, join: () => 
     );
   addRebootCommand(parent);
   addUpdateOsCommand(parent);
+  addReplaceCommand(parent, env);
   command('leave')
     .addOption(timeoutFlag('how long to wait until it is empty', '5m'))
     .run((context, node, { wait }) => leave(context, node, wait));

@@ -65,11 +65,7 @@ export async function addMembers(
   names: readonly string[],
   options: ChangeOptions,
 ): Promise<ControlPlane | undefined> {
-  if (options.etcd !== undefined && !existsSync(options.etcd))
-    throw new PhotonError('invalid_argument', 'this file does not exist', {
-      where: options.etcd,
-      expected: 'the program etcd',
-    });
+  checkEtcdFile(options.etcd);
   const machines = new Machines(context, options.sshUser);
   const uploads: string[] = [];
   try {
@@ -112,6 +108,12 @@ export async function addMembers(
     for (const ip of uploads) await (await machines.shell(ip)).run(`rm -f ${etcdPaths.upload}`).catch(() => undefined);
     await machines.close();
   }
+}
+
+/** Throws `invalid_argument` if the operator has named a file that does not exist. */
+export function checkEtcdFile(file: string | undefined): void {
+  if (file === undefined || existsSync(file)) return;
+  throw new PhotonError('invalid_argument', 'this file does not exist', { where: file, expected: 'the program etcd' });
 }
 
 /** Prints the troubles of machines, and returns whether one is a failure. */
@@ -186,30 +188,21 @@ export async function removeMachine(
   try {
     const members = await listMembers(context.connection);
     const ip = await machines.addressOf(name);
-    const staying = planRemove(members, ip);
-    const isMember = addressesOf(members).includes(ip);
-    if (!isMember && !(await machines.nodeAt(ip)))
+    if (!addressesOf(members).includes(ip) && !(await machines.nodeAt(ip)))
       throw new PhotonError('invalid_argument', `${name} is neither a member nor a node`, {
         next: 'See photoncloud-ctl control-plane list',
       });
-    const healthy = addressesOf(staying.filter(isHealthy));
-    for (const other of healthy) await machines.shell(other);
-    const known = namesIn(await readShared(machines, healthy));
-    machines.say(ip, isMember ? 'leaving etcd' : 'is no member of etcd');
-    if (isMember) await machines.step(healthy[0] ?? '', healthy, 'expel', { member: ip });
-    for (const other of healthy) {
-      machines.say(other, 'updating its controller');
-      await machines.step(other, healthy, 'update', { members: addressesOf(staying) });
-    }
+    const removal = await checkRemoval(machines, members, ip);
+    const { healthy, known } = removal;
+
+    await expel(machines, removal);
     machines.say(ip, "deleting its controller, its copy of the store and the CA's keys");
     try {
       for (const file of await machines.step(ip, healthy, 'leave', { known }))
         machines.say(ip, `keeps ${file}, which has no known copy`);
     } catch (thrown) {
       machines.say(ip, `could not delete the CA's keys: ${asPhotonError(thrown).describe()}`);
-      terminal.err(
-        `If the machine returns, run this command again. If others may get its disk, replace the CA (${rotation}), then the master key: photoncloud-ctl secret rotate-key --key-is-stolen\n`,
-      );
+      terminal.err(`If the machine returns, run this command again. ${ifDiskIsStolen}\n`);
     }
     return await report(context, healthy);
   } finally {
@@ -217,10 +210,54 @@ export async function removeMachine(
   }
 }
 
+/** The removal of a member, after its checks. */
+interface Removal {
+  ip: string;
+  /** False if an earlier command has taken it out of etcd. */
+  isMember: boolean;
+  /** The addresses of the members that stay, and of the healthy ones among them. */
+  staying: string[];
+  healthy: string[];
+  /** What their CA directories have. */
+  known: string[];
+}
+
+/** Checks that the store keeps its quorum, and that the other members can be changed. Changes nothing. */
+export async function checkRemoval(machines: Machines, members: readonly Member[], ip: string): Promise<Removal> {
+  const staying = planRemove(members, ip);
+  const healthy = addressesOf(staying.filter(isHealthy));
+  for (const other of healthy) await machines.shell(other);
+
+  const known = namesIn(await readShared(machines, healthy));
+  return { ip, isMember: addressesOf(members).includes(ip), staying: addressesOf(staying), healthy, known };
+}
+
+/** Takes a member out of etcd, and out of the settings of the controllers. */
+async function expel(machines: Machines, { ip, isMember, staying, healthy }: Removal): Promise<void> {
+  machines.say(ip, isMember ? 'leaving etcd' : 'is no member of etcd');
+  if (isMember) await machines.step(healthy[0] ?? '', healthy, 'expel', { member: ip });
+
+  for (const other of healthy) {
+    machines.say(other, 'updating its controller');
+    await machines.step(other, healthy, 'update', { members: staying });
+  }
+}
+
+/** Removes a member whose machine is off, and therefore keeps its files. */
+export async function removeDeadMember(context: InstallContext, machines: Machines, removal: Removal): Promise<void> {
+  await expel(machines, removal);
+  machines.say(
+    removal.ip,
+    `its disk still has the CA's keys: erase it before the machine starts again. ${ifDiskIsStolen}`,
+  );
+  await report(context, removal.healthy);
+}
+
 const rotation = 'docs/guides/control-plane.md#replace-the-ca';
+const ifDiskIsStolen = `If others may get its disk, replace the CA (${rotation}), then the master key: photoncloud-ctl secret rotate-key --key-is-stolen`;
 
 /** Returns the addresses of the running controllers. */
-async function controllerHosts(context: InstallContext): Promise<string[]> {
+export async function controllerHosts(context: InstallContext): Promise<string[]> {
   return (await readRecords(context, 'controller')).flatMap(hostsOfController);
 }
 

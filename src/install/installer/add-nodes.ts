@@ -55,12 +55,13 @@ export interface AddedNode {
 
 /**
  * Installs the release on these machines, and joins them. Throws, and changes no machine, if one of them fails the
- * first checks.
+ * first checks. `afterChecks` runs before the first change.
  */
 export async function addNodes(
   context: InstallContext,
   hosts: readonly string[],
   options: AddOptions,
+  afterChecks?: () => Promise<void>,
 ): Promise<AddedNode[]> {
   for (const host of hosts) checkDestination(host);
   if (options.node !== undefined && hosts.length > 1)
@@ -80,6 +81,7 @@ export async function addNodes(
         targets.push(await examine(context, shell, { ...options, given, own, others: targets }));
       }
       await confirmPackages(context, targets, options.yes);
+      await afterChecks?.();
       return addAll(context, targets, options);
     });
   } finally {

@@ -9,6 +9,7 @@ import { basename } from 'node:path';
 import { parse } from 'smol-toml';
 import { containerEngines, dockerSnapUnit } from '#model/nodes/container-engines.ts';
 import { defaultNetworkPool } from '#model/network/defaults.ts';
+import { dependencies } from '#model/install/dependencies.ts';
 import { installPaths, type UnitProgram, unitProgramNames, unitPrograms } from '#model/install/installation.ts';
 import { defaultConfigFile, defaultDataDir, pathsOf } from '#model/nodes/node-files.ts';
 import type { DockerFacts, MachineFacts } from '#plan/install/facts.ts';
@@ -56,7 +57,10 @@ export async function readMachine(): Promise<MachineFacts> {
   const node = await readNode();
   return {
     kernel: release(),
-    missingTools: await select(['nft', 'ip', 'caddy'], async (tool) => !(await hasTool(tool))),
+    missingTools: await select(
+      [...dependencies.map(({ tool }) => tool), 'caddy'],
+      async (tool) => !(await hasTool(tool)),
+    ),
     ...(docker && { docker }),
     ...(podman && { podman }),
     ...((await hasTool('caddy')) && { caddyVersion: versionIn(await tryTool('caddy', 'version')) }),

@@ -29,6 +29,8 @@ import type { InstallHost } from '#install/context.ts';
 import { enabledPrograms } from '#install/machine/facts.ts';
 import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 import { isOutdated, knownFormat, mainPidOf, whyUnready } from '#install/machine/readiness.ts';
+import { openShell } from '#install/ssh/shell.ts';
+import { installDependencies } from './dependencies.ts';
 
 const revertService = basename(installPaths.revertUnit);
 const revertTimer = revertService.replace('.service', '.timer');
@@ -81,6 +83,11 @@ async function tryRelease(
         next: 'Nothing was changed. Let the agent reach the store, then try again',
       },
     );
+
+  // The `upgrade` of release 2.0.0 installs no dependencies, and neither does a tarball.
+  const shell = await openShell({ signal, terminal });
+  await installDependencies(terminal, [{ name: shell.name, shell, release }]).finally(() => shell.close());
+
   terminal.out(
     `Switching to PhotonCloud ${release.version}. Unless it becomes ready, this machine rolls back to ${previous.version}.\n`,
   );

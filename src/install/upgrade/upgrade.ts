@@ -1,6 +1,7 @@
 // upgrade: switches the machines of a cluster to another release over SSH. Each machine checks the release, and returns
 // by itself.
-// Guarantees: changes no machine before all were read, and none after a failure. Can be repeated.
+// Guarantees: changes no machine before all were read, and none after a failure. Switches none before all have the
+// release's dependencies. Can be repeated.
 import { join } from 'node:path';
 import { count } from '#model/core/count.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -14,6 +15,7 @@ import { copyRelease, withReleases } from '#install/ssh/releases.ts';
 import type { RootShell } from '#install/ssh/shell.ts';
 import { closingAfter, type InstallContext } from '#install/context.ts';
 import * as plan from '#plan/install/upgrade/upgrade.ts';
+import { installDependencies } from './dependencies.ts';
 
 interface Run extends InstallContext {
   env: NodeJS.ProcessEnv;
@@ -62,6 +64,13 @@ export function upgrade(run: Run, files: readonly string[]): Promise<Upgraded> {
     plan.checkPackages(releases);
     return withMachines(run, async (machines, format) => {
       const switches = plan.planUpgrade(machines, releases, format);
+      const targets = switches.map(({ machine, to }) => ({
+        name: `node/${machine.nodeId}`,
+        shell: machine.shell,
+        release: to,
+      }));
+      await installDependencies(run.terminal, targets);
+
       const backups = switches.length > 0 ? await backUp(run, machines) : [];
       const switched = await switchAll(run, switches, copyRelease);
       const mayFinish = releases.some((release) => release.format > format);

@@ -1,5 +1,6 @@
 // The files, users and ports of an installation under systemd. The units in src/package/units name the same.
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
+import type { Dependency } from './dependencies.ts';
 
 export const installPaths = {
   /** Has `releases/ID` for each kept release, and the links `current` and `previous`. No package owns these files. */
@@ -92,6 +93,8 @@ export interface ReleaseInfo {
   /** The newest format that the release understands. */
   format: number;
   arch: Architecture;
+  /** Absent in release 2.0.0. An older `upgrade` learns them from here. */
+  dependencies?: readonly Dependency[];
 }
 
 /** Checks whether a value is a valid release id, and therefore safe in a path and as a word of a script. */

@@ -21,7 +21,8 @@ export const installReasons = {
   controller_missing: row(
     { node: 'text' },
     ({ node }) => `node ${node} is part of the control plane, but its controller does not run`,
-    'start photoncloud-controller there, or remove the machine: photoncloud-ctl control-plane remove',
+    (_, { node }) =>
+      `start photoncloud-controller there, or remove the machine: photoncloud-ctl control-plane remove ${node}`,
   ),
   // The backup of the cluster.
   backup_failed: row(

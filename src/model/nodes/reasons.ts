@@ -69,7 +69,8 @@ export const nodeReasons = {
   node_failed: row(
     { node: 'text' },
     ({ node }) => `node ${node} has not responded for so long that it counts as failed`,
-    ({ node }) => `repair the machine or its agent; if it is lost permanently: photoncloud-ctl node delete ${node}`,
+    ({ node }) =>
+      `repair the machine or its agent. If it is lost permanently, replace it, or omit HOST to only remove it: photoncloud-ctl node replace ${node} HOST. A node outside the control plane can also be deleted: photoncloud-ctl node delete ${node} --force`,
     'critical',
   ),
   node_deleted: row(

@@ -2,6 +2,7 @@
 // id.
 import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
+import { isLoopback } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JoinToken } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -9,6 +10,7 @@ import { timestamp } from '#model/core/time.ts';
 import type { Revocation } from '#model/access/revocation.ts';
 import { tokenState } from '#plan/nodes/join-admission.ts';
 import { nodeDeleted, revocationsOf } from '#plan/certificates/revocation.ts';
+import { hostsOfUrls } from '#plan/network/wireguard/addresses.ts';
 import type { Write } from '#store/commit.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import { commitAudited, type OwnAct, retryOnConflict } from '#ops/store/audited-commit.ts';
@@ -16,6 +18,7 @@ import { type AgentsContext, withAgents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readVolumes } from '#ops/volumes/read.ts';
 import { type Found, listKind, readEntries, readExisting, readOne, readRecords } from '#ops/store/read.ts';
+import { readClaimedNode } from '#ops/certificates/join-target.ts';
 import { revocationWrites } from '#ops/certificates/revocation-records.ts';
 import { refuseNodeInUse } from '#ops/write/node-in-use.ts';
 import { hostsOfController } from './controller-hosts.ts';
@@ -40,17 +43,18 @@ export interface NodeDeleted {
 }
 
 /**
- * Deletes a node. Throws `invalid_argument`, `not_found`, and without `force` `unsupported` if the node has instances,
- * data or the only controller, or if its agent runs and it is not draining.
+ * Deletes a node. Throws `invalid_argument`, `not_found`, and `unsupported` if its machine has one of several members
+ * of the store. Without `force`, also if the node has instances, data or the only controller, or if its agent runs and
+ * it is not draining.
  * @role operator, changes
  */
 export async function deleteNode(
   context: OpContext,
   { node, force }: { node: string; force?: boolean },
 ): Promise<NodeDeleted> {
-  return retryOnConflict(() =>
-    deleteOnce(context, idOf('node', node), { force: force === true, action: 'node_deleted' }),
-  );
+  const id = idOf('node', node);
+  await refuseStoreMember(context, await readExisting(context, 'node', [id]));
+  return retryOnConflict(() => deleteOnce(context, id, { force: force === true, action: 'node_deleted' }));
 }
 
 export type LeaveEvent = ({ type: 'draining' } & DrainStarted) | WaitEvent;
@@ -69,7 +73,9 @@ export async function* leaveNode(
   input: { node: string; timeoutMs: number },
 ): AsyncGenerator<LeaveEvent, NodeLeft> {
   const node = idOf('node', input.node);
-  if ((await controllersOn(context, await readExisting(context, 'node', [node]))) === 'all') throw onlyController(node);
+  const found = await readExisting(context, 'node', [node]);
+  await refuseStoreMember(context, found);
+  if ((await controllersOn(context, found)) === 'all') throw onlyController(node);
   const started = await startDrain(context, input);
   yield { type: 'draining', ...started };
   const { outcome, ...rest } = yield* waitDrained(context, input);
@@ -219,6 +225,26 @@ async function controllersOn(context: OpContext, found: Found<'node'>): Promise<
   const here = running.filter((controller) => hostsOfController(controller).some((host) => host === ip));
   if (here.length === 0) return 'none';
   return here.length < running.length ? 'some' : 'all';
+}
+
+/** Throws `unsupported` if the node's machine has one of several members of the store, which would stay behind. */
+async function refuseStoreMember(context: OpContext, found: Found<'node'>): Promise<void> {
+  const node = recordIn(found);
+  // An address that the node only states proves nothing, and all machines have the loopback addresses.
+  if (!node || node.joined_from !== undefined || isLoopback(node.ip)) return;
+  const store = await context.inspector?.state();
+  const memberHosts = new Set(hostsOfUrls(store?.peerUrls ?? []));
+  if (memberHosts.size < 2 || !memberHosts.has(node.ip)) return;
+
+  const { node_id: id, ip } = node;
+  const { alive } = await readClaimedNode(context, id);
+  const next = alive
+    ? `First remove that member: photoncloud-ctl control-plane remove ${ip}`
+    : `If the machine is lost permanently, replace it, or omit HOST to only remove it: photoncloud-ctl node replace ${id} HOST`;
+  throw new PhotonError('unsupported', 'its machine has a member of the store, which would stay behind', {
+    where: `node/${id}`,
+    next: `${next}. With your own etcd, remove the member with etcdctl instead`,
+  });
 }
 
 function onlyController(node: string): PhotonError {

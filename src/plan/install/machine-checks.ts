@@ -2,6 +2,7 @@
 // Guarantees: keeps every setting of the machine's owner. Only ufw gets rules, and only for public ports: the agent
 // opens the others (ufw.ts). For other firewalls the operator gets the list of ports.
 import { portRangeOf } from '#model/nodes/defaults.ts';
+import { dependencies } from '#model/install/dependencies.ts';
 import { installPaths, installPorts, routePorts, type UnitProgram } from '#model/install/installation.ts';
 import { parseJsonObject } from '#model/core/json.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
@@ -101,8 +102,8 @@ function checkSystem(facts: MachineFacts): Trouble[] {
   const troubles = lxc ? checkLxc(lxc, configured.includes('photoncloud-agent') ? warning : failure) : [];
   const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part));
   if (major * 1000 + minor < 5010) troubles.push(failure(`Linux ${kernel} is too old`, 'install Linux 5.10 or newer'));
-  for (const [tool, name] of Object.entries({ nft: 'nftables', ip: 'iproute2' }))
-    if (missingTools.includes(tool)) troubles.push(failure(`${tool} is not installed`, `install the package ${name}`));
+  for (const { tool, deb } of dependencies)
+    if (missingTools.includes(tool)) troubles.push(failure(`${tool} is not installed`, `install the package ${deb}`));
   if (freeBytes < fewBytes)
     troubles.push(
       (freeBytes < minBytes ? failure : warning)(

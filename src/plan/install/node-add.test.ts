@@ -22,6 +22,7 @@ const debian = {
   script: 'yes',
   conntrack: 'yes',
   ip: 'yes',
+  mount: 'yes',
 };
 
 function read(changed: Record<string, string | undefined> = {}, isIngress = false) {

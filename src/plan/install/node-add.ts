@@ -2,12 +2,18 @@
 import { dockerSnapUnit } from '#model/nodes/container-engines.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
+import { dependencies } from '#model/install/dependencies.ts';
 import { type Architecture, architectures, installPaths } from '#model/install/installation.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { nodeIdOf } from '#plan/nodes/join-admission.ts';
 
 /** The Debian packages that a node needs, by a command of each. */
-const packageOf = { nft: 'nftables', ip: 'iproute2', dockerd: 'docker.io', caddy: 'caddy', wg: 'wireguard-tools' };
+const packageOf = {
+  ...Object.fromEntries(dependencies.map(({ tool, deb }) => [tool, deb])),
+  dockerd: 'docker.io',
+  caddy: 'caddy',
+  wg: 'wireguard-tools',
+};
 const forBackups = 'backups need';
 /**
  * A node runs without them. It may become a controller, an ingress node or a builder later. `tool`: a command of the
@@ -114,7 +120,7 @@ export function refuseOtherInstallation({ installed }: RemoteMachine, nodeId: st
       'invalid_argument',
       `it is node/${installed.nodeId} already, and would not become node/${nodeId}`,
       {
-        next: `Use --node ${installed.nodeId}. For another id, first remove the node: docs/guides/remove-machine.md`,
+        next: `To keep that id: photoncloud-ctl node add HOST --node ${installed.nodeId}. For another id, first remove the node: docs/guides/remove-machine.md`,
       },
     );
   if (named !== undefined && ![named, ''].includes(installed.releaseId))

@@ -7,6 +7,7 @@
 import { asPhotonError, exitCodes } from '#model/core/errors.ts';
 import { continuesAfter } from '#platform/exceptions.ts';
 import { flushLogs } from '#platform/log-output.ts';
+import { sourceStack } from '#platform/source-stack.ts';
 import { asFileError } from '#platform/system/files.ts';
 import { collectWhenIdle } from './idle-gc.ts';
 
@@ -31,7 +32,7 @@ function reportFailure(name: string, thrown: unknown): number {
   // The reason must be the last line.
   flushLogs();
   process.stderr.write(`${name}: ${error.explain()}\n`);
-  if (error.code === 'internal' && error.cause instanceof Error) process.stderr.write(`${error.cause.stack ?? ''}\n`);
+  if (error.code === 'internal' && error.cause instanceof Error) process.stderr.write(`${sourceStack(error.cause)}\n`);
   return error.exitCode;
 }
 

@@ -141,9 +141,19 @@ export const machineTexts: CommandTexts = {
     guides: ['remove-machine'],
   },
   'node delete': {
-    summary: 'remove a dead machine',
-    text: 'Revoke the certificates of a node, and delete it. For a machine that still runs, use `node leave`.',
+    summary: 'delete a node, and revoke its certificates',
+    text: 'Revoke the certificates of a node, and delete it. For a machine that still runs, use `node leave`. For a dead machine of the control plane, use `node replace`.',
     examples: { 'Remove a machine that is lost': 'node delete node-3' },
+    guides: ['remove-machine'],
+  },
+  'node replace': {
+    summary: 'remove a dead machine, and add a new one in its place',
+    text: 'Remove a dead machine from the control plane and the cluster, and revoke its certificates. A new machine gets its node id, roles and labels over SSH, and its place in the control plane. The command refuses a machine that is alive. If it is interrupted, run it again.',
+    args: { node: 'id or address of the dead node' },
+    examples: {
+      'Replace a dead machine': 'node replace node-3 root@10.0.0.4',
+      'Only remove it': 'node replace node-3',
+    },
     guides: ['remove-machine'],
   },
   rebalance: {

@@ -87,7 +87,7 @@ function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
   const down = all.flatMap(({ hosts, isHealthy }) => (isHealthy ? [] : hosts.slice(0, 1)));
   const advice =
     all.length >= 3 && down.length > 0
-      ? `bring back ${down.join(' and ')}; for a machine that is lost permanently: docs/guides/control-plane.md`
+      ? `bring back ${down.join(' and ')}; if a machine is lost permanently, replace it: photoncloud-ctl node replace ${down[0]} HOST`
       : 'repair or add members, until three machines have a healthy one: docs/guides/control-plane.md';
   return [{ part: 'store', message, advice }];
 }

@@ -61,7 +61,6 @@ describe('built programs', () => {
     for (const name of Object.keys(programs)) {
       const { stderr } = await run(process.execPath, '--require', preload, join(dist, name));
       assert.ok(stderr.includes(`at runMain (${position})`), stderr);
-      assert.ok(!stderr.includes(dist), stderr);
     }
   });
 

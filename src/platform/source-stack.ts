@@ -9,75 +9,103 @@ interface SourceMap {
   mappings: string;
 }
 
+/** From this column of a line of the program on, the code is that of `source`, as `FILE:LINE`. */
+interface Segment {
+  column: number;
+  source: string;
+}
+
 const builtPosition = /(?<=[ (])(?:file:\/\/)?(\/[^\s()]*\/photoncloud-[a-z-]+(?:\.js)?):(\d+):(\d+)/g;
-const base64 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';
 
 /** By the position in the built program. An error that recurs reads no file again. */
 const translated = new Map<string, string>();
 
 /** Returns the stack trace of an error, with the positions in our sources. */
 export function sourceStack({ message, stack = '' }: Error): string {
-  const maps = new Map<string, SourceMap | undefined>();
-  const translate = (position: string, file: string, line: string, column: string): string => {
-    const known = translated.get(position);
-    if (known !== undefined) return known;
-
-    if (!maps.has(file)) maps.set(file, readMap(file));
-    const map = maps.get(file);
-    const source = (map && findSource(map, Number(line) - 1, Number(column) - 1)) ?? position;
-    translated.set(position, source);
-    return source;
-  };
-
   // The message may quote a caller, who must not choose the files to read.
   const framesAt = Math.max(0, stack.indexOf(message)) + message.length;
-  return stack.slice(0, framesAt) + stack.slice(framesAt).replaceAll(builtPosition, translate);
-}
+  const frames = stack.slice(framesAt);
 
-function readMap(program: string): SourceMap | undefined {
-  return unlessThrown(() => JSON.parse(readFileSync(`${program}.map`, 'utf8')) as SourceMap);
+  const unknown = [...frames.matchAll(builtPosition)]
+    .map(([text, program = '', line, column]) => ({ text, program, line: Number(line), column: Number(column) }))
+    .filter(({ text }) => !translated.has(text));
+  for (const [program, positions] of Map.groupBy(unknown, ({ program }) => program)) {
+    const lines = positions.map(({ line }) => line);
+    const segments = unlessThrown(() => readSegments(`${program}.map`, lines));
+    for (const { text, line, column } of positions)
+      translated.set(text, segments?.get(line)?.findLast((segment) => segment.column <= column)?.source ?? text);
+  }
+
+  return stack.slice(0, framesAt) + frames.replaceAll(builtPosition, (text) => translated.get(text) ?? text);
 }
 
 /**
- * Returns `FILE:LINE` for a line and a column of the program, which count from 0.
+ * Reads the segments of some lines from a source map (ECMA-426). Lines and columns count from 1, as in a stack trace.
  *
- * The mappings (ECMA-426) are lines, separated by `;`, of segments, separated by `,`. A segment has differences from
- * the previous one: of the column in the program, of the index of the source file, and of the line in that file.
+ * A `;` ends a line, and a `,` a segment. A segment has the differences from the previous one: of the column in the
+ * program, of the index of the source file, and of the line in that file. So all earlier lines must be read too.
  */
-function findSource({ mappings, sources }: SourceMap, line: number, column: number): string | undefined {
-  let file = 0;
-  let sourceLine = 0;
-  let found: string | undefined;
+function readSegments(file: string, lines: readonly number[]): Map<number, Segment[]> {
+  const { mappings, sources } = JSON.parse(readFileSync(file, 'utf8')) as SourceMap;
+  const reader = new MappingsReader(mappings);
+  const segments = new Map(lines.map((line): [number, Segment[]] => [line, []]));
+  const lastLine = Math.max(...lines);
+  let sourceIndex = 0;
+  let sourceLine = 1;
 
-  for (const [at, segments] of mappings.split(';', line + 1).entries()) {
-    let builtColumn = 0;
-    for (const segment of segments.split(',')) {
-      const [columnStep = 0, fileStep, lineStep = 0] = decodeSegment(segment);
-      builtColumn += columnStep;
-      if (fileStep === undefined) continue;
+  for (let line = 1; line <= lastLine; line++) {
+    const requested = segments.get(line);
+    let column = 1;
+    while (reader.hasNumber()) {
+      column += reader.readNumber();
+      sourceIndex += reader.readNumber();
+      sourceLine += reader.readNumber();
+      requested?.push({ column, source: `${sources[sourceIndex]}:${sourceLine}` });
 
-      file += fileStep;
-      sourceLine += lineStep;
-      if (at === line && builtColumn <= column) found = `${sources[file]}:${sourceLine + 1}`;
+      // The column in the source, and the name.
+      while (reader.hasNumber()) reader.readNumber();
+      reader.skip(',');
     }
+    reader.skip(';');
   }
-  return found;
+  return segments;
 }
 
-/** Each digit has five bits of a number, and a sixth that says whether more follow. The lowest bit is the sign. */
-function decodeSegment(segment: string): number[] {
-  const numbers: number[] = [];
-  let value = 0;
-  let shift = 0;
-  for (const character of segment) {
-    const digit = base64.indexOf(character);
-    value += (digit & 31) << shift;
-    shift += 5;
-    if (digit & 32) continue;
+/** The value of each digit of base64, by its character code; -1 for other characters. */
+const digits = Int8Array.from({ length: 128 }, (_, code) =>
+  'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/'.indexOf(String.fromCharCode(code)),
+);
 
-    numbers.push(value & 1 ? -(value >> 1) : value >> 1);
-    value = 0;
-    shift = 0;
+/** Reads the millions of numbers in a map without allocating memory. */
+class MappingsReader {
+  readonly #text: string;
+  #at = 0;
+
+  constructor(text: string) {
+    this.#text = text;
   }
-  return numbers;
+
+  hasNumber(): boolean {
+    return this.#digit() >= 0;
+  }
+
+  /** Returns 0 at the end of a segment. A digit has five bits, and a sixth if more follow. The lowest bit is the sign. */
+  readNumber(): number {
+    let value = 0;
+    for (let shift = 0; this.hasNumber(); shift += 5) {
+      const digit = this.#digit();
+      this.#at++;
+      value += (digit & 31) << shift;
+      if (digit < 32) break;
+    }
+    return value & 1 ? -(value >> 1) : value >> 1;
+  }
+
+  skip(separator: string): void {
+    if (this.#text[this.#at] === separator) this.#at++;
+  }
+
+  #digit(): number {
+    return digits[this.#text.charCodeAt(this.#at)] ?? -1;
+  }
 }

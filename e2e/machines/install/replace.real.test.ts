@@ -41,6 +41,12 @@ async function awaitSilence({ ip }: Machine): Promise<void> {
   );
 }
 
+async function reinstall(machine: Machine): Promise<void> {
+  await machine.reinstall();
+  await first.must(`ssh-keygen -R ${machine.ip}`);
+  await trustSsh(first, [machine]);
+}
+
 before(async () => {
   const roles = 'ingress';
   const machines = [{ roles }, { roles }, { roles: 'ingress,builder', labels: 'zone=b' }, { joins: false }] as const;
@@ -50,7 +56,6 @@ before(async () => {
   spare = cluster.machine(4);
   await trustSsh(first, cluster.machines.slice(1));
   await ctl(`control-plane add node-2 node-3 --etcd ${etcdProgram}`);
-  await setTimings(cluster.admin.ctl, { node_grace_s: 5 });
   assert.equal((await setFloatingAddress(cluster.admin, cluster.net.address(100))).code, 0);
   await settledHolder(cluster.admin, 2);
 });
@@ -95,9 +100,19 @@ test('the advised command replaces a dead member, and continues after a kill and
   assert.ok(!(await first.read('/etc/photoncloud/controller.toml')).includes(`${old.ip}:`));
 });
 
+test('a member that was reinstalled replaces itself, at the same address', async () => {
+  await reinstall(spare);
+  await awaitSilence(spare);
+
+  await ctl(`node replace node-3 root@${spare.ip} --yes`);
+  assert.match(await ctl('control-plane list'), /node-3 +etcd .* running.*survives the loss of 1 machine/s);
+});
+
 test('the advice for a failed node, without a new machine, removes it everywhere', async () => {
   await spare.cutPower();
   await awaitSilence(spare);
+  // A new leader waits for two leases before it counts a node as lost.
+  await setTimings(cluster.admin.ctl, { lease_s: 30, node_grace_s: 5 });
 
   const advice = await adviceOf('why node/node-3', 'node-3');
   assert.match(await run(advice.replace(' HOST', ''), 0), /removed from the control plane and the cluster/);
@@ -105,4 +120,17 @@ test('the advice for a failed node, without a new machine, removes it everywhere
   assert.equal(await readRecord(cluster, 'nodes/node-3'), undefined);
   assert.equal((await ctl('control-plane list')).match(/ etcd /g)?.length, 2);
   await settledHolder(cluster.admin, 1);
+});
+
+test('the successor of an ordinary node gets no keys, even if the control plane lacks a member', async () => {
+  await reinstall(old);
+  await ctl(`node add root@${old.ip} --node worker --labels disk=ssd --yes`);
+  await old.cutPower();
+  await revokeLease(cluster, 'liveness/worker');
+  await reinstall(spare);
+
+  assert.match(await ctl(`node replace worker root@${spare.ip} --yes`), /removed from the cluster/);
+  const { ip, labels } = (await readRecord(cluster, 'nodes/worker')) ?? {};
+  assert.deepEqual({ ip, labels }, { ip: spare.ip, labels: { disk: 'ssd' } });
+  await spare.must('test ! -e /etc/photoncloud/ca');
 });

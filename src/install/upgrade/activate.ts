@@ -86,7 +86,8 @@ async function tryRelease(
 
   // The `upgrade` of release 2.0.0 installs no dependencies, and neither does a tarball.
   const shell = await openShell({ signal, terminal });
-  await installDependencies(terminal, [{ name: shell.name, shell, release }]).finally(() => shell.close());
+  await installDependencies(terminal, [{ name: shell.name, shell, release }]);
+  await shell.close();
 
   terminal.out(
     `Switching to PhotonCloud ${release.version}. Unless it becomes ready, this machine rolls back to ${previous.version}.\n`,

@@ -44,8 +44,8 @@ export interface NodeDeleted {
 
 /**
  * Deletes a node. Throws `invalid_argument`, `not_found`, and `unsupported` if its machine has one of several members
- * of the store. Without `force`, also if the node has instances, data or the only controller, or if its agent runs and
- * it is not draining.
+ * of the store. Without `force`, it refuses a node that has instances, data or the only controller, or whose agent runs
+ * while it is not draining.
  * @role operator, changes
  */
 export async function deleteNode(

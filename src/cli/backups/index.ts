@@ -81,9 +81,22 @@ async function runForStack(context: Context, stack: string): Promise<number> {
   const requests = await Promise.all([...services].map((slots) => context.ops.runBackup({ slots })));
   printResult(context, requests, () => undefined);
 
+  return showEach(
+    context,
+    'backup-request',
+    requests.map(({ request }) => request),
+  );
+}
+
+/** Follows activities in turn, until the user interrupts. Returns the exit code of the first one that has failed. */
+async function showEach(
+  context: Context,
+  kind: 'backup-request' | 'backup-deletion',
+  names: readonly string[],
+): Promise<number> {
   let code: number = exitCodes.done;
-  for (const requested of requests) {
-    const ended = await showWait(context, context.ops.waitBackup(requested), forEverMs);
+  for (const name of names) {
+    const ended = await showActivity(context, { kind, name });
     if (ended === exitCodes.interrupted) return ended;
     code ||= ended;
   }
@@ -102,13 +115,7 @@ async function deleteBackups(context: Context, input: BackupDeletion, yes: boole
   });
   if (input.keepFiles) return exitCodes.done;
 
-  let code: number = exitCodes.done;
-  for (const name of started.repositories) {
-    const ended = await showActivity(context, { kind: 'backup-deletion', name });
-    if (ended === exitCodes.interrupted) return ended;
-    if (ended !== exitCodes.done) code = ended;
-  }
-  return code;
+  return showEach(context, 'backup-deletion', started.repositories);
 }
 
 async function include(context: Context, name: string, isIncluded: boolean): Promise<void> {

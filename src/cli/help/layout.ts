@@ -29,6 +29,6 @@ export const layouts: Readonly<Record<string, Readonly<Record<string, string>>>>
   node: {
     'List and add': 'list add token join approve reject label',
     Maintain: 'drain cordon uncordon reboot update-os resume',
-    Remove: 'leave delete uninstall',
+    Remove: 'leave delete replace uninstall',
   },
 };

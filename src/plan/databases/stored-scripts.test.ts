@@ -25,7 +25,11 @@ test('a new server and its jobs have the commands that existing records have', (
   for (const [image, digest] of Object.entries(digests)) {
     const server = serverWith(image);
     const job = databaseJobOf(server, { server: 'main', name: 'web' });
-    assert.equal(digestOf(server.service.run?.command, server.service.health?.command, job.run?.command), digest, image);
+    assert.equal(
+      digestOf(server.service.run?.command, server.service.health?.command, job.run?.command),
+      digest,
+      image,
+    );
     assert.ok(server.engine.provide.includes(loginsFile), image);
   }
 });

@@ -31,7 +31,8 @@ export function repeatsRecord({ tables }: IndexedFacts, { key, type }: Condition
 function noticedTimes({ events, tables }: IndexedFacts): Map<string, string> {
   const times = new Map<string, string>();
   for (const { record } of events)
-    if (record.reason === 'invalid_record') times.set(`invalid_record ${record.details?.['key']}`, record.last_at);
+    if (record.reason === 'invalid_record')
+      times.set(`invalid_record ${String(record.details?.['key'])}`, record.last_at);
   for (const { conditions = [] } of [...recordsOf(tables.nodes), ...recordsOf(tables.statuses)])
     for (const { key, since, type } of conditions) if (key !== undefined) times.set(`${type} ${key}`, since);
   return times;

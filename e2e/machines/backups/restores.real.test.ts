@@ -106,7 +106,7 @@ test('with only a login to the API, the steps of explain get a file and a row ba
     `useradd --create-home ${user}; photoncloud-ctl cert root >/home/${user}/ca.crt; chmod 644 /home/${user}/ca.crt`,
   );
   const login = `cd; photoncloud-ctl login ${first.ip}:${installPorts.controller} --ca-file ca.crt --token-file -`;
-  await first.must(login, { user, input: await ctl('token create --role operator') });
+  await first.must(login, { user, input: await ctl('user token create --role operator') });
   const remote = (line: string): Promise<string> => first.must(`cd; photoncloud-ctl --timeout 5m ${line}`, { user });
   const follow = async (name: string, image: string): Promise<void> => {
     const { compose = '', examples = {} } = topics[name] ?? assert.fail(name);
@@ -222,6 +222,8 @@ test("a new machine in the place of the lost one restores that node's data when 
   await restoreCluster(first);
   await ctl(`backup restore --yes notes --to ${first.name} --detach`);
   await ctl('cluster confirm-restore');
-  await waitFor('the restore', async () => /^notes\/0 +node-1 +node-1 +done/m.test(await ctl('volume moves')));
+  await waitFor('the restore', async () =>
+    /^move\/notes\/\S+ +succeeded/m.test(await ctl('activity list move notes/0')),
+  );
   assert.equal(await inside(first, 'notes', 'cat /data/row'), 'newer\n');
 });

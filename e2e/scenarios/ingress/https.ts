@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { request } from 'node:https';
 import type { TLSSocket } from 'node:tls';
-import type { HostCertificate } from '#plan/explain/why/https.ts';
+import type { HostCertificate } from '#plan/explain/findings/https.ts';
 import { type Cluster, type Output, startCluster } from '#testing/cluster.ts';
 import { demoAppPath } from '#testing/images.ts';
 import { patienceMs } from '#testing/scratch.ts';
@@ -70,7 +70,7 @@ async function addFront(cluster: Cluster, address: string, lifetimeS: number | u
   cluster.scratch.onClose(() => balancer.close().closeAllConnections());
   await apply(cluster, ...nodesOf(cluster, (node) => ({ ...node, roles: ['worker', 'ingress'] })));
   const meta = { ...(await readRecord(cluster, 'meta')), acme: { directory: acme.directory, roots_pem: acme.ownRoot } };
-  const put = await cluster.ctl(['put', 'cluster', '-f', '-'], JSON.stringify(meta));
+  const put = await cluster.ctl(['apply', 'cluster', '-f', '-'], JSON.stringify(meta));
   assert.equal(put.code, 0, put.stderr);
   await nodesActive(cluster);
   return {
@@ -91,7 +91,7 @@ async function addFront(cluster: Cluster, address: string, lifetimeS: number | u
     },
     reaches: (host, state) =>
       eventually(cluster, `${host} to be ${state}`, async () => {
-        const rows = (await cluster.ctlJson<HostCertificate[]>(['tls', 'list'])).filter(
+        const rows = (await cluster.ctlJson<HostCertificate[]>(['domain', 'list'])).filter(
           (row) => row.host === host && row.state !== 'unknown',
         );
         return rows.length > 0 && rows.every((row) => row.state === state) ? rows : undefined;

@@ -13,13 +13,14 @@ import type { Context } from '#cli/core/context.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { enforcementFlag, warnIfUnenforced } from '#cli/output/enforcement.ts';
 import { printChange, printText, printWarnings, progressContext } from '#cli/output/result.ts';
-import { followWait, showWait } from '#cli/output/wait.ts';
+import { followWait } from '#cli/output/wait.ts';
 import { addJoinCommands, listPending } from './join.ts';
+import { addReplaceCommand } from './replace.ts';
 import { addRebootCommand, addUpdateOsCommand } from '#cli/reboots/reboot.ts';
+import { showActivity } from '#cli/activities/show.ts';
 
-/** Adds `node` and its commands. `join` runs photoncloud-agent join. */
-export function addNodeCommands(program: Command, env: Environment, join: () => Promise<void>): void {
-  const parent = program.command('node');
+/** Adds the commands below `node`. `join` runs photoncloud-agent join. */
+export function addNodeCommands(parent: Command, env: Environment, join: () => Promise<void>): void {
   parent
     .command('list')
     .option(
@@ -72,6 +73,7 @@ export function addNodeCommands(program: Command, env: Environment, join: () => 
     );
   addRebootCommand(parent);
   addUpdateOsCommand(parent);
+  addReplaceCommand(parent, env);
   command('leave')
     .addOption(timeoutFlag('how long to wait until it is empty', '5m'))
     .run((context, node, { wait }) => leave(context, node, wait));
@@ -103,13 +105,12 @@ const drainText = ({ id, changed }: DrainStarted): string =>
   `node/${id} ${changed ? 'draining' : 'is draining already'}\n`;
 
 async function drain(context: Context, input: InputOf<'drainNode'>, timeoutMs: number | undefined): Promise<number> {
-  const { node } = input;
   const started = await context.ops.drainNode(input);
   printText(context, started, () => drainText(started));
   printWarnings(context, started);
   return timeoutMs === undefined
     ? exitCodes.done
-    : showWait(context, context.ops.waitDrained({ node, timeoutMs }), timeoutMs);
+    : showActivity(context, { kind: 'drain', name: started.id }, timeoutMs);
 }
 
 async function leave(context: Context, node: string, timeoutMs: number): Promise<number> {

@@ -34,6 +34,7 @@ export const certificateReasons = {
     { service: 'text', expired_at: 'text' },
     ({ service, expired_at }) => `the certificate of ${service} expired ${expired_at}`,
     signerAdvice,
+    'critical',
   ),
   certificate_revoked: row(
     { service: 'text?', problem: 'text?' },
@@ -42,8 +43,9 @@ export const certificateReasons = {
         ? 'its certificates are revoked'
         : `the certificate of ${service} on this node is revoked, and it gets no other: ${problem}`,
     advise`to allow it new certificates: ${commandFor('renewCertificates', { holder: 'service/NAME' })}`,
+    'critical',
   ),
-  identity_lost: row({ problem: 'text', advice: 'text?' }, ({ problem }) => problem, joinAgain),
+  identity_lost: row({ problem: 'text', advice: 'text?' }, ({ problem }) => problem, joinAgain, 'critical'),
   api_unreachable: failure(signerAdvice),
   api_denied: failure("the controller's log shows why it does not sign for this node"),
   // What doctor finds among files with keys.

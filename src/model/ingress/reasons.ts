@@ -54,12 +54,14 @@ export const ingressReasons = {
     ({ bytes, most, service }) =>
       `${service} gets no new or changed routes: its routes take ${bytesText(bytes)}, and the routes of the cluster would exceed their limit of ${bytesText(most)}. Its domains with new access rules respond with 503`,
     ({ edit }) => advise`use fewer routes in its stack, or shorter headers, allow lists and pages: ${edit}`,
+    'critical',
   ),
   auth_refused: row(
     { service: 'text', target: 'text', problem: 'text' },
     ({ service, target, problem }) =>
       `routes of ${service} with forward_auth answer 503, because it may not call ${target}: ${problem}`,
     'apply an MTLSPolicy with access: allow for these services, or name another service in forward_auth',
+    'critical',
   ),
   /** A TCP or UDP route. `cause` chooses the advice; without `node`, it is closed on all. */
   route_closed: row(
@@ -80,6 +82,7 @@ export const ingressReasons = {
         ? advise`free the port (ss -ltunp 'sport = :${listen}' shows the process), or choose ${other}`
         : advise`choose ${other}`;
     },
+    'critical',
   ),
   // Routes that are not served.
   no_ingress: row(
@@ -87,6 +90,7 @@ export const ingressReasons = {
     ({ host, path }) => `no node serves ${host}${path}`,
     ({ edit }) =>
       advise`start a node with Caddy and the role ingress, or add the role to one: ${edit}. See docs/guides/add-machines.md#make-a-node-an-ingress-node. For ${commandFor('dev')}, install Caddy and start a new cluster with --dir`,
+    'critical',
   ),
   dashboard_unserved: row(
     { host: 'text' },
@@ -123,6 +127,7 @@ export const ingressReasons = {
     ({ host, path, secret, problem }) =>
       `${host}${path} answers 503, because basic_auth cannot use ${secret}: ${problem}`,
     advise`set a user and a password: ${commandFor('setRoutePassword', { name: 'NAME', stack: 'STACK', user: 'USER' })}. If it has those, check that a controller runs`,
+    'critical',
   ),
   /** For a route beyond those whose cause the node reports. */
   route_unusable: row(
@@ -150,15 +155,18 @@ export const ingressReasons = {
     {},
     () => 'this node has the role ingress, but serves no domains: caddy.mode is off in the configuration of its agent',
     "set caddy.mode in the agent's configuration, or remove the role ingress from the node",
+    'critical',
   ),
   caddy_unreachable: failure(
     "the agent restarts its own Caddy within a minute if that hangs. Otherwise check that Caddy is installed and runs on the node, and its admin address in the agent's configuration",
+    'critical',
   ),
-  caddy_refused: failure("read Caddy's log on the node"),
+  caddy_refused: failure("read Caddy's log on the node", 'critical'),
   caddy_too_old: row(
     {},
     () => 'its Caddy lacks the PROXY protocol, and refuses connections that use it',
     advise`install Caddy 2.7 or newer on the node, or remove ingress.proxy_protocol: ${commandFor('readForEdit', { kind: 'cluster' })}`,
+    'critical',
   ),
   caddy_outdated: row(
     { node: 'text' },
@@ -284,6 +292,7 @@ export const ingressReasons = {
     { address: 'text', output: 'text' },
     ({ address, output }) => `floating.command could not move ${address} to this node: ${output}`,
     'fix the command, then restart the agent',
+    'critical',
   ),
   floating_not_moved: row(
     {},

@@ -71,7 +71,7 @@ export const nodeReasons = {
     { node: 'text' },
     ({ node }) => `node ${node} has not responded for so long that it counts as failed`,
     ({ node }) =>
-      advise`repair the machine or its agent; if it is lost permanently: ${commandFor('deleteNode', { node })}`,
+      `repair the machine or its agent. If it is lost permanently, replace it, or omit HOST to only remove it: photoncloud-ctl node replace ${node} HOST. A node outside the control plane can also be deleted: photoncloud-ctl node delete ${node} --force`,
     'critical',
   ),
   node_deleted: row(
@@ -101,7 +101,12 @@ export const nodeReasons = {
     'critical',
   ),
   // Its agent and its engines.
-  engine_unreachable: row({ problem: 'text', driver: 'text?', advice: 'text?' }, ({ problem }) => problem, checkEngine),
+  engine_unreachable: row(
+    { problem: 'text', driver: 'text?', advice: 'text?' },
+    ({ problem }) => problem,
+    checkEngine,
+    'critical',
+  ),
   engine_lost: row(
     { problem: 'text', advice: 'text?' },
     ({ problem }) => `its container does not run, and the agent can't start it: ${problem}`,
@@ -184,6 +189,7 @@ export const nodeReasons = {
       `this machine no longer has its address ${address}; ${current === undefined ? 'it has none that peers can reach' : `it has ${current}`}`,
     ({ edit }) =>
       advise`give the machine its address again, or set ip to the new one: ${edit}. With node.follow_address = true the agent does that itself`,
+    'critical',
   ),
   address_refused: row(
     { address: 'text', cause: 'text' },

@@ -129,6 +129,7 @@ test('a value is in its instance, and in no store, export, log, process list or 
   assert.equal(app.variable, sha256Hex(variable));
   const admin = join(cluster.dir, 'admin');
   await must([
+    'cluster',
     'store',
     'credentials',
     '--name',
@@ -140,7 +141,7 @@ test('a value is in its instance, and in no store, export, log, process list or 
     '--ca-dir',
     join(cluster.dir, 'ca'),
   ]);
-  await must(['store', 'export', join(cluster.dir, 'export'), '--config', join(admin, 'config.toml')]);
+  await must(['cluster', 'store', 'export', join(cluster.dir, 'export'), '--config', join(admin, 'config.toml')]);
   const stored = filesBelow(cluster.etcd.dataDir);
   const searched = [...stored, ...filesBelow(cluster.dir), ...globSync('/proc/*/cmdline'), ...memoryOf(two)];
   assert.deepEqual(filesWith(searched, ofShop), []);
@@ -157,7 +158,7 @@ test('a viewer gets no value from any record, event, log or audit record, and no
   const viewer = await logIn(cluster, 'viewer');
   const asViewer = (...args: string[]) => cluster.ctl([...args, ...viewer]);
   const reads = [
-    ['audit', 'list'],
+    ['user', 'audit', 'list'],
     ['events'],
     ['secret', 'list'],
     ['describe', 'service', 'shop-web'],
@@ -167,7 +168,7 @@ test('a viewer gets no value from any record, event, log or audit record, and no
   let seen = '';
   for (const args of [...reads, ...allKinds.map((kind) => ['get', kind])])
     seen += (await asViewer(...args, '-o', 'json')).stdout;
-  const audit = await must(['audit', 'list', '-o', 'json']);
+  const audit = await must(['user', 'audit', 'list', '-o', 'json']);
   assert.deepEqual(
     [contains(seen, [plain]), contains(seen + audit, ofShop), seen.includes('ciphertext')],
     [true, false, false],

@@ -11,7 +11,7 @@ import { machinePortsOf } from '#model/network/publish.ts';
 import { isMachineFile, replicatedVolumeOf, shareableVolumes } from '#model/volumes/mounts.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isKnown, type Known, type Unknown } from '#plan/core/finding.ts';
-import type { HostCertificate } from '#plan/explain/why/https.ts';
+import type { HostCertificate } from '#plan/explain/findings/https.ts';
 import { floatingProblemOf, floatingStateOf } from '#plan/ingress/floating-address.ts';
 import { machineOf } from '#plan/nodes/node-health.ts';
 import { readyInstancesOf, type Voter } from '#plan/reboots/impact.ts';
@@ -88,7 +88,7 @@ function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
   const down = all.flatMap(({ hosts, isHealthy }) => (isHealthy ? [] : hosts.slice(0, 1)));
   const advice =
     all.length >= 3 && down.length > 0
-      ? `bring back ${down.join(' and ')}; for a machine that is lost permanently: docs/guides/control-plane.md`
+      ? `bring back ${down.join(' and ')}; if a machine is lost permanently, replace it: photoncloud-ctl node replace ${down[0]} HOST`
       : 'repair or add members, until three machines have a healthy one: docs/guides/control-plane.md';
   return [{ part: 'store', message, advice }];
 }

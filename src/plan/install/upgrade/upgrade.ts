@@ -3,6 +3,8 @@
 // Guarantees: refuses before the first machine changes. A machine that lies can stop an upgrade, but chooses no release
 // for another one.
 import { advise, commandLine } from '#model/core/advice.ts';
+import { embed } from '#model/core/embed.ts';
+import { withVariables } from '#model/core/shell-word.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { adviceOnOlderFormat, formatMisfit } from '#model/store/format.ts';
 import {
@@ -14,11 +16,16 @@ import {
   unitPrograms,
 } from '#model/install/installation.ts';
 
+const describeInstallation = embed(import.meta, './describe-installation.sh');
+
 /** Prints what `readInstalled` reads. Changes nothing. */
-export const installedScript = `echo "current=$(cat ${installPaths.current}/release.json 2>/dev/null)"
-  echo "previous=$(cat ${installPaths.previous}/release.json 2>/dev/null)"
-  [ ! -e ${installPaths.revertUnit} ] || echo trial=yes; [ ! -d ${installPaths.ca} ] || echo ca=yes
-  ${unitProgramNames.map((program) => `[ ! -e ${unitPrograms[program].settings} ] || echo ${program}=yes`).join('; ')}`;
+export const installedScript = withVariables(describeInstallation, {
+  current: installPaths.current,
+  previous: installPaths.previous,
+  revert_unit: installPaths.revertUnit,
+  ca: installPaths.ca,
+  settings: unitProgramNames.map((program) => `${program}=${unitPrograms[program].settings}`).join(' '),
+});
 
 export interface Installed {
   nodeId: string;

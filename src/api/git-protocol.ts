@@ -116,10 +116,7 @@ export async function* askGit(
   }
   if (end?.['state'] === 'done') return;
   const code = [...codes, ...moreCodes].find((code) => code === end?.['code']) ?? 'api_unreachable';
-  // The dashboard makes actions of the commands in advice. These only lead to a page.
-  const next = shown(end?.['next']);
-  const isSafe = !/photoncloud-ctl(?! (image push|registry login|stack set-env) )/i.test(next ?? '');
   throw new PhotonError(code, shown(end?.['message']) ?? 'the connection to the builder closed', {
-    next: isSafe ? next : undefined,
+    next: shown(end?.['next']),
   });
 }

@@ -32,6 +32,8 @@ export interface ApiError extends WithActions {
   /** What the user can do. */
   advice?: string;
   request_id: string;
+  /** With the code `git_denied`: the public key to add to the repository. */
+  deploy_key?: string;
   /** The change needs host access. To grant it, repeat the request with the ids of the `requests` as `confirmed`. */
   grant_needed?: { requests: unknown[]; may_grant: boolean };
 }

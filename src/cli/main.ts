@@ -5,6 +5,7 @@ import { hostname, userInfo } from 'node:os';
 import { createInterface } from 'node:readline';
 import { isatty } from 'node:tty';
 import { buffer } from 'node:stream/consumers';
+import { programName } from '#model/core/command-table.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { needsFullPackage } from '#model/install/installation.ts';
 import { runMain } from '#platform/program/main.ts';
@@ -99,7 +100,7 @@ const isLocalCluster = /^(cluster )?dev( |$)/.test(args.join(' '));
 const graceMs = args.includes('job') || args.includes('run') ? 30_000 : 2000;
 
 await runMain({
-  name: 'photoncloud-ctl',
+  name: programName,
   ...(isLocalCluster ? { hasChildren: true } : { graceMs }),
   run: async (signal) => {
     try {

@@ -4,6 +4,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { type Command, CommanderError, Option } from '@commander-js/extra-typings';
+import { programName } from '#model/core/command-table.ts';
 import type { UserIdentityOptions } from '#api/user-identity.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { ClusterSection } from '#platform/config.ts';
@@ -297,7 +298,7 @@ function installHostOf(host: Host, open: Open): InstallHost {
 }
 
 function rootCommand(host: Host, commandRunners: Runners) {
-  const program = createCommand('photoncloud-ctl', commandRunners)
+  const program = createCommand(programName, commandRunners)
     .configureOutput({ writeOut: host.terminal.out, writeErr: host.terminal.err })
     .version(version, '--version', 'print the version')
     .helpOption('-h, --help', 'print this help')
@@ -440,7 +441,7 @@ export async function runCommand(host: Host): Promise<number> {
     const error = asPhotonError(thrown);
     if (error.code === 'internal') throw thrown;
     // Printed here, because runMain exits at once: long output would not fit into the buffer of a pipe.
-    host.terminal.err(`photoncloud-ctl: ${error.explain()}\n`);
+    host.terminal.err(`${programName}: ${error.explain()}\n`);
     return error.exitCode;
   }
 }

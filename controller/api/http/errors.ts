@@ -33,7 +33,7 @@ const statusByCode: Partial<Record<ErrorCode, number>> = {
 /** Logs an unexpected exception. */
 export function apiErrorOf(thrown: unknown, { id }: Pick<FastifyRequest, 'id'>, log: Log): ApiError {
   const error = asPhotonError(fromFastify(thrown));
-  const { advice, code, expected, where } = error;
+  const { advice, code, expected, facts, where } = error;
   const status = error instanceof HttpError ? error.status : (statusByCode[code] ?? statusByClass[error.class]);
   const fields = {
     type: `urn:photoncloud:error:${code}`,
@@ -52,6 +52,7 @@ export function apiErrorOf(thrown: unknown, { id }: Pick<FastifyRequest, 'id'>, 
     ...(where !== undefined && { path: where }),
     ...(expected !== undefined && { expected }),
     ...adviceFields(advice),
+    ...(facts.deployKey !== undefined && { deploy_key: facts.deployKey }),
     ...(error instanceof GrantNeeded && { grant_needed: { requests: [...error.requests], may_grant: error.mayGrant } }),
   };
 }

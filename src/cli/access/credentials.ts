@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { NewPipelineToken } from '#ops/access/credentials.ts';
 import type { CredentialSummary, RemainingAccess } from '#ops/access/logins.ts';
@@ -118,7 +119,7 @@ function printList(context: Context, all: CredentialSummary[]): void {
 export function printAuditHint({ terminal }: Context, actor: string): void {
   const name = visible(actor);
   terminal.err(
-    `To see what ${name} did, and which secrets to replace (secret_read): photoncloud-ctl audit list --actor ${name}\n`,
+    `To see what ${name} did, and which secrets to replace (secret_read): ${commandLine('listAudit', { actor: name })}\n`,
   );
 }
 
@@ -134,11 +135,11 @@ export function printRemaining(context: Context, name: string, remaining: Remain
   const { out } = context.terminal;
   if (certificate !== undefined)
     out(
-      `Its certificate for the store stays valid. To revoke it: photoncloud-ctl store credentials --name ${visible(certificate)} --revoke\n`,
+      `Its certificate for the store stays valid. To revoke it: ${commandLine('storeCredentials', { name: visible(certificate), revoke: true })}\n`,
     );
   if (tokens.length === 0) return;
   out(
-    `${name} has created these tokens of pipelines, which stay valid. To revoke one: photoncloud-ctl token revoke ID\n`,
+    `${name} has created these tokens of pipelines, which stay valid. To revoke one: ${commandLine('revokeApiToken', { id: 'ID' })}\n`,
   );
   printList(context, tokens);
 }

@@ -1,5 +1,6 @@
 // login URL, user logout, and user context list|use|delete: chooses the cluster whose API commands use.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import {
   chooseApi,
@@ -74,7 +75,7 @@ async function list({ env, terminal }: LoginHost, { output = 'table' }: GlobalFl
       context.urls.join(),
       context.credential,
     ]);
-    if (rows.length === 0) terminal.err('there is no context; to create one: photoncloud-ctl login URL\n');
+    if (rows.length === 0) terminal.err(`there is no context; to create one: ${commandLine('login', { url: 'URL' })}\n`);
     else terminal.out(renderTable(['NAME', 'CURRENT', 'CLUSTER', 'URL', 'CREDENTIAL'], rows, terminal.colour));
   });
 }

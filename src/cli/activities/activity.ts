@@ -1,5 +1,6 @@
 // activity list|follow|cancel: the long work of the controller, such as moves, reboots and database upgrades.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { type ActivityId, activityIdText, type ActivityKind, activityKinds } from '#model/activities/activity.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { splitKind } from '#cli/core/command.ts';
@@ -43,7 +44,7 @@ async function follow(context: Context, id: ActivityId): Promise<number> {
   const [activity] = await context.ops.listActivities(id);
   if (!activity)
     throw new PhotonError('not_found', `there is no ${activityIdText(id)} to follow`, {
-      next: 'To list all activities: photoncloud-ctl activity list',
+      next: `To list all activities: ${commandLine('listActivities')}`,
     });
 
   const { kind, name, timeout_s: timeoutS } = activity;
@@ -59,7 +60,7 @@ const effects: Partial<Record<ActivityKind, string>> = {
 };
 
 async function cancel(context: Context, id: ActivityId): Promise<void> {
-  const effect = effects[id.kind] ?? `to see its end: photoncloud-ctl activity follow ${activityIdText(id)}`;
+  const effect = effects[id.kind] ?? `to see its end: ${commandLine('followActivity', { kind: activityIdText(id) })}`;
   printText(context, await context.ops.cancelActivity(id), ({ changed }) =>
     changed ? `cancelled: ${effect}\n` : 'there is nothing to cancel\n',
   );

@@ -1,4 +1,5 @@
 // Shows an activity until its outcome, for `activity follow` and for each command that starts one.
+import { commandLine } from '#model/core/advice.ts';
 import { type ActivityId, activityIdText } from '#model/activities/activity.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
@@ -26,7 +27,7 @@ export async function showActivity(context: Context, id: ActivityId, timeoutMs?:
   for (const line of result.activity?.failure?.output ?? []) terminal.err(`${visible(line)}\n`);
   await printFailedOutput(context, result);
   if (result.code === exitCodes.interrupted)
-    terminal.err(`To follow it: photoncloud-ctl activity follow ${activityIdText(id)}\n`);
+    terminal.err(`To follow it: ${commandLine('followActivity', { kind: activityIdText(id) })}\n`);
   else if (result.code !== exitCodes.done && stop !== undefined)
     terminal.err(`${stop}. If one is still off, check its console. To continue, name the same nodes again.\n`);
   return result.code;

@@ -8,7 +8,7 @@ import { Agent } from 'node:https';
 import { urlToHttpOptions } from 'node:url';
 import { isUntrusted, unreachable } from '#api/client.ts';
 import { type ApiError, mediaTypes } from '#api/user-protocol.ts';
-import { adviceFields, adviceIn, commandFor, replaceAction } from '#model/core/advice.ts';
+import { adviceFields, adviceIn, commandFor, commandLine, replaceAction } from '#model/core/advice.ts';
 import { errorCodes, PhotonError } from '#model/core/errors.ts';
 import { installPorts } from '#model/install/installation.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
@@ -42,7 +42,7 @@ export class NoAnswer extends PhotonError {
     );
     const port =
       URL.parse(url)?.port === '' ? `. The address has no port: controllers listen at ${installPorts.controller}` : '';
-    const lost = isUntrusted(cause) ? '' : '. If its machine is lost, see: photoncloud-ctl explain recovery';
+    const lost = isUntrusted(cause) ? '' : `. If its machine is lost, see: ${commandLine('explainTopic', { topic: 'recovery' })}`;
     super('api_unreachable', message, { where: url, next: next + (port || lost), cause });
   }
 }

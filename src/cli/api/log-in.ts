@@ -2,6 +2,7 @@
 // Guarantees: sends no credential before the controller's CA is trusted. Saves only a login that the controller has
 // accepted.
 import { resolve } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import { presentedRoot } from '#api/find-root.ts';
 import {
   type Account,
@@ -83,7 +84,7 @@ async function confirmedCa(url: string, timeoutMs: number, { terminal }: LoginHo
   const { fingerprint, isPublic, rootPem } = await presentedRoot(url, timeoutMs);
   if (isPublic) return undefined;
   terminal.err(
-    `${url} presents the CA sha256:${fingerprint}\nAn admin sees the right one with: photoncloud-ctl get ca -o yaml\n`,
+    `${url} presents the CA sha256:${fingerprint}\nAn admin sees the right one with: ${commandLine('getRecords', { kind: 'ca', output: 'yaml' })}\n`,
   );
   if (await confirm(terminal, 'Is it the same?')) return rootPem;
   throw new PhotonError('invalid_argument', 'the CA is not confirmed, so nothing was sent', {
@@ -96,7 +97,7 @@ async function logInByPassword(server: Login, name: string, flags: LoginFlags, h
   const { terminal } = host;
   if (!terminal.ask)
     throw new PhotonError('invalid_argument', '--user asks for a password, and this is no terminal', {
-      next: "A script uses an API token: give it with --token-file FILE, --token-file - for stdin, or PHOTONCLOUD_TOKEN. Create one on the dashboard's page Account, or after a login in a terminal: photoncloud-ctl token create --personal",
+      next: `A script uses an API token: give it with --token-file FILE, --token-file - for stdin, or PHOTONCLOUD_TOKEN. Create one on the dashboard's page Account, or after a login in a terminal: ${commandLine('createPersonalToken')}`,
     });
   const password = await terminal.ask('password: ', true);
   const code = await terminal.ask('code of your authenticator app, if you have set one up: ');
@@ -119,7 +120,7 @@ async function acceptInvitation(server: Login, token: string, flags: LoginFlags,
       'invalid_argument',
       'could not accept the invitation: it asks for a new password, and this is no terminal',
       {
-        next: 'Run the command in a terminal. A script needs an API token instead: photoncloud-ctl token create --help',
+        next: `Run the command in a terminal. A script needs an API token instead: ${commandLine('createApiToken', { role: 'ROLE' })}`,
       },
     );
   const invited = { ...server, credential: { token } };
@@ -134,7 +135,7 @@ async function acceptInvitation(server: Login, token: string, flags: LoginFlags,
     });
   const body: NewPassword = { password, device: await deviceSecret(env, server), no_session: true };
   await send(invited, { path: accountPaths.password, body }, flags, host);
-  const again = visible(`photoncloud-ctl login ${server.urls.join()} --user ${name}`);
+  const again = visible(commandLine('login', { url: server.urls.join(), user: name }));
   terminal.err(`Your password is set. When the session has expired, log in with: ${again}\n`);
   return startSession(server, { name, password }, flags, host);
 }

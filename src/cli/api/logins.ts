@@ -2,6 +2,7 @@
 // Guarantees: only this user can read their files.
 import { createHmac, randomBytes } from 'node:crypto';
 import { dirname, join } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import type { Context } from '#cli/core/context.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { parseJsonObject } from '#model/core/json.ts';
@@ -55,7 +56,7 @@ export async function readLogin(env: Environment, name: string): Promise<SavedLo
   const login = await findLogin(env, name);
   if (login) return login;
   throw new PhotonError('invalid_argument', `there is no context ${name}`, {
-    next: 'To see all: photoncloud-ctl context list',
+    next: `To see all: ${commandLine('listContexts')}`,
   });
 }
 
@@ -114,7 +115,7 @@ export async function chooseApi(
 /** How to run the commands that also need the user's SSH key, which is on the laptop. */
 const overSsh: Readonly<Record<string, string>> = {
   'node add':
-    'Log in to a machine of the control plane with ssh -A, and run it there. Or create a join token from here, and run the printed command on the new machine: photoncloud-ctl node token create',
+    `Log in to a machine of the control plane with ssh -A, and run it there. Or create a join token from here, and run the printed command on the new machine: ${commandLine('createToken')}`,
   'node replace': 'Log in to a machine of the control plane with ssh -A, and run it there',
   'cluster reconnect': 'Log in to the first machine with ssh -A, and run it there',
 };

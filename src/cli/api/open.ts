@@ -1,4 +1,5 @@
 // Opens the context of a command that works through the API.
+import { commandLine } from '#model/core/advice.ts';
 import { isUntrusted } from '#api/client.ts';
 import { findRoot } from '#api/find-root.ts';
 import { type ClusterAccess, controllersPath } from '#api/user-protocol.ts';
@@ -75,7 +76,7 @@ export async function withNamedCa(
 export function parseToken(text: string): { token: string } {
   if (/^[!-~]{1,4096}$/.test(text.trim())) return { token: text.trim() };
   throw new PhotonError('invalid_argument', 'the token is empty or not valid', {
-    next: 'An admin creates one: photoncloud-ctl token create',
+    next: `An admin creates one: ${commandLine('createApiToken')}`,
   });
 }
 
@@ -108,7 +109,7 @@ export async function openApi(
   const given = saved?.login ?? (await loginOfEnvironment(flags, env));
   if (!given.credential)
     throw new PhotonError('api_denied', 'you have logged out', {
-      next: `Log in: photoncloud-ctl login ${given.urls.join()} --context ${saved?.name}`,
+      next: `Log in: ${commandLine('login', { url: given.urls.join(), context: saved?.name })}`,
     });
   const connection = new Connection(given, timeoutOf(flags, env));
   const closed = new AbortController();
@@ -148,7 +149,7 @@ async function loginOfEnvironment(flags: GlobalFlags, env: Environment): Promise
 function explainMissingCa({ ca_pem: ca }: Login, thrown: unknown): never {
   if (ca !== undefined || !(thrown instanceof PhotonError) || !isUntrusted(thrown.cause)) throw thrown;
   throw new PhotonError('invalid_config', `this machine does not trust the certificate of ${thrown.where}`, {
-    next: 'Set PHOTONCLOUD_CA_FINGERPRINT or PHOTONCLOUD_CA_FILE. An operator prints the file with: photoncloud-ctl cert root',
+    next: `Set PHOTONCLOUD_CA_FINGERPRINT or PHOTONCLOUD_CA_FILE. An operator prints the file with: ${commandLine('printRoot')}`,
   });
 }
 

@@ -1,5 +1,6 @@
 // backup run|verify|list|delete|access: backs up the volumes of services, and shows their backups.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { changingFilesNote, contentWords } from '#model/backups/words.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
@@ -135,7 +136,7 @@ async function list(context: Context, name: string | undefined): Promise<void> {
     out(renderTable(head, rows, colour));
     err(changingFilesNote(found));
     if (found.some(({ snapshots }) => snapshots.some(({ repository }) => repository !== undefined)))
-      err('note: inherited backups do not expire. To delete them: photoncloud-ctl backup delete --inherited\n');
+      err(`note: inherited backups do not expire. To delete them: ${commandLine('deleteInheritedBackups')}\n`);
     for (const [why, some] of Map.groupBy(found, (backups) => backups.incomplete))
       if (why !== undefined)
         err(

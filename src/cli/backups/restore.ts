@@ -1,5 +1,6 @@
 // backup restore: restores the data of a service, and with it a previous revision.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { parseRestoreTime } from '#ops/core/time-options.ts';
 import type { RestoreRevisionInput } from '#ops/moves/restore.ts';
@@ -13,7 +14,7 @@ import { printResult, printsData, progressContext } from '#cli/output/result.ts'
 import { showWait } from '#cli/output/wait.ts';
 import { showActivity } from '#cli/activities/show.ts';
 
-const forRows = 'For rows of a database: photoncloud-ctl explain restore-rows\n';
+const forRows = `For rows of a database: ${commandLine('explainTopic', { topic: 'restore-rows' })}\n`;
 
 export function addRestoreCommand(group: Command): void {
   group

@@ -1,5 +1,6 @@
 // backup target add|list|test|delete: manages the places for backups. Keys never come from arguments.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { locationOf, type NewStorage } from '#plan/backups/targets.ts';
 import { idArgument, wholeNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -9,16 +10,16 @@ import { visible } from '#platform/terminal.ts';
 const coverage = [
   'By default, the controller schedules a backup of named volumes, and of directories such as ./data, daily at 00:00 UTC; backup.schedule changes that.',
   'It schedules none for other bind mounts, network file systems and volumes of jobs.',
-  'To see the last backup of each volume: photoncloud-ctl volume list',
-  'To see the schedule of a volume, or why it has none: photoncloud-ctl volume show NAME',
-  'To see backups that fail: photoncloud-ctl status',
+  `To see the last backup of each volume: ${commandLine('listVolumes')}`,
+  `To see the schedule of a volume, or why it has none: ${commandLine('showVolume', { name: 'NAME' })}`,
+  `To see backups that fail: ${commandLine('clusterStatus')}`,
 ].join('\n');
 const staysOnNode =
   '\nUnless all nodes mount this directory, backups stay on the node that made them, even if the data moves.\nA directory is no protection against an intruder: root on a node can delete its backups. Use S3 or SFTP for that.';
 const forRecovery = `
-The oldest S3 or SFTP target also gets the backup of the cluster's configuration. To check that: photoncloud-ctl doctor store
+The oldest S3 or SFTP target also gets the backup of the cluster's configuration. To check that: ${commandLine('diagnoseCluster', { topics: ['store'] })}
 To recover from the loss of the first machine, keep outside of the cluster: this location, its keys, and the recovery key that install has printed.
-If you do not have the recovery key, create a new one now: photoncloud-ctl cluster recovery-key`;
+If you do not have the recovery key, create a new one now: ${commandLine('replaceRecoveryKey')}`;
 
 export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Array>): void {
   const group = parent.command('target');
@@ -52,12 +53,12 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
       const note = locationOf(location).type === 'directory' ? staysOnNode : forRecovery;
       if (added.excluded.length > 0)
         context.terminal.err(
-          `warning: still excluded from backups: ${visible(added.excluded.join(', '))}. To change that: photoncloud-ctl backup include NAME\n`,
+          `warning: still excluded from backups: ${visible(added.excluded.join(', '))}. To change that: ${commandLine('includeInBackups', { name: 'NAME' })}\n`,
         );
       if (added.tested) printWarnings(context, added.tested);
       const saved = added.tested
         ? 'tested and saved'
-        : `saved, but not tested. To test it: photoncloud-ctl backup target test ${added.name}`;
+        : `saved, but not tested. To test it: ${commandLine('testBackupTarget', { name: added.name })}`;
       printText(context, added, () => `backup-target/${added.name} ${saved}\n${coverage}${note}\n`);
     });
   group.command('list').run((context) => list(context));

@@ -1,6 +1,7 @@
 // app search|show|install|update: installs the apps of catalogs as stacks.
 import { readFile } from 'node:fs/promises';
 import { type Command, Option } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { collect, deploymentFlags, timeoutOf } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { allowFlag, laterFlag } from '#cli/output/host-access.ts';
@@ -135,7 +136,7 @@ async function run(context: Context, given: AppInput, { dryRun, ...flags }: Flag
   const options = { ...flags, isOwn: true, timeoutMs: timeoutOf(flags) };
   const code = await deploy(context, stack, (consent) => ops.deployApp({ ...input, ...consent }), options);
   if (code !== exitCodes.done && code !== exitCodes.invalid)
-    terminal.err(`to wait for its URL, or to change its --host: photoncloud-ctl app update ${stack}\n`);
+    terminal.err(`to wait for its URL, or to change its --host: ${commandLine('deployApp', { stack })}\n`);
   return code;
 }
 

@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
@@ -92,7 +93,7 @@ export async function signedGeneration(
       `the certificate is for the key of the CA ${saved?.issuing.caId}, which the cluster has had`,
       {
         where: '--signed-ca',
-        next: 'Each rotation needs a new key. Write a request with: photoncloud-ctl cert rotate-ca --ca-csr FILE',
+        next: `Each rotation needs a new key. Write a request with: ${commandLine('rotateCa', { csr: 'FILE' })}`,
       },
     );
   const authorities = saved ?? (await acceptAnswer(options, answer, { clusterId, names, now: clock.now() }));

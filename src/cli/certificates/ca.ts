@@ -1,5 +1,6 @@
 // cert init, cert rotate-ca: creates the keys of a CA in the CA directory, and has them recorded in the cluster.
 // Guarantees: keys and PEM data never reach the store or the terminal.
+import { commandLine } from '#model/core/advice.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { CaStatus } from '#ops/certificates/ca.ts';
 import { listGenerations } from '#pki/ca/authority.ts';
@@ -67,9 +68,9 @@ export async function rotateCa(context: Context, options: RotationOptions): Prom
     terminal.out(`the next CA is published; it signs once every node trusts it\n`);
     printGeneration(context, generation);
     terminal.out(
-      `Copy that directory into the CA directory of every other controller: photoncloud-ctl control-plane sync\n`,
+      `Copy that directory into the CA directory of every other controller: ${commandLine('syncControlPlane')}\n`,
     );
-    terminal.out(`To see the progress: photoncloud-ctl cert rotate-ca --status\n`);
+    terminal.out(`To see the progress: ${commandLine('caRotationStatus')}\n`);
   });
   return exitCodes.done;
 }

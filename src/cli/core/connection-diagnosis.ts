@@ -1,12 +1,13 @@
 // Finds the wrong option behind a refused connection to the store, with a TLS handshake and the client certificate.
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { clusterOf } from '#pki/ca/authority.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import type { StoreIdentity, StoreOptions } from '#store/options.ts';
 
-const makeFiles = 'to create them, run photoncloud-ctl store credentials on a machine with the CA directory';
+const makeFiles = `to create them, run ${commandLine('storeCredentials')} on a machine with the CA directory`;
 
 /**
  * Returns an error that names the wrong options, if they caused the refusal, and else `thrown`. `clusterId`: the
@@ -57,7 +58,7 @@ async function wrongHandshake(connection: StoreOptions): Promise<PhotonError | u
     if (answer === 'plain')
       return mistake(
         'the store does not use TLS, but the endpoint is https',
-        connection.tls?.advice() ?? 'Secure the store with photoncloud-ctl store secure, or use http',
+        connection.tls?.advice() ?? `Secure the store with ${commandLine('secureStore')}, or use http`,
       );
     if (answer === 'refused' && identity.cert === undefined)
       return mistake(

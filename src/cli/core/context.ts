@@ -1,6 +1,7 @@
 // The contexts of commands: the operations and the output, and for commands with direct access also the store.
 // Guarantees: if the store does not respond within the timeout, a call fails with an error that names the endpoints.
 import type { WebSocket } from 'ws';
+import { commandLine } from '#model/core/advice.ts';
 import type { Clock, Random, Store } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { AgentsContext, ChannelsContext } from '#ops/core/agents.ts';
@@ -43,7 +44,7 @@ export function limitStore(store: Store, endpoints: readonly string[], timeoutMs
   const where = endpoints.join(', ');
   const hint =
     endpoints.length > 1
-      ? 'Most of its members must run. To see which ones do: photoncloud-ctl control-plane list'
+      ? `Most of its members must run. To see which ones do: ${commandLine('listControlPlane')}`
       : 'Check that the store runs and that --endpoints names it';
   const silence = (): PhotonError =>
     new PhotonError('store_timeout', `the store did not respond within ${timeoutMs / 1000} s`, { where, next: hint });

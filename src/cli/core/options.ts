@@ -2,6 +2,7 @@
 import { accessSync, constants } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import { checkConfig, type ClusterSection, readConfig } from '#platform/config.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OutputFormat } from './context.ts';
@@ -87,7 +88,7 @@ export function timeoutOf(flags: GlobalFlags, env: Environment): number {
 export function clusterOf(settings: Settings): string {
   if (settings.cluster_id !== undefined) return settings.cluster_id;
   throw new PhotonError('invalid_argument', 'you are not logged in, and no cluster id is set', {
-    next: 'Log in: photoncloud-ctl login URL. To make this machine a cluster: sudo photoncloud-ctl install. For direct access to the store, set --cluster, PHOTONCLOUD_CLUSTER, or cluster_id under [cluster] in the configuration file',
+    next: `Log in: ${commandLine('login', { url: 'URL' })}. To make this machine a cluster: sudo ${commandLine('install')}. For direct access to the store, set --cluster, PHOTONCLOUD_CLUSTER, or cluster_id under [cluster] in the configuration file`,
   });
 }
 
@@ -106,7 +107,7 @@ function checkReadable(env: Environment): void {
     'invalid_config',
     `no cluster is configured for this user, who can't read ${machineConfigFile}`,
     {
-      next: `Run the command with sudo, log in (photoncloud-ctl login URL), or ask an admin for direct access (photoncloud-ctl store credentials) and put its files into ${dirname(ownConfigFile(env))}`,
+      next: `Run the command with sudo, log in (${commandLine('login', { url: 'URL' })}), or ask an admin for direct access (${commandLine('storeCredentials')}) and put its files into ${dirname(ownConfigFile(env))}`,
     },
   );
 }

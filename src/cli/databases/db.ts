@@ -1,6 +1,7 @@
 // db create|list|attach|detach|allow|disallow|shell|rotate|upgrade|restore: database servers, and the databases
 // that apps have on them.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange } from '#model/core/generated.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
@@ -76,7 +77,7 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
       const engine = server && parseImage(server.image)?.engine;
       if (!engine)
         throw new PhotonError('not_found', `${name} is not a server of db create`, {
-          next: `To list the servers: photoncloud-ctl db list. For a database of your own service, run its client with: photoncloud-ctl exec ${name} CLIENT`,
+          next: `To list the servers: ${commandLine('listDatabases')}. For a database of your own service, run its client with: ${commandLine('exec', { service: name, command: ['CLIENT'] })}`,
         });
       // A restored server has databases that no service has asked for.
       if (
@@ -85,10 +86,10 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         !server.databases.some((candidate) => candidate.database === database)
       )
         throw new PhotonError('not_found', `${name} has no database ${database}`, {
-          next: 'To list them: photoncloud-ctl db list',
+          next: `To list them: ${commandLine('listDatabases')}`,
         });
       const [primary, second] = server.members?.filter(({ role }) => role === 'primary') ?? [];
-      const next = `To see why: photoncloud-ctl why ${name}`;
+      const next = `To see why: ${commandLine('explainSubject', { subject: name })}`;
       if (server.members && !primary) throw new PhotonError('not_found', `${name} has no known primary`, { next });
       if (second)
         throw new PhotonError('conflict', `two members of ${name} report that they are the primary`, { next });
@@ -219,8 +220,8 @@ function keptTextOf({ restore, server }: ListedServer): string {
   if (restore?.kept_as === undefined) return '';
   const { database, kept_as: kept } = restore;
   return `${server}: its last restore kept the previous ${database} as ${kept}. It stays until you drop it; a drop is not recorded.
-  To read it: photoncloud-ctl db shell ${server} -d ${kept}
-  To drop it: photoncloud-ctl db shell ${server} -- -c 'DROP DATABASE "${kept}"'\n`;
+  To read it: ${commandLine('databaseShell', { server, database: kept })}
+  To drop it: ${commandLine('databaseShell', { server, clientArguments: ['-c', `DROP DATABASE "${kept}"`] })}\n`;
 }
 
 function tableOf(servers: readonly ListedServer[], colour: boolean): string {

@@ -4,6 +4,7 @@
 // store, as it would let them run programs as this user.
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
+import { commandLine } from '#model/core/advice.ts';
 import { readTable } from '#platform/config.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { findProgram, runTool } from '#platform/system/exec.ts';
@@ -78,9 +79,9 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
     // The journal would keep a link.
     const mayPrint = terminal.interactive || !process.env['JOURNAL_STREAM'];
     const link = mayPrint ? await ctl(['cluster', 'dashboard']).catch(() => undefined) : undefined;
-    terminal.out(`dashboard   ${link?.trim() ?? 'to get a link, run photoncloud-ctl dashboard'}\n`);
+    terminal.out(`dashboard   ${link?.trim() ?? `to get a link, run ${commandLine('createLoginLink')}`}\n`);
     terminal.out(
-      `logs        ${dir}/*.log\n\nIn another shell:\n${unsetOthers()}  export PHOTONCLOUD_CONFIG=${config}\n  photoncloud-ctl status\n\nIt runs until Ctrl-C.\n`,
+      `logs        ${dir}/*.log\n\nIn another shell:\n${unsetOthers()}  export PHOTONCLOUD_CONFIG=${config}\n  ${commandLine('clusterStatus')}\n\nIt runs until Ctrl-C.\n`,
     );
     await machine.untilOver();
     return exitCodes.done;

@@ -1,5 +1,6 @@
 // alert add|list|test|delete: manages the channels that get alerts.
 import { type Command, Option } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { collect, durationFlag, idArgument } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { printTable, printText } from '#cli/output/result.ts';
@@ -31,7 +32,7 @@ export function addAlertCommands(cluster: Command, stdin: () => Promise<Uint8Arr
       return done(
         context,
         added,
-        added.tested ? 'accepted a test, and is saved' : `saved. To try it: photoncloud-ctl alert test ${name}`,
+        added.tested ? 'accepted a test, and is saved' : `saved. To try it: ${commandLine('testAlertChannel', { name })}`,
       );
     });
   group.command('list').run((context) => list(context));

@@ -1,5 +1,6 @@
 // status: prints an overview of the cluster, and what needs the operator's attention.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { formatVersion, oldestFormat } from '#model/store/format.ts';
@@ -42,7 +43,7 @@ function versionsText({ format, versions }: ClusterStatus): string {
     format < formatVersion &&
     versions.length === 1 &&
     versions[0]?.version === version;
-  const next = isUnfinished ? '. To raise it: photoncloud-ctl upgrade --finish' : '';
+  const next = isUnfinished ? `. To raise it: ${commandLine('finishUpgrade')}` : '';
   return visible([...texts, `format ${format ?? 'unknown'}${next}`].join('; '));
 }
 

@@ -1,6 +1,6 @@
 // The global options that say which cluster a command uses. Few users need them, so `explain connection` lists them
 // instead of `--help`.
-import { programName } from './texts.ts';
+import { programName } from '#model/core/command-table.ts';
 
 export const connectionOptions = [
   ['--endpoints <urls>', 'store endpoints, separated by commas (PHOTONCLOUD_ENDPOINTS)'],

@@ -1,13 +1,14 @@
 // explain [TOPIC | KIND[.FIELD…]]: shows how to do a task that has no command, or the fields of a record from its
 // schema.
 import { type Command, Help } from '@commander-js/extra-typings';
+import { programName } from '#model/core/command-table.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
 import { allKinds, findKind, isOperatorKind } from '#ops/store/kinds.ts';
 import type { Terminal } from '#platform/terminal.ts';
 import { connectionHelp } from './connection.ts';
-import { exampleLine, guidePath, programName } from './texts.ts';
+import { exampleLine, guidePath } from './texts.ts';
 import { type Topic, topics } from './topics.ts';
 
 /** Adds `explain`, which needs no cluster. */

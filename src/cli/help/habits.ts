@@ -2,10 +2,10 @@
 // Guarantees: a habit only replaces words of a command line, and hides none of our commands. A habit that would stop or
 // delete a service only names our command, whose meaning may differ.
 import type { CommandUnknownOpts as Command } from '@commander-js/extra-typings';
+import { programName } from '#model/core/command-table.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { commandOf, readCommandLine, replaceWords, subcommand } from '#cli/core/command-line.ts';
 import { expandAliases, findAlias } from './aliases.ts';
-import { programName } from './texts.ts';
 
 /**
  * `runs`: our words, which replace the habit's. `ignores`: options that would change nothing. `use`: the commands to

@@ -1,5 +1,6 @@
 // Gives the commands their texts, their groups and the form of their help.
 import { type CommandUnknownOpts as Command, Help, type Option } from '@commander-js/extra-typings';
+import { programName } from '#model/core/command-table.ts';
 import { shortName } from '#model/install/installation.ts';
 import { accessTexts } from './commands/access.ts';
 import { appTexts } from './commands/apps.ts';
@@ -14,7 +15,7 @@ import { type CommandTexts, commonArguments } from './commands/text.ts';
 import { optionHint } from './habits.ts';
 import { layouts } from './layout.ts';
 import { docsDirectory } from '#model/install/installation.ts';
-import { exampleLine, guidePath, programName } from './texts.ts';
+import { exampleLine, guidePath } from './texts.ts';
 
 export const commandTexts: CommandTexts = {
   ...stackTexts,

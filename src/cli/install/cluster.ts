@@ -1,6 +1,7 @@
 // Command line definitions of `cluster`. Its commands load on demand.
 import { isIPv4 } from 'node:net';
 import { type Command, InvalidArgumentError } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { addSealCommands } from '#cli/secrets/master-key.ts';
@@ -95,7 +96,7 @@ function printReconnected(context: DirectContext, { ip, isRestore, result, stepO
 
 function failedText(failed: readonly string[], stepOnNode: string): string {
   const deletions = failed.flatMap((name) =>
-    name.startsWith('node/') ? `  photoncloud-ctl node delete ${name.slice(5)} --force\n` : [],
+    name.startsWith('node/') ? `  ${commandLine('deleteNode', { node: name.slice(5), force: true })}\n` : [],
   );
   return [
     `\nCould not reconnect ${failed.join(', ')}. Fix that first, and run the same command again.\n`,

@@ -6,6 +6,7 @@ import { access, constants, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
 import { stringify } from 'smol-toml';
+import { commandLine } from '#model/core/advice.ts';
 import { fileError, makeDirectory } from '#platform/system/files.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
@@ -200,7 +201,7 @@ async function refuseExisting({ store, clusterId, endpoints }: DirectContext): P
   if (!kv) return;
   throw new PhotonError('already_exists', `cluster ${clusterId} exists already`, {
     where: endpoints.join(', '),
-    next: 'Use this cluster, or choose another id with --cluster: init never overwrites. After an interrupted init, run photoncloud-ctl store secure',
+    next: `Use this cluster, or choose another id with --cluster: init never overwrites. After an interrupted init, run ${commandLine('secureStore')}`,
   });
 }
 

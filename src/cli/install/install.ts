@@ -1,6 +1,7 @@
 // Command line definitions of `install` and `uninstall`, and of the hidden `machine`, which packages and SSH call. All
 // load on demand.
 import { type Command, Option } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { parseBackupKeys } from '#pki/ca/recovery-file.ts';
@@ -83,7 +84,7 @@ function refuseConnectionFlags(program: Command<[], GlobalFlags>): void {
       'invalid_argument',
       `${flag} would have no effect: install uses only the cluster of this machine`,
       {
-        next: 'Omit the flag. To add this machine to another cluster, run there: photoncloud-ctl node token create',
+        next: `Omit the flag. To add this machine to another cluster, run there: ${commandLine('createToken')}`,
       },
     );
 }

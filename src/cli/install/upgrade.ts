@@ -1,5 +1,6 @@
 // Command line definition of `upgrade`, which loads on demand.
 import { type Command, Option } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { count } from '#model/core/count.ts';
@@ -42,7 +43,7 @@ function printUpgraded(context: DirectContext, { format, result, version }: Upgr
     const limit = format < firstFormatWithDeployments ? ', in which no stack can be deployed' : '';
     if (result.may_finish)
       context.terminal.out(`The cluster keeps format ${format}${limit}. Next:
-  photoncloud-ctl upgrade --finish     raise the format, for good
-  photoncloud-ctl upgrade --rollback   roll back to the previous release\n`);
+  ${commandLine('finishUpgrade')}     raise the format, for good
+  ${commandLine('rollBackUpgrade')}   roll back to the previous release\n`);
   });
 }

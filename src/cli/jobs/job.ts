@@ -1,5 +1,6 @@
 // job run|list|stop: starts, lists and stops runs of jobs.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { scheduleOf } from '#model/jobs/defaults.ts';
 import { age, parseDuration } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
@@ -54,11 +55,11 @@ async function start(context: Context, job: string, detach: boolean, timeoutMs?:
   progressContext(context).terminal.out(`job-run/${created.id} created\n`);
   const { code, run } = await followWait(context, context.ops.waitRun({ run: created.id, timeoutMs }), timeoutMs ?? 0);
   if (!run || !isOver(run)) {
-    if (run) terminal.err(`the run continues; stop it with: photoncloud-ctl job stop ${run.run_id}\n`);
+    if (run) terminal.err(`the run continues; stop it with: ${commandLine('stopRun', { run: run.run_id })}\n`);
     return code;
   }
   printResult(context, run, ({ run_id: id, state }) => {
-    if (state !== 'succeeded') terminal.err(`for its output: photoncloud-ctl job logs ${id}\n`);
+    if (state !== 'succeeded') terminal.err(`for its output: ${commandLine('readJobOutput', { run: id })}\n`);
   });
   return exitCodeOfRun(run);
 }

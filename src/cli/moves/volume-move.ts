@@ -1,5 +1,6 @@
 // volume move|choose|copy: moves data to another node, or uses a marked copy.
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { parseBytes } from '#model/core/bytes.ts';
 import { parseDuration } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
@@ -89,7 +90,7 @@ function addCopyCommands(volume: Command): void {
     .requiredOption('--node <node>', 'the node with that copy')
     .run(async (context, name, as, { node }) => {
       const started = await context.ops.copyVolume({ name, as, node });
-      const mount = `to mount ${as}, name it in a service, then run: photoncloud-ctl volume bind SERVICE/0 ${node}`;
+      const mount = `to mount ${as}, name it in a service, then run: ${commandLine('bindVolume', { slot: 'SERVICE/0', node })}`;
       printText(context, started, () => `${mount}\n${readingAdvice}`);
       return showActivity(context, { kind: 'move', name: started.id });
     });

@@ -1,6 +1,7 @@
 // mesh endpoints|policies|connections SERVICE, policy explain --live: shows calls on this machine as its sidecars and
 // its kernel see them.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import type { ConnectionView, EndpointsView, PairView, PoliciesView } from '#model/network/sidecar-view.ts';
@@ -71,7 +72,7 @@ function printEndpoints(
   else if (endpoints.length > 0)
     context.terminal.out(`${service} has instances, but no service on this machine has called it recently\n`);
   else if (exists)
-    context.terminal.out(`no instance of ${service} is ready; for the reason: photoncloud-ctl why ${service}\n`);
+    context.terminal.out(`no instance of ${service} is ready; for the reason: ${commandLine('explainSubject', { subject: service })}\n`);
   else
     context.terminal.out(`no service on this machine has called ${service} recently, or ${service} does not exist\n`);
 }

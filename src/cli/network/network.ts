@@ -1,6 +1,7 @@
 // network enable: turns on the WireGuard mesh for the containers of an installed cluster, and shows which nodes are
 // connected.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { defaultWireguardRange } from '#model/network/wireguard.ts';
 import type { EnabledNetwork } from '#ops/network/wireguard.ts';
@@ -9,7 +10,7 @@ import { printText } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 
 const untested =
-  'this command has tried no call between containers: the agents test the routed ones, and photoncloud-ctl problems shows a path that fails\n';
+  `this command has tried no call between containers: the agents test the routed ones, and ${commandLine('listProblems')} shows a path that fails\n`;
 
 export function addNetworkCommands(network: Command): void {
   network
@@ -29,6 +30,6 @@ export function addNetworkCommands(network: Command): void {
 
 function textOf({ changed, range, since_install: isFromInstall }: EnabledNetwork): string {
   if (isFromInstall)
-    return 'this cluster was installed with a WireGuard mesh; to try its paths: photoncloud-ctl doctor network\n';
+    return `this cluster was installed with a WireGuard mesh; to try its paths: ${commandLine('diagnoseCluster', { topics: ['network'] })}\n`;
   return `the WireGuard mesh ${range} is ${changed ? 'requested' : 'already requested'}; waiting for the nodes to connect\n`;
 }

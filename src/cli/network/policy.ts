@@ -2,6 +2,7 @@
 // rules.
 // policy suggest: prints the policies that allow the calls of the last day.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import type { AccessExplanation, CallExplanation } from '#ops/network/explain.ts';
 import { idArgument } from '#cli/core/command.ts';
@@ -46,7 +47,7 @@ const betweenNodes = {
   wireguard:
     'on a direct path, WireGuard encrypts TCP and UDP calls, and the firewalls of both nodes check them; HTTP and gRPC pass the sidecars',
   sidecars:
-    "calls by name pass the sidecars; a container's address cannot be called without photoncloud-ctl network enable",
+    `calls by name pass the sidecars; a container's address cannot be called without ${commandLine('enableNetwork')}`,
 };
 
 function linesOf(explanation: AccessExplanation | CallExplanation): string[] {

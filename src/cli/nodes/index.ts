@@ -1,5 +1,6 @@
 // Command line definitions of `node`, and the commands that drain and remove nodes.
 import { type Command, Option } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { NodeDeleted, NodeLeft } from '#ops/nodes/delete.ts';
@@ -126,7 +127,7 @@ async function leave(context: Context, node: string, timeoutMs: number): Promise
   }
   const { code, ...left } = await followWait(context, wait(), timeoutMs);
   if (left.outcome === 'done') return finishDeletion(context, left);
-  context.terminal.err(`node/${node} was not deleted; to continue: photoncloud-ctl node leave ${node}\n`);
+  context.terminal.err(`node/${node} was not deleted; to continue: ${commandLine('leaveNode', { node })}\n`);
   return code;
 }
 

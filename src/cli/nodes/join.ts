@@ -1,5 +1,6 @@
 // node add, node token …, node approve|reject, node list --pending: the commands that let machines join.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { age } from '#model/core/duration.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
@@ -97,7 +98,7 @@ async function create(context: Context, options: TokenOptions): Promise<void> {
       `It works within ${age(options.ttlMs)}, for ${count(options.uses, 'machine')}, and is not shown again. On the new machine, as root:
   1. Install the package of PhotonCloud, such as with: apt install ./photoncloud_*.deb
   2. Run the command above.
-  3. Only then run: photoncloud-ctl install
+  3. Only then run: ${commandLine('install')}
 `,
     );
   });
@@ -116,7 +117,7 @@ export async function listPending(context: Context, match: string | undefined): 
     await printDocuments(context, 'waiting-machine', [...shown, ...invalid]);
     for (const [sender, number] of hidden)
       context.terminal.err(
-        `${count(number, 'more machine')} from ${sender}. To find one by its key or host name: photoncloud-ctl node list --pending KEY\n`,
+        `${count(number, 'more machine')} from ${sender}. To find one by its key or host name: ${commandLine('findPendingMachine', { key: 'KEY' })}\n`,
       );
   });
 }

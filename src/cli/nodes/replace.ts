@@ -1,5 +1,6 @@
 // Command line definition of `node replace`, which loads on demand.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import type { Replaced } from '#install/control-plane/replace.ts';
@@ -33,7 +34,7 @@ function describeReplaced(result: Replaced, host: string | undefined): string {
   if (host !== undefined) lines.push(`node/${id} is active on ${host}${wasMember ? ', and in the control plane' : ''}`);
   if (lostData.length > 0)
     lines.push(
-      `the data of ${lostData.join(', ')} was on the dead machine. To recover it, see: photoncloud-ctl problems`,
+      `the data of ${lostData.join(', ')} was on the dead machine. To recover it, see: ${commandLine('listProblems')}`,
     );
   return `${lines.join('\n')}\n`;
 }

@@ -1,10 +1,11 @@
 // What several commands print about backups: their columns, and how to read a restored volume.
+import { commandLine } from '#model/core/advice.ts';
 import { contentWords } from '#model/backups/words.ts';
 import type { BackupAges } from '#plan/backups/findings.ts';
 import { ageOf } from './columns.ts';
 
 /** Says how to get data out of a volume that no service mounts. */
-export const readingAdvice = 'To copy files from it, see: photoncloud-ctl explain restore-files\n';
+export const readingAdvice = `To copy files from it, see: ${commandLine('explainTopic', { topic: 'restore-files' })}\n`;
 
 /** Returns the age and the content of the newest backup, and the age of the newest checked one with its result. */
 export function backupCells(ages: BackupAges, nowMs: number): [string, string, string] {

@@ -2,6 +2,7 @@
 // Guarantees: confirms only the requests that it has printed.
 import { Option } from '@commander-js/extra-typings';
 import { stringify } from 'yaml';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { type Consent, GrantNeeded } from '#ops/write/grant-requests.ts';
 import type { AccessRequest } from '#plan/grants/request.ts';
@@ -139,7 +140,7 @@ export async function withConsent<R>(
         'invalid_argument',
         'this needs a grant, and uses kept files or variables that a deployer may have set; nothing was written',
         {
-          next: 'Run the command in a terminal to check them. For variables, you can also set each yourself: photoncloud-ctl stack set-env STACK NAME',
+          next: `Run the command in a terminal to check them. For variables, you can also set each yourself: ${commandLine('setStackVariable', { stack: 'STACK', name: 'NAME' })}`,
         },
       );
     const allowHostAccess = hasFlag && !isOfDeployer;

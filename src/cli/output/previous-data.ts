@@ -1,4 +1,5 @@
 // What a user needs after a restore: where the other state of the data is, and how to read it.
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Context } from '#cli/core/context.ts';
 import { visible } from '#platform/terminal.ts';
@@ -8,7 +9,7 @@ import { printsData } from './result.ts';
 export async function printPreviousData(context: Context, service: string): Promise<void> {
   if (printsData(context)) return;
   const { err, out } = context.terminal;
-  const later = 'To see it later: photoncloud-ctl volume list';
+  const later = `To see it later: ${commandLine('listVolumes')}`;
   const { copies, unanswered } = await context.ops.listPreviousData({ service }).catch((thrown: unknown) => {
     if (!(thrown instanceof PhotonError)) throw thrown;
     // The restore is done, so the command must not fail.
@@ -18,7 +19,7 @@ export async function printPreviousData(context: Context, service: string): Prom
   if (copies.length > 0)
     out(`Previous data is kept in:\n${copies.map((row) => `  ${visible(row.volume)} on ${row.node_id}\n`).join('')}`);
   if (copies.some(({ volume }) => !volume.startsWith('/')))
-    out('To read it, copy it into a new volume: photoncloud-ctl volume copy VOLUME NEW-NAME --node NODE\n');
+    out(`To read it, copy it into a new volume: ${commandLine('copyVolume', { name: 'VOLUME', as: 'NEW-NAME', node: 'NODE' })}\n`);
   for (const { node_id: node, problem } of unanswered)
     err(`could not ask ${node} for previous data: ${visible(problem)}. ${later}\n`);
 }

@@ -1,4 +1,5 @@
 // Prints the progress of operations on stacks and compose files.
+import { commandLine } from '#model/core/advice.ts';
 import { describeFinding } from '#compose/file/findings.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -66,7 +67,7 @@ export function printUrls(
   for (const url of urls) terminal.out(`${stack} is at ${url}\n`);
   if (urls.some((url) => url.startsWith('https:') && !before.includes(url)))
     terminal.err(
-      'HTTPS needs the name to point at an ingress node. To check its certificate: photoncloud-ctl tls list\n',
+      `HTTPS needs the name to point at an ingress node. To check its certificate: ${commandLine('listHostCertificates')}\n`,
     );
 }
 

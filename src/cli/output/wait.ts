@@ -1,5 +1,5 @@
 // Shows the progress of a wait: in place on a terminal, else one line for each change.
-import { textOf } from '#model/core/advice.ts';
+import { commandLine } from '#model/core/advice.ts';
 import type { Clock } from '#platform/ports.ts';
 import { age } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
@@ -61,7 +61,7 @@ export async function followWait<R extends WaitResult>(
     terminal.err(`the store did not respond${endpoints.length > 0 ? `: ${endpoints.join(', ')}` : ''}\n`);
   else if (outcome === 'timed_out' || outcome === 'failed') {
     if (pending?.advice !== undefined) terminal.err(`to fix it: ${visible(pending.advice)}\n`);
-    if (pending?.about !== undefined) terminal.err(`for details: photoncloud-ctl why ${pending.about}\n`);
+    if (pending?.about !== undefined) terminal.err(`for details: ${commandLine('explainSubject', { subject: pending.about })}\n`);
   }
   return { ...result, code: codes[outcome] };
 }
@@ -98,10 +98,10 @@ class Board {
   show(all: readonly (Progress & { name: string })[]): void {
     const width = Math.max(...all.map(({ name }) => name.length));
     const { interactive, colour, columns } = this.#terminal;
-    const linesOf = (textOf: (progress: Progress) => string): string[] =>
+    const linesOf = (describe: (progress: Progress) => string): string[] =>
       all.map((row) => {
         const tone = row.state === 'done' ? 'good' : row.state === 'failed' ? 'bad' : 'warn';
-        return `${row.name.padEnd(width)}  ${paint(textOf(row), tone, colour)}`;
+        return `${row.name.padEnd(width)}  ${paint(describe(row), tone, colour)}`;
       });
     const before = this.#printed;
     // A wrapped line takes two rows of the terminal, and the cursor would return to the wrong one.

@@ -116,7 +116,7 @@ async function status(context: Context, subject: ServiceOrStack, waitMs?: number
     if (!canary) return result;
     const { calls, lines } = await readCanaryCalls(context, service);
     canaryLines.push(...lines);
-    if (canary.ready_at !== undefined) canaryLines.push(`next: ${adviceOn('canary_waiting', { service })}`);
+    if (canary.ready_at !== undefined) canaryLines.push(`next: ${adviceOn('canary_waiting', { service }).text}`);
     return { ...result, ...(calls && { calls }) };
   });
   const results = [found].flat();

@@ -1,6 +1,7 @@
 // secret rotate-key, cluster seal and cluster unseal.
 // Guarantees: the shares are printed before the cluster uses their key. No share comes from the argument list.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { follow } from '#ops/core/stream.ts';
@@ -21,7 +22,7 @@ const keyIsStolen = [
   false,
 ] as const;
 const afterTheft =
-  "The cluster's own keys are replaced. Now set new values, encrypt your manifests again, and let clients trust only the new: photoncloud-ctl tls root\n";
+  `The cluster's own keys are replaced. Now set new values, encrypt your manifests again, and let clients trust only the new: ${commandLine('readInternalRoot')}\n`;
 const backupFollows =
   'The controllers write a backup within five minutes. Earlier backups and exports need the previous key.\n';
 
@@ -69,7 +70,7 @@ async function seal(context: Context, isLost: boolean, isStolen: boolean): Promi
     throw new PhotonError('aborted', 'nothing was changed, and these shares are void');
   await rotate(context, { shares: result.shares, is_lost: isLost, is_stolen: isStolen });
   terminal.err(
-    `The master key is on no disk. Each time that all controllers have stopped: photoncloud-ctl cluster unseal\n${backupFollows}`,
+    `The master key is on no disk. Each time that all controllers have stopped: ${commandLine('unsealKey')}\n${backupFollows}`,
   );
 }
 

@@ -3,6 +3,7 @@
 import { readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import type { ImageBuild } from '#compose/build.ts';
 import { type ComposeBundle, contentOf, packBundle, usualFiles } from '#compose/bundle.ts';
 import { parseEnvFile } from '#compose/file/env-file.ts';
@@ -114,7 +115,7 @@ export async function confirmedVariables(
     'invalid_argument',
     'variables of the cluster choose what is sent from this machine; nothing was written',
     {
-      next: `If that is intended, give them the same values in .env or the shell. To remove one: photoncloud-ctl stack unset-env ${stack} NAME`,
+      next: `If that is intended, give them the same values in .env or the shell. To remove one: ${commandLine('unsetStackVariables', { stack, names: ['NAME'] })}`,
     },
   );
 }

@@ -1,6 +1,7 @@
 // env list|set|unset: reads and changes the environment variables of a service, or those of a stack's compose files.
 // Guarantees: the value of an environment variable never comes from the arguments.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isVariableName } from '#model/stacks/rules.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
@@ -56,7 +57,7 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
 
 function refusal(owner: string, problem: string): PhotonError {
   return new PhotonError('invalid_argument', problem, {
-    next: `Use: photoncloud-ctl env set ${owner} NAME, and type or pipe the value`,
+    next: `Use: ${commandLine('setServiceVariable', { service: owner, name: 'NAME' })}, and type or pipe the value`,
   });
 }
 
@@ -101,6 +102,6 @@ async function findStackOf({ ops }: Context, service: string): Promise<string> {
   const [stack] = records.map(({ record }) => recordOfDocument('service', record).stack);
   if (stack !== undefined) return stack;
   throw new PhotonError('invalid_argument', `the service ${service} belongs to no stack`, {
-    next: `Its record has its environment variables: photoncloud-ctl get service ${service} -o yaml`,
+    next: `Its record has its environment variables: ${commandLine('getRecords', { kind: 'service', ids: [service], output: 'yaml' })}`,
   });
 }

@@ -1,5 +1,6 @@
 // stack deploy --from, and stack pause|resume|approve|webhook|disconnect: stacks that follow a git repository.
 import { type Command, Option } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { parseHostFlag } from '#compose/added-routes.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -108,7 +109,7 @@ export async function deployFrom(
     return connect({ ...input, newKey: false });
   });
   terminal.err(
-    `The cluster looks for a new commit every ${pollEveryMs / 1000} s. To deploy each push at once: photoncloud-ctl stack webhook ${stack}\n`,
+    `The cluster looks for a new commit every ${pollEveryMs / 1000} s. To deploy each push at once: ${commandLine('stackWebhook', { stack })}\n`,
   );
   return flags.detach ? exitCodes.done : showCommit(context, stack, request, flags.wait);
 }
@@ -207,7 +208,7 @@ async function approve(
 export function addFollowingCommands(stacks: Command): void {
   stacks.command('pause <stack>').run(async (context, stack) => {
     await context.ops.pauseStack({ stack });
-    printText(context, { stack }, () => `${stack} is paused; to continue: photoncloud-ctl stack resume ${stack}\n`);
+    printText(context, { stack }, () => `${stack} is paused; to continue: ${commandLine('resumeStack', { stack })}\n`);
   });
   stacks
     .command('resume <stack>')
@@ -218,7 +219,7 @@ export function addFollowingCommands(stacks: Command): void {
       return printText(
         context,
         request,
-        () => `${stack} follows its repository; to see the progress: photoncloud-ctl stack status ${stack}\n`,
+        () => `${stack} follows its repository; to see the progress: ${commandLine('stackStatus', { stack })}\n`,
       );
     });
   deploymentFlags(stacks.command('approve <stack> <commit>'))
@@ -231,8 +232,8 @@ export function addFollowingCommands(stacks: Command): void {
     .run(async (context, stack, { rotate }) => {
       const webhook = await context.ops.stackWebhook({ stack, rotate });
       printText(context, webhook, ({ secret, url }) => `URL:    ${url}\nsecret: ${secret}\n`);
-      const advice = `The git server must reach this address, and trust the CA that this prints: photoncloud-ctl cert root
-For a URL with a public certificate, point a name at an ingress node that runs a controller, and add the line "dashboard_host: NAME" with: photoncloud-ctl edit cluster`;
+      const advice = `The git server must reach this address, and trust the CA that this prints: ${commandLine('printRoot')}
+For a URL with a public certificate, point a name at an ingress node that runs a controller, and add the line "dashboard_host: NAME" with: ${commandLine('readForEdit', { kind: 'cluster' })}`;
       if (!webhook.is_dashboard_host) context.terminal.err(`${advice}\n`);
     });
   stacks.command('disconnect <stack>').run(async (context, stack) => {

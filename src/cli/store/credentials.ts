@@ -1,6 +1,8 @@
 // store credentials [--name NAME]: creates, renews or revokes an operator's credentials for the store, or lists the
 // users.
 import { join, resolve } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
+import { programName } from '#model/core/command-table.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -54,7 +56,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
   return asAdministrator(context, options.ca, async ({ storeCa, foreignCa, admin, access }) => {
     if (!admin || !access)
       throw new PhotonError('unsupported', 'etcd does not accept certificates of this cluster', {
-        next: 'Run photoncloud-ctl store secure first',
+        next: `Run ${commandLine('secureStore')} first`,
       });
     if (options.list) {
       printTable(context, await access.operators(user), ['USER', 'ROLE'], (user) => [user.user, user.role]);
@@ -109,7 +111,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     });
     const until = timestamp(issued.notAfter);
     printResult(context, { user, role: granted, config_file: written, expires_at: until }, () =>
-      terminal.out(`${user} has the role ${granted} until ${until}: photoncloud-ctl --config ${written}\n`),
+      terminal.out(`${user} has the role ${granted} until ${until}: ${programName} --config ${written}\n`),
     );
     noteInvitations(context, ended);
     return exitCodes.done;

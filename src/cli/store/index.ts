@@ -1,5 +1,6 @@
 // Command line definitions of `store`.
 import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import type { CaSource } from '#install/store/certificates.ts';
@@ -50,7 +51,7 @@ function parseDirectRole(text: string): DirectRole {
   if (role) return role;
   throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is not a role with direct access to the store`, {
     expected: directRoles.join(' or '),
-    next: 'A viewer or a deployer logs in to the API, with OIDC or as a user: photoncloud-ctl user invite NAME --role ROLE',
+    next: `A viewer or a deployer logs in to the API, with OIDC or as a user: ${commandLine('inviteUser', { name: 'NAME', roles: ['ROLE'] })}`,
   });
 }
 
@@ -108,7 +109,7 @@ export function explainDenied(thrown: unknown): unknown {
   return new PhotonError('store_denied', message, {
     where,
     expected: 'the role admin',
-    next: 'Create one on a machine with the CA directory: photoncloud-ctl store credentials --name NAME --role admin --out DIR. Then add --config DIR/config.toml. To compact or defragment the store, it is enough to run the command as root on that machine',
+    next: `Create one on a machine with the CA directory: ${commandLine('storeCredentials', { name: 'NAME', role: 'admin', out: 'DIR' })}. Then add --config DIR/config.toml. To compact or defragment the store, it is enough to run the command as root on that machine`,
     cause,
   });
 }

@@ -1,4 +1,5 @@
 // store export, import and copy: checks their arguments, and prints their results.
+import { commandLine } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { TransferSummary } from '#install/store/export-import.ts';
@@ -9,7 +10,7 @@ const rightsText = {
   saved: 'users and their rights are included, passwords are not',
   denied: "users and their rights were left out: to copy them, use credentials with the store's role root",
   restored: 'users and their rights are restored, and authentication is on',
-  open: 'authentication is off, so every client has full access: run photoncloud-ctl store secure',
+  open: `authentication is off, so every client has full access: run ${commandLine('secureStore')}`,
 } as const;
 
 export function printSummary(context: StoreContext, what: string, summary: TransferSummary): number {
@@ -32,7 +33,7 @@ export function printSummary(context: StoreContext, what: string, summary: Trans
 export function printExport(context: StoreContext, path: string, summary: TransferSummary): number {
   const code = printSummary(context, `written to ${path}`, summary);
   context.terminal.err(
-    'The master key is not in the export, and no secret can be read without it. It is in: photoncloud-ctl cluster backup\n',
+    `The master key is not in the export, and no secret can be read without it. It is in: ${commandLine('backUpCluster')}\n`,
   );
   return code;
 }

@@ -1,6 +1,7 @@
 // volume list|show|bind|release|start-empty|start-unchecked|delete: shows where data is and what uses it, lets
 // instances start without it, or deletes it.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { changingFilesNote } from '#model/backups/words.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { exitCodes } from '#model/core/errors.ts';
@@ -62,7 +63,7 @@ export function addVolumeCommands(program: Command): void {
         context.terminal.out(`${slots.startsWith('/') ? 'services' : slots} may start on ${node} with ${data}\n`);
         if (last !== undefined)
           context.terminal.out(
-            `The last backup of the previous data is ${last}. Until it expires: photoncloud-ctl backup restore ${slots} ${last}\n`,
+            `The last backup of the previous data is ${last}. Until it expires: ${commandLine('restoreBackup', { slots, snapshot: last })}\n`,
           );
       },
     );

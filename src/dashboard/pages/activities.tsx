@@ -1,9 +1,10 @@
 // The long work of the controller, such as moves and reboots: its state, its progress, and the action that cancels it.
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Notice, Section } from '#dashboard/ui/layout.tsx';
-import { ctl, Sentence, Status, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
+import { Sentence, Status, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
 import { Meter } from '#dashboard/ui/usage.tsx';
 
 export type Activity = ResultOf<'listActivities'>[number];
@@ -89,7 +90,7 @@ export function CancelActivity({ activity }: { activity: Activity }) {
       input={{ kind, name }}
       stack={stack}
       changes={[{ subject: description, action: 'update', notes: [texts.effect] }]}
-      command={ctl('activity', 'cancel', idOf(activity))}
+      command={commandLine('cancelActivity', { kind: idOf(activity) })}
     />
   );
 }

@@ -1,6 +1,7 @@
 // The command that joins a machine, and the machines that ask to join without a token.
 import { useState } from 'react';
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
@@ -9,7 +10,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, CopyField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Facts, Failure, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, flags, printable, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
+import { printable, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
 
 type Machine = RecordOf<'waiting-machine'>;
 
@@ -45,11 +46,11 @@ function useNewNode() {
     reset();
     setRoles([]);
   };
-  return { input, words: flags({ node: input.node, roles: roles.join() }), fields, onClose };
+  return { input, fields, onClose };
 }
 
 export function AddNode() {
-  const { fields, input, onClose, words } = useNewNode();
+  const { fields, input, onClose } = useNewNode();
   return (
     <Action
       label="Add a node"
@@ -64,7 +65,7 @@ export function AddNode() {
           notes: ['you get a command with which one machine joins, within an hour'],
         },
       ]}
-      command={ctl('node', 'token', 'create', ...words)}
+      command={commandLine('createToken', input)}
       onClose={onClose}
       showResult={(token) => <JoinSteps {...token} isIngress={input.roles.includes('ingress')} />}
     >
@@ -100,7 +101,7 @@ function JoinSteps({
       {/* `install` prepares Docker and the firewall. Without the join, it would create another cluster. */}
       <CopyField
         label="Join the cluster"
-        text={`${command} && ${ctl('install')}`}
+        text={`${command} && ${commandLine('install')}`}
         hint="It is shown only once. Keep it secret until you have used it."
       />
       <JoinState id={id} />
@@ -184,7 +185,7 @@ export function WaitingMachines() {
 }
 
 function Decide({ decision, hostname, ip, key_sha256: key, machine_id: machine, remote_ip: remote }: Machine) {
-  const { fields, input, onClose, words } = useNewNode();
+  const { fields, input, onClose } = useNewNode();
   const [isCompared, setCompared] = useState(false);
   const decided = (after: string) =>
     [
@@ -203,7 +204,7 @@ function Decide({ decision, hostname, ip, key_sha256: key, machine_id: machine, 
           operation="approveMachine"
           input={{ ...input, machine, key }}
           changes={decided('approved')}
-          command={ctl('node', 'approve', machine, '--key', key, ...words)}
+          command={commandLine('approveMachine', { ...input, machine, key })}
           isIncomplete={!isCompared}
           onOpen={() => setCompared(false)}
           onClose={onClose}
@@ -221,7 +222,7 @@ function Decide({ decision, hostname, ip, key_sha256: key, machine_id: machine, 
         operation="rejectMachine"
         input={{ machine }}
         changes={decided('rejected')}
-        command={ctl('node', 'reject', machine)}
+        command={commandLine('rejectMachine', { machine })}
       />
     </>
   );

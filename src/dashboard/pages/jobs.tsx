@@ -1,11 +1,12 @@
 // The jobs, and one job with its runs and the output of one run.
 import { Link, useLocation, useParams } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable, Table } from '#dashboard/ui/table.tsx';
-import { ctl, Output, Paragraph, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { Output, Paragraph, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { unknown } from '#dashboard/ui/usage.tsx';
 
 type Run = NonNullable<ResultOf<'listJobs'>[number]['last_run']>;
@@ -85,7 +86,7 @@ function JobPage({ job, selected }: { job: string; selected: string | undefined 
         input={{ job }}
         stack={service.stack}
         changes={[{ subject: `job-run/${job}`, action: 'create', notes: ['a new run starts now'] }]}
-        command={ctl('job', 'run', job)}
+        command={commandLine('runJob', { job })}
         onDone={({ id }) => navigate(`/jobs/${id}`)}
       />
     </>
@@ -159,7 +160,7 @@ function RunOutput({ run, stack }: { run: Run; stack: string | undefined }) {
           differences: [{ path: 'desired', before: 'running', after: 'stopped' }],
         },
       ]}
-      command={ctl('job', 'stop', id)}
+      command={commandLine('stopRun', { run: id })}
     />
   );
   return (

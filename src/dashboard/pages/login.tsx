@@ -3,6 +3,7 @@
 import { startAuthentication } from '@simplewebauthn/browser';
 import { useMutation } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import { loginPaths, type OidcLogin } from '#api/user-protocol.ts';
 import { call, deviceSecret, post, statusOf } from '#dashboard/api/client.ts';
 import { logIn, useLoginMethods } from '#dashboard/api/current-user.ts';
@@ -150,7 +151,7 @@ export function Login() {
           <UserLogin onDone={enter} />
           <p className="muted">
             No login? Ask an admin for an invitation. An operator also gets a link with{' '}
-            <code>photoncloud-ctl dashboard</code>.
+            <code>{commandLine('createLoginLink')}</code>.
           </p>
         </div>
       )}

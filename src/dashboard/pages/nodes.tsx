@@ -1,12 +1,13 @@
 // The nodes, and one node with its conditions, usage and instances.
 import { lazy, Suspense } from 'react';
 import { Link, useParams } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Facts, Failure, Loaded, Loading, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable, Table } from '#dashboard/ui/table.tsx';
-import { ctl, Paragraph, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { Paragraph, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Amount, Meter, unknown } from '#dashboard/ui/usage.tsx';
 import { AddNode, WaitingMachines } from './add-node.tsx';
 import { History } from './events.tsx';
@@ -139,7 +140,7 @@ function NodeActions({ node: { node_id: node, intent: before = 'active' } }: { n
             notes: [note],
           },
         ]}
-        command={ctl('node', label.toLowerCase(), node)}
+        command={commandLine(operation, { node })}
       />
     ));
 }

@@ -1,11 +1,11 @@
 // The nodes and devices of the WireGuard mesh. A cluster without one shows nothing.
 import { useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
-import { advise, commandFor } from '#model/core/advice.ts';
+import { advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, Paragraph } from '#dashboard/ui/text.tsx';
+import { Paragraph } from '#dashboard/ui/text.tsx';
 
 export function Peers() {
   const { data: peers = [] } = useRecords('peer');
@@ -49,7 +49,7 @@ function DeleteDevice({ peer: { address, name } }: { peer: RecordOf<'peer'> }) {
           notes: ['the device no longer reaches the cluster'],
         },
       ]}
-      command={ctl('peer', 'delete', name)}
+      command={commandLine('deleteDevice', { name })}
     />
   );
 }

@@ -1,11 +1,12 @@
 // The action that starts a rebalance.
 import { useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { type Change, Changes } from '#dashboard/ui/changes.tsx';
 import { Loaded } from '#dashboard/ui/layout.tsx';
-import { ctl, printable } from '#dashboard/ui/text.tsx';
+import { printable } from '#dashboard/ui/text.tsx';
 
 type Preview = ResultOf<'previewRebalance'>;
 type Step = Preview['steps'][number];
@@ -38,7 +39,7 @@ export function StartRebalance() {
       title="Move instances to nodes that have joined or returned"
       operation="startRebalance"
       input={{ withData }}
-      command={withData ? ctl('rebalance', '--with-data') : ctl('rebalance')}
+      command={withData ? commandLine('startRebalance', { withData: true }) : commandLine('startRebalance')}
       isIncomplete={
         preview.isFetching || !preview.isSuccess || preview.data.under_way || preview.data.steps.length === 0
       }

@@ -1,10 +1,11 @@
 // The reboot of a node: whether one is pending or under way, and its start.
 import { useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Loaded, Notice } from '#dashboard/ui/layout.tsx';
-import { ctl, Paragraph, Sentence } from '#dashboard/ui/text.tsx';
+import { Paragraph, Sentence } from '#dashboard/ui/text.tsx';
 import { hasEnded, useActivities } from './activities.tsx';
 
 const timeoutMs = 30 * 60_000;
@@ -44,7 +45,7 @@ export function RebootNode({ node }: { node: string }) {
       operation="startReboot"
       input={{ steps, timeoutMs }}
       changes={[{ subject: `node/${node}`, action: 'update', notes: [does, ...notes, ...warnings] }]}
-      command={ctl('node', 'reboot', node)}
+      command={commandLine('reboot', { nodes: [node] })}
       look="danger"
       isIncomplete={preview.isFetching || !preview.isSuccess}
       onOpen={() => setOpen(true)}
@@ -65,7 +66,7 @@ function RebootProgress({ node, name }: { node: string; name: string | undefined
   return (
     <p role="status">
       <Sentence text={hasEnded(run) ? `Stopped: ${run.message}. ` : run.message} />
-      {hasEnded(run) && <Sentence text={run.advice ?? ''} isAdvice />}
+      {hasEnded(run) && <Sentence text={run.advice ?? ''} actions={run.advice_actions} />}
     </p>
   );
 }

@@ -1,12 +1,13 @@
 // The secrets, and one secret with its versions.
 // Guarantees: a value is read only after the user has confirmed that, and is shown only until the dialog closes.
 import { Link, useLocation, useParams } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { TextArea, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Page, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { Command, ctl, Status, Time } from '#dashboard/ui/text.tsx';
+import { Command, Status, Time } from '#dashboard/ui/text.tsx';
 import { ServiceLinks } from './subjects.tsx';
 
 interface Named {
@@ -16,8 +17,6 @@ interface Named {
 
 const watch = ['secret', 'service'] as const;
 const titleOf = ({ name, stack }: Named): string => (stack ? `${stack}/${name}` : name);
-const commandOf = (verb: string, { name, stack }: Named, ...more: string[]): string =>
-  ctl('secret', verb, name, ...(stack ? ['--stack', stack] : []), ...more);
 
 export function Secrets() {
   const { first, second } = useParams();
@@ -67,7 +66,7 @@ function SecretPage({ secret }: { secret: Named }) {
         changes={[
           { subject: `secret/${title}`, action: 'delete', notes: ['this deletes all its versions permanently'] },
         ]}
-        command={commandOf('delete', secret)}
+        command={commandLine('deleteSecret', secret)}
         onDone={() => navigate('/secrets')}
       />
       <Write existing={secret} users={users} />
@@ -114,7 +113,7 @@ function Show({ secret, version }: { secret: Named; version: string }) {
       operation="showSecret"
       input={{ ...secret, version }}
       stack={secret.stack}
-      command={commandOf('show', secret, version)}
+      command={commandLine('showSecret', { ...secret, version })}
       showResult={({ value }) => <Value base64={value} />}
     >
       <p>The value appears on your screen, and the audit records that you have read it.</p>
@@ -155,12 +154,7 @@ function Write({ existing, users = [] }: { existing?: Named; users?: readonly st
         { subject: `secret/${titleOf(secret)}`, action: existing ? 'update' : 'create' },
         ...users.map((name) => ({ subject: `service/${name}`, action: 'update' as const, notes })),
       ]}
-      command={commandOf(
-        existing ? 'set' : 'create',
-        { ...secret, name: secret.name || 'NAME' },
-        '--from-file',
-        'FILE',
-      )}
+      command={commandLine(existing ? 'setSecret' : 'createSecret', { ...secret, name: secret.name || 'NAME', file: 'FILE' })}
       isIncomplete={secret.name === '' || value === ''}
       onOpen={reset}
       onDone={reset}

@@ -1,12 +1,13 @@
 // Shows and changes the environment variables of a stack, or of one service.
 import { useMutation } from '@tanstack/react-query';
 import { type ReactNode, useEffect, useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, TextArea, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Failure, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, printable, QuietButton } from '#dashboard/ui/text.tsx';
+import { printable, QuietButton } from '#dashboard/ui/text.tsx';
 
 /** The variables of a stack are for its compose files. */
 type Owner = { stack: string; service?: undefined } | { stack: string | undefined; service: string };
@@ -97,19 +98,18 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
 
 /** Returns the part of an `Action` that sets a variable, or with null removes it. */
 function changeOf({ stack, service }: Owner, name: string, value: string | null) {
-  const verb = value === null ? 'unset' : 'set';
   return service === undefined
     ? ({
         operation: 'setStackVariables',
         input: { stack: stack ?? '', setVariables: { [name]: value } },
         stack,
-        command: ctl('stack', `${verb}-env`, stack ?? '', name),
+        command: value === null ? commandLine('unsetStackVariables', { stack: stack ?? '', names: [name] }) : commandLine('setStackVariable', { stack: stack ?? '', name }),
       } as const)
     : ({
         operation: 'changeService',
         input: { service, variables: { [name]: value } },
         stack,
-        command: ctl('env', verb, service, name),
+        command: value === null ? commandLine('unsetServiceVariables', { service, names: [name] }) : commandLine('setServiceVariable', { service, name }),
       } as const);
 }
 

@@ -124,6 +124,24 @@ function databaseCreation({ image, name, replicas, stack, wait }: CommandInput<'
   );
 }
 
+/** What each kind of activity is called, and what its cancellation leaves. */
+const cancellations = {
+  move: ['the move', 'the data stays where it was'],
+  rebalance: ['the rebalance', 'instances that have moved stay on their new nodes'],
+  reboot: ['the reboot', 'no further node reboots'],
+  'os-update': ['the update', 'no further node is updated'],
+  'database-change': ['the change', 'the controller stops it, or acknowledges its failure'],
+  takeover: ['the takeover', 'the stack is deleted, and the old containers start'],
+} as const;
+
+function cancellation(input: CommandInput<'cancelActivity'>): Target | undefined {
+  if (!Object.hasOwn(cancellations, input.kind)) return undefined;
+  const kind = input.kind as keyof typeof cancellations;
+  const [noun, note] = cancellations[kind];
+  const label = input.name === undefined ? `cancel ${noun}` : `cancel ${noun} of ${input.name}`;
+  return run(label, 'cancelActivity', { ...input, kind }, note);
+}
+
 function editLabel({ id, kind }: CommandInput<'readForEdit'>): string {
   if (id !== undefined) return `edit the ${kind} ${id}`;
   return kind === 'cluster' ? 'edit the record of the cluster' : `edit the record ${kind}`;
@@ -195,11 +213,9 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
 
   // Volumes
   bindVolume: (input) => run(`bind ${input.slot} to ${input.node}`, 'bindVolume', input, `it starts only on this node, with the data there${input.machineIsOff ? `. ${offNote}` : ''}`),
-  cancelMove: (input) => run(`cancel the move of ${input.name}`, 'cancelMove', input, 'the data stays where it was'),
   chooseVolume: (input) => run(`continue with the copy on ${input.node}`, 'chooseVolume', { ...input, confirm: true }, 'the app loses what it has written to the current copy since'),
   copyVolume: (input) => run(`copy ${input.name} to ${input.as}`, 'copyVolume', input, 'a new volume gets the files of this copy'),
   deleteVolume: volumes,
-  listMoves: volumes,
   listVolumes: volumes,
   moveVolume: (input) => input.machineIsOff ? run(`continue ${input.name} on ${input.to}`, 'moveVolume', input, `the app continues with the older copy there. ${offNote}`) : volumes(),
   releaseVolumes: (input) => input.slots.length === 1 ? run(`start ${input.slots.join()} without its data`, 'releaseVolumes', input, 'its next instance may start on any node, with empty volumes') : run(`start ${input.slots.join(', ')} without their data`, 'releaseVolumes', input, 'their next instances may start on any node, with empty volumes'),
@@ -223,7 +239,6 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
 
   // Databases
   allowDatabases: serverPage,
-  cancelDatabaseChange: serverPage,
   createDatabaseServer: databaseCreation,
   databaseShell: ({ server }) => terminal(server),
   detachDatabase: servicePage,
@@ -235,17 +250,12 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   // Nodes and networks
   addNodes: nodes,
   approveMachine: nodes,
-  cancelOsUpdate: () => run('cancel the update', 'cancelReboot', {}, 'no further node is updated'),
-  cancelRebalance: () => run('cancel the rebalance', 'cancelRebalance', {}, 'instances that have moved stay on their new nodes'),
-  cancelReboot: () => run('cancel the reboot', 'cancelReboot', {}, 'no further node reboots'),
   createToken: nodes,
   deleteDevice: nodes,
   deleteNode: (input) => run(`delete the node ${input.node}`, 'deleteNode', input, input.force ? 'it leaves the cluster, even with instances or data' : 'it leaves the cluster'),
   drainNode: nodePage,
   enableNetwork: () => run('turn the network on', 'enableNetwork', {}, 'the nodes connect their containers by WireGuard'),
   explainPolicy: (input) => show(`see whether ${input.source} may call ${input.target}`, 'explainPolicy', input),
-  followOsUpdate: nodes,
-  followReboot: nodes,
   leaveNode: ({ node }) => run(`remove the node ${node}`, 'leaveNode', { node, timeoutMs: 3_600_000 }, 'it is drained, and then deleted. Keep this page open until then'),
   listNodes: nodes,
   listPeers: nodes,
@@ -277,6 +287,11 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   listUsers: users,
   revokeApiToken: users,
   whoAmI: () => page('open your account', '/account'),
+
+  // Activities
+  cancelActivity: cancellation,
+  followActivity: overview,
+  listActivities: overview,
 
   // Status, logs and alerts
   addAlertChannel: alerts,

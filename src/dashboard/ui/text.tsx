@@ -50,21 +50,6 @@ export function Time({ at }: { at: string | undefined }) {
   );
 }
 
-/** A command line with these arguments, quoted for a shell. */
-export function ctl(...words: readonly (string | number)[]): string {
-  const quoted = words
-    .map(String)
-    .map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`));
-  return ['photoncloud-ctl', ...quoted].join(' ');
-}
-
-/** The flags for `ctl` of the values that are set. A list repeats its flag. */
-export function flags(values: Record<string, string | boolean | readonly string[] | undefined>): string[] {
-  return Object.entries(values).flatMap(([name, value]) =>
-    [value].flat().flatMap((item) => (item === true ? `--${name}` : item ? [`--${name}`, item] : [])),
-  );
-}
-
 /** A button that looks like text. */
 export function QuietButton(props: { onClick: () => void; children: ReactNode }) {
   return <button type="button" className="quiet" {...props} />;

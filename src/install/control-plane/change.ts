@@ -255,7 +255,7 @@ export async function removeDeadMember(context: InstallContext, machines: Machin
 }
 
 const rotation = 'docs/guides/control-plane.md#replace-the-ca';
-const ifDiskIsStolen = `If others may get its disk, replace the CA (${rotation}), then the master key: photoncloud-ctl secret rotate-key --key-is-stolen`;
+const ifDiskIsStolen = `If others may get its disk, replace the CA (${rotation}), then the master key: ${commandLine('rotateKey', { is_stolen: true })}`;
 
 /** Returns the addresses of the running controllers. */
 export async function controllerHosts(context: InstallContext): Promise<string[]> {

@@ -3,6 +3,7 @@
 // before it deletes their records, so that the same command continues after an interruption.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { etcdPaths } from '#model/install/installation.ts';
@@ -129,7 +130,7 @@ async function findProgress(
   const dead = saved && (!found || !saved.isRemoved) ? saved.dead : found;
   if (dead) return { dead, host, isRemoved: false };
   throw new PhotonError('not_found', `${name} is neither a node nor a member of the control plane`, {
-    next: 'See photoncloud-ctl node list',
+    next: `See ${commandLine('listNodes')}`,
   });
 }
 

@@ -1,7 +1,7 @@
 // Prepares this machine for a node: the part of an installation that all machines share.
 import { realpath, stat, chmod } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { advise, commandFor } from '#model/core/advice.ts';
+import { advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { daemonJson, describeMachineChange, type MachineChange, planMachine } from '#plan/install/machine-checks.ts';
@@ -39,7 +39,7 @@ export function requireSystemd({ dir }: Release): void {
   const store = '--endpoints https://IP:2379 --cluster NAME';
   throw new PhotonError('unsupported', 'systemd does not run on this machine', {
     next: advise`Create the cluster once, and let your init system run the three programs (${byHand}):
-  ${dir}/photoncloud-ctl ${store} init --environment prod --store-dir /var/lib/photoncloud-store --write-config /etc/photoncloud/config.toml
+  ${dir}/${commandLine('init', { environment: 'prod', storeDirectory: '/var/lib/photoncloud-store' })} ${store} --write-config /etc/photoncloud/config.toml
   ${dir}/photoncloud-chainfire --data-dir /var/lib/photoncloud-store --listen-client-url https://IP:2379
   ${dir}/photoncloud-controller ${store} --ca-dir /etc/photoncloud/ca --state-dir /var/lib/photoncloud-controller
   ${dir}/photoncloud-agent join …, as ${commandFor('createToken')} prints it`,

@@ -1,4 +1,5 @@
 // The one form in which users see the controller's long work. See docs/adr/0058-long-work-has-one-status.md.
+import type { WithActions } from '#model/core/advice.ts';
 import type { Outcome } from '#model/stacks/deployments.ts';
 
 export const activityKinds = [
@@ -25,7 +26,7 @@ export interface ActivityId {
 }
 
 /** The status of an activity, with the outcomes of a deployment. */
-export interface ActivityStatus {
+export interface ActivityStatus extends WithActions {
   /**
    * `queued`: no controller has begun it. `cancelling`: a user has cancelled it, and the controller has not ended it
    * yet. The states from `succeeded` on are outcomes.

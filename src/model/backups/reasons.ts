@@ -5,7 +5,6 @@ import { count } from '#model/core/count.ts';
 import { phaseTexts } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { releaseVolumeCommand, restoreCommand } from '#model/core/commands.ts';
-import { shellWord } from '#model/core/shell-word.ts';
 
 const failed = (verb: string, advice: (slot: string) => string | Advice) =>
   row(
@@ -161,7 +160,7 @@ export const backupReasons = {
         : `it does not run on the restored data until ${service} has rolled back to revision ${revision}`,
     (_, { revision, service = 'SERVICE' }) =>
       revision === undefined
-        ? advise`nothing: it starts when the restore has ended. To see its progress: ${commandFor('listMoves')}`
+        ? advise`nothing: it starts when the restore has ended. To see its progress: ${commandFor('listActivities', { kind: 'move' })}`
         : advise`run the restore command again; or, once all slots are restored: ${commandFor('undoRollout', { service, toRevision: revision })}`,
     'notice',
   ),
@@ -197,13 +196,13 @@ export const backupReasons = {
       return `restoring ${volume} on ${to}: ${state}${problem === undefined ? '' : `; ${problem}`}`;
     },
     (_, { volume }) =>
-      advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelMove', { name: volume })}`,
+      advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelActivity', { kind: 'move', name: volume })}`,
   ),
   restore_failed: row(
     { ...restore, problem: 'text?' },
     ({ problem = 'no reason is recorded', to, volume }) => `could not restore ${volume} on ${to}: ${problem}`,
     (_, { volume }) =>
-      advise`fix the cause and retry, or restore another backup; the data in use has not changed. To do without the restore: ${commandFor('cancelMove', { name: volume })}`,
+      advise`fix the cause and retry, or restore another backup; the data in use has not changed. To do without the restore: ${commandFor('cancelActivity', { kind: 'move', name: volume })}`,
   ),
   /** `problem`: the data that is not restored. */
   restore_done: row(

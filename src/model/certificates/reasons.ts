@@ -61,11 +61,10 @@ export const certificateReasons = {
     (_, { path }) => `chmod go-w ${path}`,
     'critical',
   ),
-  /** `renew`: the command that replaces the key. */
   key_readable: row(
-    { path: 'text', mode: 'text', renew: 'text' },
+    { path: 'text', mode: 'text' },
     ({ path, mode }) => `${path}: other users can use this key (mode ${mode})`,
-    (_, { path, renew }) => `chmod 600 ${path}; if another user may have read the key, replace it: ${renew}`,
+    ({ renew }, { path }) => advise`chmod 600 ${path}; if another user may have read the key, replace it: ${renew}`,
     'critical',
   ),
   // Certificates of this machine. `holder`: `node/ID` or `service/NAME`.

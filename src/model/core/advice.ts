@@ -145,12 +145,17 @@ export function warningFields(warnings: readonly (string | Advice)[]): { warning
   return { warnings: warnings.map(textOf), ...actionsField(...warnings) };
 }
 
+/** Reads what `warningFields` wrote. */
+export function warningsIn({ advice_actions: actions = [], warnings }: { warnings: string[] } & WithActions): Advice[] {
+  return warnings.map((text) => ({ text, actions }));
+}
+
 // ---------------------------------------------------------------- as a command line
 
 /** Returns the action for a command, with the fields of `input` that the command has. */
 export function actionOf(name: CommandName, given: Readonly<Record<string, unknown>>): AdviceAction {
   const [spelling, fields = {}]: Spelling = commandTable[name];
-  const present = Object.entries(fields).filter(([key]) => given[key] !== undefined && given[key] !== false);
+  const present = Object.entries(fields).filter(([key]) => isSet(given[key]));
   const input = Object.fromEntries(present.map(([key]) => [key, given[key]]));
 
   const words = spelling.split(' ');
@@ -168,8 +173,16 @@ function isFlag(word: string): boolean {
   return /^-./.test(word);
 }
 
-function wordsOf({ flag, type }: Field, value: unknown): string[] {
+/** A switch that is off, and an empty field of a form, have no words. */
+function isSet(value: unknown): boolean {
+  return Array.isArray(value) ? value.length > 0 : value !== undefined && value !== false && value !== '';
+}
+
+function wordsOf(field: Field, value: unknown): string[] {
+  const { flag, prefix = '', separator, type } = field;
   if (type === 'switch') return flag === undefined ? [] : [flag];
+
   const items = type === 'pairs' ? Object.entries(value as object).map((pair) => pair.join('=')) : [value].flat();
-  return items.flatMap((item) => (flag === undefined ? [String(item)] : [flag, String(item)]));
+  const texts = separator === undefined ? items.map(String) : [items.join(separator)];
+  return texts.flatMap((text) => (flag === undefined ? [prefix + text] : [flag, text]));
 }

@@ -1,6 +1,6 @@
-// How the command line spells each command that advice may name. No other module of the product spells one.
-// Guarantees: a test parses each row with the real command line, and the compiler compares the fields of each operation
-// with its input (`src/ops/types.ts`).
+// How the command line spells each command that advice or the dashboard names. `advice.ts` renders the rows.
+// Guarantees: a test parses each row with the real command line, and compares its fields with the input of its
+// operation (`src/cli/command-table.test.ts`).
 
 export const programName = 'photoncloud-ctl';
 
@@ -18,6 +18,12 @@ export interface Field {
   type: keyof FieldValues;
   flag?: string;
   isRequired?: true;
+  /** Stands before the value. */
+  prefix?: string;
+  /** Joins the items of a list. Without it, each item repeats the flag. */
+  separator?: string;
+  /** The command handles it, and the input of its operation does not have it. */
+  isCliOnly?: true;
 }
 
 /** The words of a command, with the flags that it always has, and its fields in the order of the command line. */
@@ -25,6 +31,8 @@ export type Spelling = readonly [words: string, fields?: Readonly<Record<string,
 
 const arg = { type: 'text', isRequired: true } as const;
 const args = { type: 'texts', isRequired: true } as const;
+/** A stack, for a command that takes a plain name for that of a service. */
+const stackArg = { ...arg, prefix: 'stack/' } as const;
 const pairs = { type: 'pairs', isRequired: true } as const;
 const optionalArg = { type: 'text' } as const;
 const optionalArgs = { type: 'texts' } as const;
@@ -32,38 +40,44 @@ const option = (flag: string) => ({ type: 'text', flag }) as const;
 const requiredOption = (flag: string) => ({ type: 'text', flag, isRequired: true }) as const;
 const numberOption = (flag: string) => ({ type: 'number', flag }) as const;
 const repeatedOption = (flag: string) => ({ type: 'texts', flag }) as const;
+const commaOption = (flag: string) => ({ type: 'texts', flag, separator: ',' }) as const;
 const toggle = (flag: string) => ({ type: 'switch', flag }) as const;
+const cliOnly = <const F extends Field>(field: F) => ({ ...field, isCliOnly: true }) as const;
 
 const force = toggle('--force');
 const confirm = toggle('--yes');
 const inStack = option('--stack');
-/** The only field that is not a part of an operation's input: the command waits by another operation. */
-const wait = toggle('--wait');
+const prune = toggle('--prune');
+const wait = cliOnly(toggle('--wait'));
 
 /** The commands that call an operation, by its name. Their fields are a part of its input. */
 // biome-ignore format: a table
 export const operationCommands = {
   // Stacks
   approveCommit: ['stack approve', { stack: arg, commit: arg }],
-  buildLog: ['stack logs --build', { stack: arg }],
+  buildLog: ['logs --build', { stack: requiredOption('--stack') }],
   compareDeployments: ['stack diff', { stack: arg, from: { type: 'number' } }],
-  connectStack: ['stack deploy', { stack: arg, url: requiredOption('--from'), routes: repeatedOption('--host') }],
+  connectStack: ['stack deploy', { stack: arg, url: requiredOption('--from'), ref: option('--ref'), path: option('--path'), files: repeatedOption('--file'), routes: repeatedOption('--host'), tokenFile: cliOnly(option('--token-file')), fingerprint: option('--host-key'), prune }],
   deleteStack: ['stack delete', { stack: arg, confirm, purge: toggle('--purge'), wait }],
+  disconnectStack: ['stack disconnect', { stack: arg }],
   exportStack: ['stack export', { stack: arg }],
   handBackStack: ['stack hand-back', { stack: arg, force }],
   listStacks: ['stack list'],
+  pauseStack: ['stack pause', { stack: arg }],
   pullStack: ['stack pull', { stack: arg, services: optionalArgs }],
+  restartStack: ['rollout restart', { stack: stackArg }],
   resumeStack: ['stack resume', { stack: arg }],
-  rollbackStack: ['stack rollback', { stack: arg, to: numberOption('--to'), restoreEnv: repeatedOption('--restore-env') }],
-  stackHistory: ['stack history', { stack: arg }],
+  rollbackStack: ['rollout undo', { stack: stackArg, to: numberOption('--to'), restoreEnv: repeatedOption('--restore-env'), restoreAllEnv: toggle('--restore-all-env'), prune }],
+  stackHistory: ['rollout history', { stack: stackArg }],
   stackStatus: ['stack status', { stack: arg }],
-  stackVariables: ['stack env', { stack: arg }],
-  stackWebhook: ['stack webhook', { stack: arg }],
+  stackVariables: ['env list', { stack: stackArg }],
+  stackWebhook: ['stack webhook', { stack: arg, rotate: toggle('--rotate') }],
   startStack: ['stack start', { stack: arg }],
 
   // Services and jobs
+  pauseRollout: ['rollout pause', { service: arg }],
   promoteRollout: ['rollout promote', { service: arg }],
-  readJobOutput: ['job logs', { run: arg }],
+  readJobOutput: ['logs', { run: requiredOption('--run') }],
   restartService: ['rollout restart', { service: arg, keepsPin: toggle('--keep-image'), wait }],
   resumeRollout: ['rollout resume', { service: arg }],
   rolloutHistory: ['rollout history', { service: arg }],
@@ -71,38 +85,39 @@ export const operationCommands = {
   runJob: ['job run', { job: arg }],
   scaleServices: ['scale', { replicas: pairs }],
   stopRun: ['job stop', { run: arg }],
-  undoRollout: ['rollout undo', { service: arg, toRevision: option('--to-revision') }],
+  undoRollout: ['rollout undo', { service: arg, toRevision: option('--to') }],
 
   // Catalogs
-  addCatalog: ['catalog add', { url: arg }],
-  deployApp: ['app update', { stack: arg, hosts: repeatedOption('--host') }],
+  addCatalog: ['app catalog add', { url: arg, name: option('--name') }],
+  deployApp: ['app update', { stack: arg, hosts: repeatedOption('--host'), prefer: option('--prefer'), prune }],
+  removeCatalog: ['app catalog delete', { name: arg }],
   searchApps: ['app search', { words: optionalArgs }],
-  updateCatalog: ['catalog update', { name: arg }],
+  updateCatalog: ['app catalog update', { name: arg }],
 
   // Records
   deleteRecords: ['delete', { kind: arg, ids: optionalArgs, force, wait }],
-  getRecords: ['get', { kind: arg }],
+  getRecords: ['get', { kind: arg, ids: optionalArgs, output: cliOnly(option('-o')) }],
   readForEdit: ['edit', { kind: arg, id: optionalArg, force }],
 
   // Secrets, grants and registries
-  addGrant: ['grant add', { services: args }],
+  addGrant: ['cluster grant add', { services: args }],
   deleteSecret: ['secret delete', { name: arg, stack: inStack }],
-  listLogins: ['registry list'],
+  listLogins: ['cluster registry list'],
   listSecrets: ['secret list'],
-  loginRegistry: ['registry login', { registry: arg, username: option('--user'), stack: inStack }],
-  logoutRegistry: ['registry logout', { registry: arg, stack: inStack }],
-  revokeGrant: ['grant revoke', { service: arg }],
+  loginRegistry: ['cluster registry login', { registry: arg, username: option('--user'), stack: inStack }],
+  logoutRegistry: ['cluster registry logout', { registry: arg, stack: inStack }],
+  revokeGrant: ['cluster grant revoke', { service: arg }],
   rotateKey: ['secret rotate-key', { is_lost: toggle('--key-is-lost'), is_stolen: toggle('--key-is-stolen') }],
-  setSecret: ['secret set', { name: arg, stack: inStack }],
+  setSecret: ['secret set', { name: arg, stack: inStack, file: cliOnly(option('--from-file')) }],
+  showSecret: ['secret show', { name: arg, version: optionalArg, stack: inStack }],
+  testLogin: ['cluster registry test', { registry: arg, stack: inStack }],
   unsealKey: ['cluster unseal'],
 
   // Volumes
   bindVolume: ['volume bind', { slot: arg, node: arg, machineIsOff: toggle('--machine-is-off') }],
-  cancelMove: ['volume move --cancel', { name: arg }],
   chooseVolume: ['volume choose', { name: arg, node: requiredOption('--node') }],
   copyVolume: ['volume copy', { name: arg, as: arg, node: requiredOption('--node') }],
   deleteVolume: ['volume delete', { name: arg, node: option('--node'), confirm }],
-  listMoves: ['volume moves'],
   listVolumes: ['volume list'],
   moveVolume: ['volume move', { name: arg, to: requiredOption('--to'), machineIsOff: toggle('--machine-is-off') }],
   releaseVolumes: ['volume release', { slots: args }],
@@ -111,11 +126,12 @@ export const operationCommands = {
   startUnchecked: ['volume start-unchecked', { slots: arg }],
 
   // Backups
-  addBackupTarget: ['backup target add', { name: arg, location: arg }],
+  addBackupTarget: ['backup target add', { name: arg, location: arg, region: option('--region'), hostKey: option('--host-key'), force, keepKeys: toggle('--keep-keys'), dropsRegion: cliOnly(toggle('--region=')) }],
   confirmRestore: ['cluster confirm-restore'],
   includeInBackups: ['backup include', { name: arg }],
   listBackups: ['backup list', { slots: optionalArg }],
   listBackupTargets: ['backup target list'],
+  removeBackupTarget: ['backup target delete', { name: arg, force }],
   restoreBackup: ['backup restore', { slots: arg, snapshot: optionalArg, skipDamaged: toggle('--skip-damaged'), as: option('--as'), isMachineOff: toggle('--machine-is-off') }],
   restoreRevision: ['backup restore', { slots: arg, at: option('--at'), toRevision: requiredOption('--to-revision') }],
   runBackup: ['backup run', { slots: arg }],
@@ -123,69 +139,78 @@ export const operationCommands = {
 
   // Databases
   allowDatabases: ['db allow', { server: arg, stack: arg }],
-  cancelDatabaseChange: ['db cancel', { server: arg }],
-  createDatabaseServer: ['db create', { image: arg, name: arg, replicas: numberOption('--replicas'), stack: inStack, wait }],
+  createDatabaseServer: ['db create', { image: arg, name: arg, replicas: numberOption('--replicas'), stack: inStack, cpu: cliOnly(option('--cpu')), memory: cliOnly(option('--memory')), wait }],
   listDatabases: ['db list'],
-  startDatabaseRestore: ['db restore', { server: arg, at: requiredOption('--at'), as: option('--as'), isMachineOff: toggle('--machine-is-off') }],
+  startDatabaseRestore: ['db restore', { server: arg, at: requiredOption('--at'), as: option('--as'), database: option('--database'), isMachineOff: toggle('--machine-is-off') }],
   startDatabaseRotation: ['db rotate', { server: arg }],
   startDatabaseUpgrade: ['db upgrade', { server: arg, image: arg }],
 
   // Routes and networks
-  addDevice: ['peer add', { name: arg }],
-  deleteDevice: ['peer delete', { name: arg }],
+  addDevice: ['network peer add', { name: arg }],
+  deleteDevice: ['network peer delete', { name: arg }],
   enableNetwork: ['network enable'],
-  explainPolicy: ['policy explain', { source: arg, target: arg }],
-  listHostCertificates: ['tls list'],
-  readInternalRoot: ['tls root'],
-  suggestMissingPolicies: ['policy suggest'],
+  explainPolicy: ['network policy explain', { source: arg, target: arg }],
+  listHostCertificates: ['domain list'],
+  readInternalRoot: ['domain root-ca'],
+  suggestMissingPolicies: ['network policy suggest'],
 
   // Nodes
-  approveMachine: ['node approve', { machine: arg, node: option('--node'), replace: toggle('--replace') }],
-  cancelRebalance: ['rebalance --cancel'],
-  cancelReboot: ['node reboot --cancel'],
-  createToken: ['node token create', { node: option('--node'), replace: toggle('--replace') }],
+  approveMachine: ['node approve', { machine: arg, key: option('--key'), node: option('--node'), roles: commaOption('--roles'), replace: toggle('--replace') }],
+  cordonNode: ['node cordon', { node: arg }],
+  createToken: ['node token create', { node: option('--node'), roles: commaOption('--roles'), replace: toggle('--replace') }],
   deleteNode: ['node delete', { node: arg, force }],
   drainNode: ['node drain', { node: arg, force, withPaths: toggle('--with-paths'), wait }],
-  finishUpgrade: ['upgrade --finish'],
+  finishUpgrade: ['cluster upgrade --finish'],
   labelNode: ['node label', { node: arg, set: pairs }],
   leaveNode: ['node leave', { node: arg }],
   listPendingMachines: ['node list --pending'],
   rejectMachine: ['node reject', { machine: arg }],
   resumeNode: ['node resume', { node: arg }],
-  startRebalance: ['rebalance'],
+  startRebalance: ['cluster rebalance', { withData: toggle('--with-data') }],
   uncordonNode: ['node uncordon', { node: arg }],
 
   // Certificates
-  caRotationStatus: ['cert rotate-ca --status'],
-  listCertificates: ['cert list'],
-  renewCertificates: ['cert renew', { holder: arg }],
-  revokeCertificates: ['cert revoke', { fingerprint: option('--fingerprint'), reason: requiredOption('--reason') }],
+  caRotationStatus: ['cluster cert rotate-ca --status'],
+  listCertificates: ['cluster cert list'],
+  renewCertificates: ['cluster cert renew', { holder: arg }],
+  revokeCertificates: ['cluster cert revoke', { fingerprint: option('--fingerprint'), reason: requiredOption('--reason') }],
 
   // Users and tokens
-  createApiToken: ['token create', { role: requiredOption('--role') }],
-  createLoginLink: ['dashboard'],
-  createPersonalToken: ['token create --personal'],
+  createApiToken: ['user token create', { role: option('--role'), stacks: repeatedOption('--stack'), ttl: cliOnly(option('--ttl')), name: option('--name') }],
+  createLoginLink: ['cluster dashboard'],
+  createPersonalToken: ['user token create --personal', { role: option('--role'), stacks: repeatedOption('--stack'), ttl: cliOnly(option('--ttl')), name: option('--name') }],
+  deletePasskey: ['user passkey delete', { id: arg }],
+  deleteUser: ['user delete', { name: arg }],
   disableUser: ['user disable', { name: arg }],
+  endSession: ['user session revoke', { id: arg }],
   inviteUser: ['user invite', { name: arg, roles: repeatedOption('--role'), reset: toggle('--reset') }],
-  listApiTokens: ['token list'],
-  listAudit: ['audit list', { actor: option('--actor'), subject: option('--subject') }],
-  listPasskeys: ['passkey list'],
-  listSessions: ['session list'],
+  listApiTokens: ['user token list'],
+  listAudit: ['user audit list', { actor: option('--actor'), subject: option('--subject') }],
+  listPasskeys: ['user passkey list'],
+  listSessions: ['user session list'],
   listUsers: ['user list'],
-  revokeApiToken: ['token revoke', { id: arg }],
-  whoAmI: ['auth whoami'],
+  revokeApiToken: ['user token revoke', { id: arg }],
+  setUserRoles: ['user set-roles', { name: arg, roles: args }],
+  whoAmI: ['user whoami'],
+
+  // Activities
+  cancelActivity: ['activity cancel', { kind: arg, name: optionalArg }],
+  followActivity: ['activity follow', { kind: arg, name: optionalArg }],
+  listActivities: ['activity list', { kind: optionalArg }],
 
   // Status, logs and alerts
-  addAlertChannel: ['alert add', { name: arg }],
+  addAlertChannel: ['cluster alert add', { name: arg, format: option('--format'), from: option('--from'), to: repeatedOption('--to'), delay: cliOnly(option('--delay')) }],
   clusterStatus: ['status'],
+  deleteAlertChannel: ['cluster alert delete', { name: arg }],
   diagnoseCluster: ['doctor', { topics: optionalArgs }],
-  enableLogForwarding: ['log-forwarding enable', { url: arg }],
+  disableLogForwarding: ['cluster log-forwarding disable'],
+  enableLogForwarding: ['cluster log-forwarding enable', { url: arg, user: option('--login'), bearer: cliOnly(toggle('--bearer')), tenant: option('--tenant') }],
   explainSubject: ['why', { subject: arg }],
   listEvents: ['events'],
   listProblems: ['problems'],
-  logForwardingStatus: ['log-forwarding status'],
+  logForwardingStatus: ['cluster log-forwarding status'],
   readLogs: ['logs', { subjects: args, previous: toggle('--previous') }],
-  testAlertChannel: ['alert test', { name: arg }],
+  testAlertChannel: ['cluster alert test', { name: arg }],
 } as const satisfies Record<string, Spelling>;
 
 /**
@@ -195,74 +220,78 @@ export const operationCommands = {
 // biome-ignore format: a table
 const localCommands = {
   // Stacks, services and records
+  addDomain: ['domain add', { service: arg, host: arg, port: option('--port') }],
   apply: ['apply', { files: repeatedOption('-f') }],
   copyFiles: ['cp', { from: arg, to: arg }],
-  debug: ['debug', { instance: arg, command: optionalArgs }],
-  deployFiles: ['stack deploy', { stack: arg, files: repeatedOption('-f'), build: toggle('--build'), detach: toggle('--detach'), takeOver: toggle('--take-over') }],
-  editStackFile: ['stack edit', { stack: arg, file: optionalArg }],
+  debug: ['exec --debug', { instance: arg, command: optionalArgs }],
+  deployFiles: ['stack deploy', { stack: arg, files: repeatedOption('-f'), build: toggle('--build'), detach: toggle('--detach'), takeOver: toggle('--take-over'), prune }],
+  editStackFile: ['stack edit', { stack: arg, file: optionalArg, prune }],
   exec: ['exec', { noTerminal: toggle('-T'), service: arg, command: args }],
-  pushLocalImage: ['image push', { image: arg, node: option('--node') }],
-  put: ['put', { kind: arg, force }],
-  removeDomain: ['domain remove', { service: arg, host: arg }],
-  rollbackWithHostAccess: ['stack rollback --allow-host-access', { stack: arg }],
+  installApp: ['app install', { template: arg, stack: option('--as'), host: option('--host') }],
+  pushLocalImage: ['cluster image push', { image: arg, node: option('--node') }],
+  put: ['apply', { kind: arg, force }],
+  removeDomain: ['domain delete', { service: arg, host: arg }],
+  rollbackWithHostAccess: ['rollout undo --allow-host-access', { stack: stackArg }],
   setServiceVariable: ['env set', { service: arg, name: arg }],
-  setStackVariable: ['stack set-env', { stack: arg, name: arg }],
-  stackLogs: ['stack logs', { stack: arg, previous: toggle('--previous') }],
-  unsetStackVariables: ['stack unset-env', { stack: arg, names: args }],
+  setStackVariable: ['env set', { stack: stackArg, name: arg }],
+  stackLogs: ['logs', { stack: requiredOption('--stack'), previous: toggle('--previous') }],
+  unsetServiceVariables: ['env unset', { service: arg, names: args }],
+  unsetStackVariables: ['env unset', { stack: stackArg, names: args }],
 
   // Secrets, backups and databases
-  createSecret: ['secret create', { name: arg, stack: inStack, file: option('--from-file') }],
+  attachDatabase: ['db attach', { server: arg, service: arg, env: option('--env'), name: option('--name') }],
+  createSecret: ['secret create', { name: arg, stack: inStack, file: option('--from-file'), user: option('--basic-auth') }],
   databaseShell: ['db shell', { server: arg, database: option('-d'), clientArguments: optionalArgs }],
   deleteDamagedBackups: ['backup delete --damaged', { slots: arg }],
   deleteInheritedBackups: ['backup delete --inherited'],
   detachDatabase: ['db detach', { service: arg, env: option('--env') }],
+  disallowDatabases: ['db disallow', { server: arg, stack: arg }],
   encryptSecret: ['secret encrypt', { name: arg }],
   excludeFromBackups: ['backup exclude', { name: arg }],
   seal: ['cluster seal'],
   setRoutePassword: ['secret set', { name: arg, stack: inStack, user: requiredOption('--basic-auth') }],
-  verifyBackup: ['backup verify', { slots: arg }],
+  verifyBackup: ['backup verify', { slots: arg, snapshot: optionalArg }],
 
   // Nodes and networks
   addNodes: ['node add', { hosts: args, node: option('--node'), replace: toggle('--replace') }],
-  cancelOsUpdate: ['node update-os --cancel'],
-  followOsUpdate: ['node update-os --follow'],
-  followReboot: ['node reboot --follow'],
+  findPendingMachine: ['node list', { key: requiredOption('--pending') }],
   listNodes: ['node list'],
-  listPeers: ['peer list'],
-  portForward: ['port-forward', { service: arg, ports: optionalArgs }],
-  reboot: ['node reboot', { all: toggle('--all'), ifRequired: toggle('--if-required') }],
+  listPeers: ['network peer list'],
+  portForward: ['network port-forward', { service: arg, ports: optionalArgs }],
+  reboot: ['node reboot', { nodes: optionalArgs, all: toggle('--all'), ifRequired: toggle('--if-required') }],
+  replaceNode: ['node replace', { node: arg, host: optionalArg }],
   updateOs: ['node update-os'],
 
   // The cluster and its machines
-  addControlPlane: ['control-plane add', { machines: args }],
+  addControlPlane: ['cluster control-plane add', { machines: args }],
   backUpCluster: ['cluster backup', { file: optionalArg }],
-  dev: ['dev'],
-  diagnoseHere: ['doctor', { topics: optionalArgs }],
-  init: ['init', { environment: option('--environment'), storeDirectory: option('--store-dir') }],
+  dev: ['cluster dev'],
+  diagnoseHere: ['doctor', { topics: optionalArgs, context: option('--context') }],
+  init: ['cluster init', { environment: option('--environment'), storeDirectory: option('--store-dir') }],
   install: ['install', { network: option('--network'), restore: option('--restore') }],
-  listControlPlane: ['control-plane list'],
+  listControlPlane: ['cluster control-plane list'],
   reconnect: ['cluster reconnect', { ip: option('--ip') }],
-  removeControlPlane: ['control-plane remove', { machine: arg }],
+  removeControlPlane: ['cluster control-plane delete', { machine: arg }],
   replaceRecoveryKey: ['cluster recovery-key'],
-  rollBackUpgrade: ['upgrade --rollback'],
-  syncControlPlane: ['control-plane sync'],
-  uninstall: ['uninstall', { purge: toggle('--purge') }],
-  upgrade: ['upgrade', { files: optionalArgs }],
+  rollBackUpgrade: ['cluster upgrade --rollback'],
+  syncControlPlane: ['cluster control-plane sync'],
+  uninstall: ['node uninstall', { purge: toggle('--purge') }],
+  upgrade: ['cluster upgrade', { files: optionalArgs }],
 
   // Certificates and the store
-  compactStore: ['store compact'],
-  copyStore: ['store copy'],
-  createCa: ['cert init'],
-  defragStore: ['store defrag'],
-  exportStore: ['store export', { path: arg }],
-  printRoot: ['cert root'],
-  rotateCa: ['cert rotate-ca', { csr: option('--ca-csr'), signed: option('--signed-ca') }],
-  secureStore: ['store secure', { endpoints: option('--endpoints') }],
-  storeCredentials: ['store credentials', { name: option('--name'), role: option('--role'), out: option('--out'), revoke: toggle('--revoke') }],
+  compactStore: ['cluster store compact'],
+  copyStore: ['cluster store copy'],
+  createCa: ['cluster cert init'],
+  defragStore: ['cluster store defrag'],
+  exportStore: ['cluster store export', { path: arg }],
+  printRoot: ['cluster cert root'],
+  rotateCa: ['cluster cert rotate-ca', { csr: option('--ca-csr'), signed: option('--signed-ca') }],
+  secureStore: ['cluster store secure', { endpoints: option('--endpoints') }],
+  storeCredentials: ['cluster store credentials', { name: option('--name'), role: option('--role'), out: option('--out'), revoke: toggle('--revoke') }],
 
   // The command line itself
   explainTopic: ['explain', { topic: arg }],
-  listContexts: ['context list'],
+  listContexts: ['user context list'],
   login: ['login', { url: arg, fingerprint: option('--ca-fingerprint'), context: option('--context'), user: option('--user') }],
 } as const satisfies Record<string, Spelling>;
 

@@ -80,6 +80,8 @@ export interface ErrorFacts {
   /** The rule of the node's policy that refuses an instance, and what it refuses. */
   rule?: string;
   value?: string;
+  /** The public key that a git server must accept. */
+  deployKey?: string;
   /** The operator's next step, if this failure needs another than its code. */
   advice?: string;
 }

@@ -7,7 +7,7 @@ export const databaseReasons = {
     { service: 'text', work: 'text', progress: 'text' },
     ({ progress, service, work }) => `the ${work} of ${service} is under way: ${progress}`,
     (_about, { service }) =>
-      advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelDatabaseChange', { server: service })}`,
+      advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelActivity', { kind: 'database-change', name: service })}`,
   ),
   database_changed: fact(
     { service: 'text', work: 'text' },
@@ -23,6 +23,6 @@ export const databaseReasons = {
     { service: 'text', problem: 'text' },
     ({ problem }) => problem,
     (_about, { service }) =>
-      advise`fix the cause, and run the command again. To acknowledge it instead: ${commandFor('cancelDatabaseChange', { server: service })}`,
+      advise`fix the cause, and run the command again. To acknowledge it instead: ${commandFor('cancelActivity', { kind: 'database-change', name: service })}`,
   ),
 } as const;

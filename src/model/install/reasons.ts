@@ -1,5 +1,5 @@
 // Reasons that are about the control plane and the backup of the cluster.
-import { advise, commandFor, commandName } from '#model/core/advice.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { row } from '#model/core/reason-row.ts';
 
 export const installReasons = {
@@ -23,7 +23,7 @@ export const installReasons = {
     { node: 'text' },
     ({ node }) => `node ${node} is part of the control plane, but its controller does not run`,
     (_, { node }) =>
-      `start photoncloud-controller there, or remove the machine: photoncloud-ctl control-plane remove ${node}`,
+      advise`start photoncloud-controller there, or remove the machine: ${commandFor('removeControlPlane', { machine: node })}`,
   ),
   // The backup of the cluster.
   backup_failed: row(
@@ -34,7 +34,7 @@ export const installReasons = {
   backup_not_copied: row(
     {},
     () => 'no target has received the backup of the cluster, which has the key to all other backups',
-    advise`add an S3 bucket or an SFTP server, which gets it within a minute: ${commandName('addBackupTarget')} --help`,
+    advise`add an S3 bucket or an SFTP server, which gets it within a minute: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`,
   ),
   backup_old: row(
     { controller: 'text', at: 'text' },

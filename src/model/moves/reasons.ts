@@ -16,7 +16,7 @@ export const moveReasons = {
   held_for_move: row(
     { to: 'text' },
     ({ to }) => `it does not run until its data has moved to node ${to}`,
-    advise`nothing: it starts when the move has ended. To see its progress: ${commandFor('listMoves')}`,
+    advise`nothing: it starts when the move has ended. To see its progress: ${commandFor('listActivities', { kind: 'move' })}`,
     'notice',
   ),
   moving: row(
@@ -51,7 +51,7 @@ export const moveReasons = {
       return `${volume} moves to ${to}: ${parts.filter((part) => part !== '').join(', ')}${problem === undefined ? '' : `; ${problem}`}`;
     },
     (_, { volume }) =>
-      advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelMove', { name: volume })}`,
+      advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelActivity', { kind: 'move', name: volume })}`,
   ),
   move_queued: row(
     { volume: 'text' },
@@ -90,6 +90,6 @@ export const moveReasons = {
     { slots: 'texts', from: 'text', to: 'text', problem: 'text?' },
     ({ from, problem, slots, to }) =>
       `a rebalance moves ${slots.join(', ')} from ${from} to ${to}${problem ? `; it waits: ${problem}` : ''}`,
-    advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelRebalance')}`,
+    advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelActivity', { kind: 'rebalance' })}`,
   ),
 } as const;

@@ -71,7 +71,7 @@ export const nodeReasons = {
     { node: 'text' },
     ({ node }) => `node ${node} has not responded for so long that it counts as failed`,
     ({ node }) =>
-      `repair the machine or its agent. If it is lost permanently, replace it, or omit HOST to only remove it: photoncloud-ctl node replace ${node} HOST. A node outside the control plane can also be deleted: photoncloud-ctl node delete ${node} --force`,
+      advise`repair the machine or its agent. If it is lost permanently, replace it, or omit HOST to only remove it: ${commandFor('replaceNode', { node, host: 'HOST' })}. A node outside the control plane can also be deleted: ${commandFor('deleteNode', { node, force: true })}`,
     'critical',
   ),
   node_deleted: row(

@@ -11,7 +11,7 @@ export const placementReasons = {
   /**
    * `nodes`: how many there are; `lacks`: what some of them lack; `node`: the only one that would do, because of the
    * data in `volume` or because the operator placed the instance there; `task`: of a job. `faulty`: a node that a fault
-   * keeps from taking instances.
+   * keeps from taking instances. `rule`: the setting that is in the way, if capacity is not.
    */
   no_node: row(
     {
@@ -22,6 +22,7 @@ export const placementReasons = {
       joins: 'text?',
       task: 'number?',
       faulty: 'text?',
+      rule: 'text?',
     },
     ({ joins, nodes = 0, lacks, node, volume }) => {
       if (joins !== undefined) return `it waits for node ${node}, where it joins ${joins}: ${lacks.join('; ')}`;
@@ -31,13 +32,13 @@ export const placementReasons = {
         ? 'no node fits: the cluster has none'
         : `none of ${nodes} ${nodes === 1 ? 'node' : 'nodes'} fits: ${lacks.join(', ')}`;
     },
-    (_, { faulty, lacks }) => {
+    (_, { faulty, rule }) => {
       if (faulty !== undefined)
         return advise`repair ${faulty}: ${commandFor('explainSubject', { subject: `node/${faulty}` })} says how; or add a node that fits`;
-      if (lacks.some((lack) => lack.includes('(policy.deployers)'))) return deployersAdvice;
-      if (lacks.length === 1 && lacks[0]?.includes('max_per_node'))
+      if (rule === 'deployers') return deployersAdvice;
+      if (rule === 'max_per_node')
         return 'add a node: placement.max_per_node allows no more on the present ones';
-      if (lacks.length === 1 && lacks[0]?.includes('the share of'))
+      if (rule === 'share')
         return 'add a node, run fewer instances of the stack, or ask an operator to raise its share: see docs/guides/quotas.md';
       return 'free capacity on a node, add a node, or ask for less: lower its limits of CPU and memory, or change its placement or ports';
     },

@@ -29,12 +29,12 @@ export const rebootReasons = {
     { node: 'text', progress: 'text', update: 'text?' },
     ({ node, progress, update }) =>
       `the rolling ${update === undefined ? 'reboot' : 'OS update'} is at ${node}: ${progress}`,
-    advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelReboot')}`,
+    advise`nothing: it continues by itself. To cancel it: ${commandFor('cancelActivity', { kind: 'reboot' })}`,
   ),
   reboot_stopped: row(
     { node: 'text', problem: 'text' },
     ({ node, problem }) => `the rolling reboot has stopped at ${node}: ${problem}`,
-    advise`fix the cause, and run node reboot again. To acknowledge it instead: ${commandFor('cancelReboot')}`,
+    advise`fix the cause, and run node reboot again. To acknowledge it instead: ${commandFor('cancelActivity', { kind: 'reboot' })}`,
   ),
   os_update_running: row(
     {},
@@ -44,7 +44,7 @@ export const rebootReasons = {
   os_update_stopped: row(
     { node: 'text', problem: 'text' },
     ({ node, problem }) => `the rolling OS update has stopped at ${node}: ${problem}`,
-    advise`fix the cause, and run node update-os again. To acknowledge it instead: ${commandFor('cancelOsUpdate')}`,
+    advise`fix the cause, and run node update-os again. To acknowledge it instead: ${commandFor('cancelActivity', { kind: 'os-update' })}`,
   ),
   reboot_routes: row(
     {},

@@ -2,7 +2,7 @@
 import { advise, commandFor } from '#model/core/advice.ts';
 import { because, signerAdvice } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { secretCommand, secretTitle } from './secrets.ts';
+import { secretCommand, secretTitle, stackOfScope } from './secrets.ts';
 
 export const secretReasons = {
   /**
@@ -19,7 +19,7 @@ export const secretReasons = {
     },
     (_, { lacks, use, ...id }) =>
       lacks === 'secret'
-        ? advise`create it: ${secretCommand('create', id)}${use === 'basic_auth' ? ' --basic-auth USER' : ''}`
+        ? advise`create it: ${commandFor('createSecret', { name: id.name, stack: stackOfScope(id.scope), user: use === 'basic_auth' ? 'USER' : undefined })}`
         : advise`apply the service without a version, to use the current one; or set the secret again: ${secretCommand('set', id)}`,
   ),
   secret_pending: row(

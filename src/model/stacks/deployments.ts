@@ -102,8 +102,16 @@ export function stateName(status: DeploymentStatus | undefined): string {
 export function describeStatus(status: DeploymentStatus | undefined): string {
   if (!status) return 'waiting for a controller';
 
-  const { failure, message, pulled } = status;
-  const summary = failure ? `${describeState(status)}: ${failure.message}` : describeState(status);
+  const { failure } = status;
+  return withMessage(failure ? `${describeState(status)}: ${failure.message}` : describeState(status), status);
+}
+
+/** Describes why a deployment has failed, without its state and its duration. */
+export function describeFailure(status: DeploymentStatus | undefined): string {
+  return status?.failure ? withMessage(status.failure.message, status) : describeStatus(status);
+}
+
+function withMessage(summary: string, { message, pulled }: DeploymentStatus): string {
   const progress = pulled ? `: ${bytesText(pulled.bytes)} of ${bytesText(pulled.total_bytes)}` : '';
   return message === undefined ? summary : `${summary}; ${message}${progress}`;
 }

@@ -92,7 +92,7 @@ export const storeReasons = {
     { host: 'text' },
     ({ host }) => `its member at ${host} is down, hangs or is cut off; the store stops if most members are down`,
     (_, { host }) =>
-      `check the machine ${host}, its disk and its network. There, read journalctl -u photoncloud-etcd, and run: systemctl restart photoncloud-etcd. If the machine is lost permanently, replace it: photoncloud-ctl node replace ${host} HOST`,
+      advise`check the machine ${host}, its disk and its network. There, read journalctl -u photoncloud-etcd, and run: systemctl restart photoncloud-etcd. If the machine is lost permanently, replace it: ${commandFor('replaceNode', { node: host, host: 'HOST' })}`,
   ),
   store_open: row(
     { store: 'text' },

@@ -1,7 +1,7 @@
 // Creates, lists and ends API tokens, sessions, login links and passkeys.
 // Guarantees: a user sees and ends only the own ones, and an operator of the cluster those without more roles. No
 // result has a hash.
-import { advise, commandFor, commandName } from '#model/core/advice.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Credential } from '#model/core/generated.ts';
 import type { UserRole, RoleBinding } from '#plan/access/principal.ts';
@@ -92,7 +92,7 @@ export async function createPersonalToken(
   const login = sourceIdOf(holder, 'user');
   if (login === undefined)
     throw new PhotonError('unsupported', `only an invited user has personal tokens, and you are ${holder.user}`, {
-      next: advise`To log a laptop in as a user, see: ${commandName('login')} --help. For a token that belongs to no user, use --role instead of --personal`,
+      next: advise`To log a laptop in as a user: ${commandFor('login', { url: 'URL', user: 'NAME' })}. For a token that belongs to no user, use --role instead of --personal`,
     });
   // The new one would outlive the revocation of a stolen one.
   if (sourceIdOf(holder, 'token') !== undefined)

@@ -1,4 +1,5 @@
 // Cancels an activity. Only marks its record: the controller then ends it, and undoes what its kind undoes.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { type ActivityId, type ActivityKind, activityIdText } from '#model/activities/activity.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -37,7 +38,7 @@ export async function cancelActivity(context: OpContext, id: ActivityId): Promis
 const cancellers: Record<ActivityKind, (context: OpContext, id: ActivityId) => Promise<Cancellation>> = {
   move: cancelMove,
   rebalance: cancelRebalance,
-  drain: (_context, id) => refuse(id, `To end it: photoncloud-ctl node uncordon ${id.name ?? 'NODE'}`),
+  drain: (_context, id) => refuse(id, advise`To end it: ${commandFor('uncordonNode', { node: id.name ?? 'NODE' })}`),
   reboot: cancelReboot,
   'os-update': cancelReboot,
   'database-change': cancelDatabaseChange,
@@ -49,14 +50,14 @@ const cancellers: Record<ActivityKind, (context: OpContext, id: ActivityId) => P
 
 const unchanged: Cancellation = { changed: false };
 
-function refuse(id: ActivityId, next: string): never {
+function refuse(id: ActivityId, next: string | Advice): never {
   throw new PhotonError('unsupported', `a ${id.kind} can't be cancelled`, { where: activityIdText(id), next });
 }
 
 function requiredName({ kind, name }: ActivityId): string {
   if (name !== undefined) return name;
   throw new PhotonError('invalid_argument', `the name of the ${kind} is missing`, {
-    next: `To list them: photoncloud-ctl activity list ${kind}`,
+    next: advise`To list them: ${commandFor('listActivities', { kind })}`,
   });
 }
 
@@ -74,7 +75,7 @@ async function cancelMove(context: OpContext, id: ActivityId): Promise<Cancellat
     if (record.switched_at === undefined) return { ...record, desired: 'cancelled' };
     throw new PhotonError('unsupported', `can't cancel its move: the data is on node ${record.to} already`, {
       where: `volume ${name}`,
-      next: `To move it back: photoncloud-ctl volume move ${slotName(record)} --to ${record.from ?? 'NODE'}`,
+      next: advise`To move it back: ${commandFor('moveVolume', { name: slotName(record), to: record.from ?? 'NODE' })}`,
     });
   });
 }
@@ -113,7 +114,7 @@ async function cancelDatabaseChange(context: OpContext, id: ActivityId): Promise
 
 function notTheLast(id: ActivityId): PhotonError {
   return new PhotonError('not_found', `there is no ${activityIdText(id)}; nothing was cancelled`, {
-    next: `To see the last one: photoncloud-ctl activity list ${id.kind}`,
+    next: advise`To see the last one: ${commandFor('listActivities', { kind: id.kind })}`,
   });
 }
 
@@ -123,7 +124,7 @@ function cancelTakeover(context: OpContext, id: ActivityId): Promise<Cancellatio
     if (takeover.phase === 'running')
       throw new PhotonError('unsupported', "can't cancel the takeover: it has succeeded", {
         where: activityIdText(id),
-        next: `To undo it: photoncloud-ctl stack hand-back ${stack}`,
+        next: advise`To undo it: ${commandFor('handBackStack', { stack })}`,
       });
     return isUnderWay(takeover) ? returning(takeover, timestamp(context.clock.now())) : takeover;
   });

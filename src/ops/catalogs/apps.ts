@@ -6,7 +6,7 @@ import { describeFinding } from '#compose/file/findings.ts';
 import type { Side } from '#compose/templates/merge.ts';
 import type { AppSummary, Rendered, RenderInput } from '#compose/templates/render.ts';
 import type { TemplateTexts } from '#compose/templates/template.ts';
-import { type Advice, advise, commandFor, messageFields } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor, messageFields, warningFields, warningsIn } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Catalog, Deployment, Stack } from '#model/core/generated.ts';
 import { describeTerms, exampleHost, labelOf } from '#model/stacks/catalogs.ts';
@@ -154,7 +154,7 @@ async function readStart(context: StackContext, { hosts, prefer, stack, template
   return { found, record, hosts: hosts ?? own.hosts ?? [], previous: { bundle, prefer } };
 }
 
-type Prepared = [deployment: DeployInput, basis: Basis, warnings: string[]];
+type Prepared = [deployment: DeployInput, basis: Basis, warnings: (string | Advice)[]];
 
 /** Renders the template, and returns the arguments of `deployBundle`. */
 async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<StackEvent, Prepared> {
@@ -227,9 +227,9 @@ function warningsOf(input: AppInput, rendered: Rendered, lineage: readonly Deplo
   const partial = diverging.filter((name) => Object.hasOwn(given, name));
   const unrouted = summary.routes.length === 0 ? hosts.map(({ host }) => `--host ${host}=SERVICE:PORT`) : [];
   const isEdited = template !== undefined && lineage.some(({ origin }) => origin.type === 'edit');
-  const rollback = isEdited ? [commandFor('rollbackStack', { stack, to: lineage[0]?.number })] : [];
+  const rollback = commandFor('rollbackStack', { stack, to: lineage[0]?.number });
   return [
-    warning(rollback, `The app starts without the edits that ${stack} had. To restore them`),
+    isEdited ? advise`The app starts without the edits that ${stack} had. To restore them: ${rollback}` : [],
     warning(unrouted, 'The template names no port for HTTP, so the app gets no route. To add one'),
     warning(partial, 'The template has these values in other places too, which keep their own'),
     warning(
@@ -257,7 +257,7 @@ export async function* deployApp(context: StackContext, input: AppInput): AsyncG
   const [deployment, basis, warnings] = yield* prepare(context, input);
   const written = yield* deployBundle(context, deployment, basis);
   // Last, so that the plan does not push them out of sight.
-  for (const message of warnings) yield { type: 'warning', message };
+  for (const message of warnings) yield { type: 'warning', ...messageFields(message) };
   return written;
 }
 
@@ -271,5 +271,5 @@ export async function* diffApp(
 ): AsyncGenerator<StackEvent, Preview & { warnings: string[] }> {
   const [deployment, basis, warnings] = yield* prepare(context, input);
   const preview = yield* diffBundle(context, deployment, basis);
-  return { ...preview, warnings: [...preview.warnings, ...warnings] };
+  return { ...preview, ...warningFields([...warningsIn(preview), ...warnings]) };
 }

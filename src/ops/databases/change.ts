@@ -37,7 +37,7 @@ export async function readLastChange(
   const change = recordIn(found);
   if (change && change.outcome === undefined && (change.cancelled || !isSame(change)))
     throw new PhotonError('conflict', `${explainChange(change).message}; nothing was written`, {
-      next: advise`Wait for its end, or cancel it: ${commandFor('cancelDatabaseChange', { server })}`,
+      next: advise`Wait for its end, or cancel it: ${commandFor('cancelActivity', { kind: 'database-change', name: server })}`,
     });
   return { change, modRevision: modRevisionOf(found) };
 }

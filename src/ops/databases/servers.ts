@@ -1,6 +1,6 @@
 // Creates and lists database servers, and opens them to stacks.
 // Guarantees: a server that is created again finds its data and its passwords.
-import { adviceFields, advise, commandFor, commandName, type WithActions } from '#model/core/advice.ts';
+import { adviceFields, advise, commandFor, commandLine, commandName, type WithActions } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Resources, Service, ServiceInstance } from '#model/core/generated.ts';
 import { urlSecretOf } from '#model/databases/requests.ts';
@@ -315,7 +315,7 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
     const problem = change && changeFailure(change, context.clock.now())?.message;
     const adding =
       replicatedVolumeOf(service.run) && !members
-        ? advise`it gets replicas; see: ${commandFor('explainSubject', { subject: service.name })}`
+        ? `it gets replicas; see: ${commandLine('explainSubject', { subject: service.name })}`
         : undefined;
     const text = adding ?? (change && describeChange(change, context.clock.now()));
     const backup = backups.find((backup) => backup.service === service.name && backup.stack === service.stack);

@@ -1,4 +1,5 @@
 // Adds, lists, tests and deletes the channels that get alerts. No operation returns a URL.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
@@ -128,6 +129,6 @@ export async function* testAlertChannel(
   }
   throw new PhotonError('timeout', 'timed out waiting for a controller to send the test', {
     where,
-    next: 'See: photoncloud-ctl problems',
+    next: advise`See: ${commandFor('listProblems')}`,
   });
 }

@@ -1,5 +1,6 @@
 // Reads the usage, as the agents of all nodes report it.
 // Guarantees: a node that does not respond is named, and delays the others by seconds at most.
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseTime } from '#ops/core/time-options.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -240,5 +241,5 @@ function failureOf(nodeId: string, thrown: unknown): string {
 }
 
 function silenceOf(nodeId: string): string {
-  return `${nodeId} does not respond; for the reason: photoncloud-ctl why node/${nodeId}`;
+  return `${nodeId} does not respond; for the reason: ${commandLine('explainSubject', { subject: `node/${nodeId}` })}`;
 }

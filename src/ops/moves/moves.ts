@@ -1,5 +1,5 @@
 // Starts moves of data, which the controller carries out.
-import { type Advice, adviceFields, adviceIn, advise, asSentence, commandFor } from '#model/core/advice.ts';
+import { type Advice, adviceIn, advise, asSentence, commandFor } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, Volume } from '#model/core/generated.ts';
@@ -82,7 +82,7 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
   if (running)
     refuse(
       `it is moving to ${running.to}`,
-      advise`Wait, or cancel that: ${commandFor('cancelMove', { name: input.name })}`,
+      advise`Wait, or cancel that: ${commandFor('cancelActivity', { kind: 'move', name: input.name })}`,
     );
   if (!group || from === to) throw new PhotonError('invalid_argument', `${input.name} is on node ${to} already`);
   const planning = createContext(snapshot);

@@ -1,5 +1,4 @@
 // Previews and starts a rebalance, which the controller carries out.
-import { adviceFields, advise, commandFor } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';

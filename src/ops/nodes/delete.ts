@@ -242,11 +242,11 @@ async function refuseStoreMember(context: OpContext, found: Found<'node'>): Prom
   const { node_id: id, ip } = node;
   const { alive } = await readClaimedNode(context, id);
   const next = alive
-    ? `First remove that member: photoncloud-ctl control-plane remove ${ip}`
-    : `If the machine is lost permanently, replace it, or omit HOST to only remove it: photoncloud-ctl node replace ${id} HOST`;
+    ? advise`First remove that member: ${commandFor('removeControlPlane', { machine: ip })}`
+    : advise`If the machine is lost permanently, replace it, or omit HOST to only remove it: ${commandFor('replaceNode', { node: id, host: 'HOST' })}`;
   throw new PhotonError('unsupported', 'its machine has a member of the store, which would stay behind', {
     where: `node/${id}`,
-    next: `${next}. With your own etcd, remove the member with etcdctl instead`,
+    next: advise`${next}. With your own etcd, remove the member with etcdctl instead`,
   });
 }
 

@@ -7,7 +7,6 @@ import { advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
-import { secretScopeOf, secretCommand } from '#model/secrets/secrets.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
 import { checkCount } from '#ops/write/admission.ts';
 import type { OpContext } from '#ops/core/context.ts';

@@ -185,7 +185,7 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
     const next = isSsh
       ? `Check the URL, and add this read-only deploy key in the settings of the repository: ${publicKey}`
       : 'Check the URL, and give a token that may read the repository: --token-file FILE';
-    throw new PhotonError(thrown.code, thrown.describe(), { next });
+    throw new PhotonError(thrown.code, thrown.describe(), { next, facts: publicKey ? { deployKey: publicKey } : {} });
   });
   if (settings.path !== undefined) await repository.checkDirectory(commit, settings.path);
   await repository.checkFiles(commit, git);

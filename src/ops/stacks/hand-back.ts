@@ -1,6 +1,6 @@
 // Returns a stack to the containers of Docker Compose that it has replaced. The controller carries that out.
 // Guarantees: a stack that runs is stopped only if the containers still exist.
-import { adviceFields, advise, commandFor, commandLine } from '#model/core/advice.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Takeover } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';

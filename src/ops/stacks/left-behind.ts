@@ -22,7 +22,8 @@ export async function checkLeftData(context: OpContext, services: readonly Chang
   const { declared, ignoreDataOn = [], inactive, nodes, present, volumes } = facts;
   if (volumes.length === 0) return;
   const desired = services.map(({ record }) => record as Service);
-  for (const { base, notes, record } of services) {
+  for (const { base, notes, record, unusedVolumes } of services) {
+    const noted = new Set(unusedVolumes);
     const before = base as Service | undefined;
     const after = record as Service;
     // The same revision keeps its image, whatever its tag names now.
@@ -48,8 +49,9 @@ export async function checkLeftData(context: OpContext, services: readonly Chang
           `${after.name} ${undo ? 'may' : 'would'} start without the database in the volume ${source} on ${id}`,
           `To use it, ${undo ?? keep}. To deploy anyway, add ${ignoring([node])}; the volume stays`,
         );
-      if (!undo && !notes.some((note) => note.includes(source)))
-        notes.push(unusedDataNote([source], `${service}/${slot} on ${id}`));
+      if (undo || noted.has(source)) continue;
+      noted.add(source);
+      notes.push(unusedDataNote([source], `${service}/${slot} on ${id}`));
     }
   }
 }

@@ -165,7 +165,7 @@ function recordsToAdopt(
   if (group.slots.some((slot) => activeMoveOf(tables, slot)))
     throw refusal(
       'a move or a restore of its data is under way',
-      advise`Wait, or cancel that: ${commandFor('cancelMove', { name: id })}`,
+      advise`Wait, or cancel that: ${commandFor('cancelActivity', { kind: 'move', name: id })}`,
     );
   const facts = dataFactsOf(tables);
   const why = whyUnusable(facts, own);

@@ -27,6 +27,8 @@ export interface Change {
   differences: Difference[];
   /** Notes for the operator, such as fields of the document that are ignored. */
   notes: (string | Advice)[];
+  /** The volumes whose data the service no longer uses, as far as the notes name them. */
+  unusedVolumes?: string[];
   facts: WriteFacts & { author: Author };
   /** Replaces the whole record, including the fields of controllers and agents. */
   whole: boolean;

@@ -1,6 +1,6 @@
 // Deletes records, unless the cluster still needs them.
 // Guarantees: deletes a record only if it has not changed since the read.
-import { type Advice, advise, commandFor, commandLine, textOf } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor, commandLine, noteFields, textOf } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { idFields } from '#model/core/keys.ts';
@@ -69,7 +69,7 @@ export async function deleteRecords(
       expected: `${commandLine('deleteRecords', { kind, ids: [idsFormat(kind)] })}, with one or more ids`,
     });
   const named = args.length === 0 ? [[]] : [...new Set(args)].map((argument) => parseWholeIds(kind, argument));
-  const deletions: [Found, string | undefined][] = [];
+  const deletions: [Found, string | Advice | undefined][] = [];
   for (const ids of named) {
     const found = await readExisting(context, kind, ids);
     if (force !== true) await checkMayGo(context, kind, ids, found);
@@ -148,7 +148,7 @@ async function deleteWithGrant(context: OpContext, found: Found, notes: (string 
 }
 
 /** Deletes a record if it has not changed since the read. `note` describes what remains of it. Never rejects. */
-export async function deleteFound(context: OpContext, found: Found, note?: string): Promise<Written> {
+export async function deleteFound(context: OpContext, found: Found, note?: string | Advice): Promise<Written> {
   const { key, modRevision } = keyAndRevisionOf(found);
   const notes = note === undefined ? [] : [note];
   const outcome = await deleteWithGrant(context, found, notes).catch(
@@ -161,7 +161,7 @@ export async function deleteFound(context: OpContext, found: Found, note?: strin
     return { ...record, action: 'failed', error: { code: 'internal', message: 'was not deleted' } };
   const current = outcome.status === 'conflict' ? outcome.current.get(key) : undefined;
   const revoked = revocationIn({ ...record, before: found.ok ? found.entry.record : undefined, after: undefined });
-  if (!current) return { ...record, action: 'deleted', ...revoked, ...(notes.length > 0 && { notes }) };
+  if (!current) return { ...record, action: 'deleted', ...revoked, ...noteFields(notes) };
   const message = `was changed meanwhile (mod_revision ${modRevision} → ${current.modRevision}) and was not deleted`;
   return { ...record, action: 'conflict', error: { code: 'conflict', message } };
 }

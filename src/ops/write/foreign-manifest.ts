@@ -1,5 +1,5 @@
 // Recognizes files of Docker Compose, Kubernetes and Nomad, so that the error can show what to write instead.
-import { type Advice, advise, commandFor } from '#model/core/advice.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { isObject } from '#model/core/json.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -15,7 +15,7 @@ function isComposeFile(fields: Fields): boolean {
 }
 
 /** The error message for a document of another tool; undefined if the document may be a record. */
-export function describeForeign(value: unknown): string | Advice | undefined {
+export function describeForeign(value: unknown): string | undefined {
   const explain = (what: string, part: string): string =>
     `this is ${what}, not a record. Write a document for each ${part}, such as ` +
     '{kind: Service, name: web, protocol: http, ports: {http: PORT}, run: {image: example/web:1}}';
@@ -23,7 +23,7 @@ export function describeForeign(value: unknown): string | Advice | undefined {
     return /^\s*job\s+"[^"]*"\s*\{/.test(value) ? explain('a Nomad job', 'task') : undefined;
   if (!isObject(value)) return undefined;
   if (isComposeFile(value))
-    return advise`this is a compose file, not a record. Deploy it with: ${commandFor('deployFiles', { stack: 'STACK', files: ['FILE'] })}`;
+    return `this is a compose file, not a record. Deploy it with: ${commandLine('deployFiles', { stack: 'STACK', files: ['FILE'] })}`;
   if ('apiVersion' in value) return explain('a Kubernetes manifest', 'workload');
   return isObject(value['Job']) ? explain('a Nomad job', 'task') : undefined;
 }

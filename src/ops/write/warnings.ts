@@ -391,7 +391,8 @@ async function checkProxyProtocol(context: OpContext, { base, record }: Change):
 }
 
 /** Adds a note about existing data if a service is applied again, has fewer instances, or no longer uses a volume. */
-async function remarkData(context: OpContext, { base, notes, record }: Change): Promise<void> {
+async function remarkData(context: OpContext, change: Change): Promise<void> {
+  const { base, notes, record } = change;
   const before = base as Service | undefined;
   const after = record as Service;
   notes.push(...(await compute(context, () => passwordWarnings(before, after))));
@@ -413,6 +414,7 @@ async function remarkData(context: OpContext, { base, notes, record }: Change): 
     : [];
   const dropped = had.filter((source) => !has.includes(source));
   const unused = [...new Set([...dropped, ...left.map(({ source }) => source)])];
+  change.unusedVolumes = unused;
   if (unused.length > 0) notes.push(unusedDataNote(unused, places));
   else if (before && replicasOf(after) < replicasOf(before))
     notes.push(`$.replicas: the data of removed instances is kept for the next ones: ${places}`);

@@ -1,6 +1,7 @@
 // Shows the drain of a node as an activity. Pure.
 // Guarantees: reports success only if a controller has reported the node empty and no instance record is left, draining
 // and invalid ones included.
+import { adviceFields } from '#model/core/advice.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { emptyText, whyStillOnNode, type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
@@ -54,7 +55,7 @@ function drainStatus(tables: ClusterTables, nodeId: string): ActivityStatus {
   if (left.length > 0) return { state: 'running', message: `${leftMessage}${lost}`, ...share };
   if (moves[0]) return { state: 'running', message: `no instance left; ${moves[0].message}`, ...share };
   if (condition.reason === 'floating_not_moved')
-    return { state: 'running', message: `no instance left; ${condition.message}`, advice: adviceOn(condition.reason) };
+    return { state: 'running', message: `no instance left; ${condition.message}`, ...adviceFields(adviceOn(condition.reason)) };
   if (condition.reason !== 'done')
     return { state: 'running', message: 'no instance left; waiting for the controller to confirm' };
   return { state: 'succeeded', message: `drained: ${emptyText(tables, nodeId)}` };

@@ -1,4 +1,5 @@
 // Shows moves, restores and the rebalance as activities. Pure.
+import { adviceFields, advise, commandFor } from '#model/core/advice.ts';
 import { type Activity, type ActivityStatus, openState, waitingForController } from '#model/activities/activity.ts';
 import { count } from '#model/core/count.ts';
 import type { Move, Rebalance } from '#model/core/generated.ts';
@@ -51,7 +52,7 @@ function moveStatus(tables: ClusterTables, move: Move): ActivityStatus {
   if (move.phase === 'done' && !lacksData) return { state: 'succeeded', message };
 
   const state = move.phase === 'cancelled' ? 'cancelled' : 'failed';
-  return { state, message, advice: adviceOn(reason, {}, details) };
+  return { state, message, ...adviceFields(adviceOn(reason, {}, details)) };
 }
 
 /** Returns how much of the data of these moves is copied, from 0 to 1. */
@@ -85,8 +86,8 @@ function rebalanceStatus(tables: ClusterTables, { cancelled, steps }: Rebalance)
     [counts, ...shown.slice(0, maxStepsShown).map((step) => describeWithMove(tables, step))].join('; ');
   const open = steps.filter(isOpen);
   if (open.length === 0) {
-    const advice = 'remove the cause, then run photoncloud-ctl rebalance again';
-    return { state: cancelled ? 'cancelled' : 'failed', message: countsWith(undone), advice };
+    const advice = advise`remove the cause, then run ${commandFor('startRebalance')} again`;
+    return { state: cancelled ? 'cancelled' : 'failed', message: countsWith(undone), ...adviceFields(advice) };
   }
 
   const share = 1 - open.length / steps.length;

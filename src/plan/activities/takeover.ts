@@ -1,4 +1,5 @@
 // Shows the record of a takeover as two activities: the takeover, and the hand-back that undoes it. Pure.
+import { actionsField, adviceFields, advise, commandFor } from '#model/core/advice.ts';
 import type { Activity, ActivityStatus } from '#model/activities/activity.ts';
 import type { Takeover } from '#model/core/generated.ts';
 import { isUnderWay } from '#model/stacks/takeover.ts';
@@ -40,8 +41,8 @@ function takeoverStatus(takeover: Takeover): ActivityStatus {
   if (isUnderWay(takeover))
     return { state: phase === 'returning' ? 'rolling_back' : 'running', message: takeover.message ?? phase };
   if (phase === 'running') {
-    const warning = `Do not run docker compose up again; to undo it: photoncloud-ctl stack hand-back ${stack}`;
-    return { state: 'succeeded', message: `has replaced the containers of Docker Compose. ${warning}` };
+    const warning = advise`Do not run docker compose up again; to undo it: ${commandFor('handBackStack', { stack })}`;
+    return { state: 'succeeded', message: `has replaced the containers of Docker Compose. ${warning.text}`, ...actionsField(warning) };
   }
 
   const returned = returnStatus(takeover);
@@ -62,7 +63,7 @@ function returnStatus({ containers, node_id: node, return_problem: problem, stac
     return {
       state: 'failed',
       message: `The stack is deleted, but not all old containers run: ${problem}`,
-      advice: `repair that on ${node}, and run: photoncloud-ctl stack hand-back ${stack}`,
+      ...adviceFields(advise`repair that on ${node}, and run: ${commandFor('handBackStack', { stack })}`),
     };
 
   const result = containers.some((container) => container.is_running) ? 'are as before' : 'stay stopped, as before';

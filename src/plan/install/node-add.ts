@@ -1,5 +1,5 @@
 // Decides how `node add` treats a machine, from what the machine says about itself. The machine may lie.
-import { commandLine } from '#model/core/advice.ts';
+import { advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { embed } from '#model/core/embed.ts';
 import { withVariables } from '#model/core/shell-word.ts';
 import { dockerSnapUnit } from '#model/nodes/container-engines.ts';
@@ -123,7 +123,7 @@ export function refuseOtherInstallation({ installed }: RemoteMachine, nodeId: st
       'invalid_argument',
       `it is node/${installed.nodeId} already, and would not become node/${nodeId}`,
       {
-        next: `To keep that id: photoncloud-ctl node add HOST --node ${installed.nodeId}. For another id, first remove the node: docs/guides/remove-machine.md`,
+        next: advise`To keep that id: ${commandFor('addNodes', { hosts: ['HOST'], node: installed.nodeId })}. For another id, first remove the node: docs/guides/remove-machine.md`,
       },
     );
   if (named !== undefined && ![named, ''].includes(installed.releaseId))

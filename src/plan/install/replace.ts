@@ -1,5 +1,6 @@
 // Decides which machine `node replace` removes, and whether it may.
 // Guarantees: refuses a machine with any sign of life, and a new member that the control plane would not accept.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Labels, Node } from '#model/core/generated.ts';
 import { isHealthy, type Member, planRemove } from './control-plane.ts';
@@ -54,10 +55,10 @@ export function refuseAlive(machine: DeadMachine, signs: SignsOfLife, members: r
   ].filter((part) => part !== false);
   if (responding.length === 0) return;
 
-  const leaveControlPlane = isMember ? `photoncloud-ctl control-plane remove ${ip}; then: ` : '';
+  const leaveControlPlane = isMember ? advise`${commandFor('removeControlPlane', { machine: ip })}; then: ` : '';
   throw new PhotonError('conflict', `the machine is alive. Still responding: ${responding.join(', ')}`, {
     where: `node/${nodeId}`,
-    next: `Nothing was changed. If it is broken, turn it off, and retry after a minute. To remove a working machine: ${leaveControlPlane}photoncloud-ctl node leave ${nodeId}`,
+    next: advise`Nothing was changed. If it is broken, turn it off, and retry after a minute. To remove a working machine: ${leaveControlPlane}${commandFor('leaveNode', { node: nodeId })}`,
   });
 }
 
@@ -71,7 +72,7 @@ export function checkSuccessor(members: readonly Member[], ip: string): void {
     'invalid_argument',
     'one new machine would not give the control plane three or five healthy members',
     {
-      next: `Nothing was changed. First only remove each dead machine: photoncloud-ctl node replace ${ip}. Then add new ones: docs/guides/control-plane.md`,
+      next: advise`Nothing was changed. First only remove each dead machine: ${commandFor('replaceNode', { node: ip })}. Then add new ones: docs/guides/control-plane.md`,
     },
   );
 }

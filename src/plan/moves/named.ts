@@ -1,4 +1,5 @@
 // Finds the volume records and the moves that a user means by a name. Pure.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, Volume } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -13,7 +14,7 @@ export function recordsNamed({ volumes }: ClusterTables, name: string): Volume[]
     named.length > 0 ? named : all.filter(({ service, slot }) => name === service || name === `${service}/${slot}`);
   if (found.length > 0) return found;
   throw new PhotonError('not_found', `no service has data in a volume ${name}`, {
-    next: 'List the volumes: photoncloud-ctl volume list',
+    next: advise`List the volumes: ${commandFor('listVolumes')}`,
   });
 }
 

@@ -388,6 +388,18 @@ function portsNeeded(use: NodeUse, { meshMode, ownPorts, run, service, upstreams
   return ownPorts + (shared?.control === undefined ? 1 : 0) + missing.length;
 }
 
+/** Returns the rule that keeps an instance from these nodes, if more capacity on them would not help. */
+export function refusingRule(
+  request: PlacementRequest,
+  refused: ReadonlyMap<PlacementFilter | undefined, readonly NodeUse[]>,
+): 'deployers' | 'max_per_node' | 'share' | undefined {
+  const byPolicy = refused.get('policy') ?? [];
+  if (byPolicy.some(({ node }) => nodePolicyRefusal(node, request)?.rule === 'deployers')) return 'deployers';
+
+  const [filter, ...others] = filterNames.filter((name) => refused.has(name));
+  return others.length === 0 && (filter === 'max_per_node' || filter === 'share') ? filter : undefined;
+}
+
 /** Returns the share of its stack that one more instance would exceed on a node. */
 export const exceededShareOf = (use: NodeUse, request: PlacementRequest): Share | undefined =>
   exceededShare(use, request, portsNeeded(use, request));

@@ -16,7 +16,7 @@ import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { Resources } from '#model/core/generated.ts';
 import { Heap } from '#plan/core/heap.ts';
 import { isUnfit } from '#plan/nodes/unfit.ts';
-import { filterNames, filters, type PlacementFilter, refusedBy } from './filters.ts';
+import { filterNames, filters, type PlacementFilter, refusedBy, refusingRule } from './filters.ts';
 import { type Fleet, hashText, type NodeUse } from './node-usage.ts';
 import type { PlacementRequest } from './request.ts';
 import { scoreOf } from './constraints.ts';
@@ -338,7 +338,8 @@ export class Placer {
         : [];
     });
     const faulty = refused.get('active')?.find(({ view }) => isFaulty(view, request.driver))?.view.id;
-    const reason = explain('no_node', { nodes: this.#fleet.uses.length, lacks, faulty });
+    const rule = refusingRule(request, refused);
+    const reason = explain('no_node', { nodes: this.#fleet.uses.length, lacks, faulty, rule });
     return { ok: false, reason, lacksPorts: refused.has('ports') };
   }
 }

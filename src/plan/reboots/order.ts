@@ -1,7 +1,7 @@
 // Decides which machines `node reboot` reboots or `node update-os` updates, in which order, and what the operator must
 // accept. Pure.
 // Guarantees: refuses before the first machine changes. A run that has stopped continues, and reboots no machine twice.
-import { type Advice, advise, commandFor, type WithActions } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor, warningFields, type WithActions } from '#model/core/advice.ts';
 import { isGlobal } from '#model/apps/defaults.ts';
 import { machineUseOf } from '#model/apps/machine-use.ts';
 import { intentOf } from '#model/nodes/defaults.ts';
@@ -99,7 +99,7 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
   const nodes = [...begun, ...fresh.toSorted((node, another) => rank(node) - rank(another))];
   const context = createContext(snapshot);
   const left = leftOnNodes(tables, new Set(nodes.map(({ node_id: id }) => id)));
-  const warnings: string[] = [];
+  const warnings: Advice[] = [];
   const steps = nodes.map((node): RebootStep => {
     const { node_id: id, reboot } = node;
     const bootId =
@@ -122,7 +122,8 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
     );
     return step;
   });
-  return { steps, notes, warnings: [...warnings, ...(fresh.length > 0 ? doubtsAbout(request.voters, all) : [])] };
+  const doubts = fresh.length > 0 ? doubtsAbout(request.voters, all) : [];
+  return { steps, notes, ...warningFields([...warnings, ...doubts]) };
 }
 
 /**
@@ -162,7 +163,7 @@ export function refuseOtherReboot(
   );
   if (!other) return;
   const kind = other.update === undefined ? 'reboot' : 'update';
-  const cancelRun = other.update === undefined ? commandFor('cancelReboot') : commandFor('cancelOsUpdate');
+  const cancelRun = other.update === undefined ? commandFor('cancelActivity', { kind: 'reboot' }) : commandFor('cancelActivity', { kind: 'os-update' });
   const cancel = open.length > 0 ? cancelRun : commandFor('uncordonNode', { node: other.node_id });
   throw new PhotonError('conflict', `the ${kind} of node/${other.node_id} has not ended`, {
     next: advise`${isSameKind(other) ? 'Name that node too' : 'Finish it first'}, or cancel its ${kind}: ${cancel}`,
@@ -223,7 +224,7 @@ function consequencesOf(
   { down, stops_store: stops, update }: RebootStep,
   isOwn: boolean,
 ): (string | Advice)[] {
-  const follow = update === undefined ? commandFor('followReboot') : commandFor('followOsUpdate');
+  const follow = update === undefined ? commandFor('followActivity', { kind: 'reboot' }) : commandFor('followActivity', { kind: 'os-update' });
   return [
     down.length > 0 && `these services are down, because their instances can't move: ${down.join(', ')}`,
     roles?.includes(ingressRole) === true && `its routes do not respond at ${ip}`,

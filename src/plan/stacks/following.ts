@@ -8,7 +8,7 @@ import { explain } from '#model/explain/reasons.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import type { BackoffRule } from '#plan/core/backoff.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
-import { describeStatus, hasOutcome, type KeptDeployment } from '#model/stacks/deployments.ts';
+import { describeFailure, hasOutcome, type KeptDeployment } from '#model/stacks/deployments.ts';
 import { keepsFiles, originOfFiles } from './deployments.ts';
 
 type Trouble = NonNullable<StackStatus['poll']>;
@@ -100,8 +100,7 @@ export function withOutcome(status: StackStatus, history: readonly KeptDeploymen
   if (state === attempt.state) return status;
 
   const { message: _message, retry: _retry, ...kept } = attempt;
-  const message = describeStatus(deciding.status)
-    .replace(/^failed after [^:]+: /, '')
+  const message = describeFailure(deciding.status)
     .slice(0, maxMessageLength)
     .toWellFormed();
   return { ...status, attempt: { ...kept, state, since: timestamp(nowMs), ...(state === 'failed' && { message }) } };

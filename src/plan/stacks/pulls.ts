@@ -103,7 +103,7 @@ export function decidePull(facts: PullFacts, answer: ImageAnswer | undefined): P
   // Without a digest or a grant, nothing holds the image of a new revision.
   if (why === undefined || (current.digest === undefined && !facts.needsGrant && !isSameRevision(facts)))
     return { service: running(facts, digest), note: `${run?.image} changes from ${before} to ${shortOf(digest)}` };
-  const command = commandFor('pullStack', { stack, services: [name] });
+  const command = commandFor('pullStack', { stack: stack ?? 'STACK', services: [name] });
   return {
     service: kept,
     note: advise`keeps ${before}, because ${why}; ${run?.image} is now ${shortOf(digest)}. To update it: ${command}`,

@@ -17,6 +17,8 @@ import { lastRun } from '#plan/apps/services/dependencies.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
+import type { ReasonCode } from '#model/explain/reasons.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { obstacleOf, progressOfRun, progressOfService, recordsIn } from '#plan/databases/change.ts';
 import { scheduleProgress } from '#plan/jobs/progress.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
@@ -142,7 +144,8 @@ function waitFor(
   limitMs: number,
 ): Step {
   const failed = open.find(({ state }) => state === 'failed');
-  const { name, text } = failed ?? open.find((row) => !row.text.includes('waiting_for_dependency')) ?? open[0];
+  const independent = open.find((row) => !isBlockedBy(snapshot.tables, row.name, 'waiting_for_dependency'));
+  const { name, text } = failed ?? independent ?? open[0];
   const retryAt = (parseTimestamp(since) ?? 0) + limitMs;
   if (!failed && snapshot.nowMs < retryAt) return { message: `${name}: ${text}`, retryAt };
   return {
@@ -170,10 +173,15 @@ function prepare(context: PlanContext, takeover: Takeover): Step {
     if (entry.record.kind !== 'job' && !revisions.get(name)?.size)
       return waiting(`it has no revision yet: ${progress.text}`);
     // The registry may still say that it lacks the image of a cron job.
-    if (progress.text.startsWith('image_pending')) return [{ name, ...progress }];
+    const isCronJob = awaitedOf(entry.record) === 'schedule';
+    if (isCronJob && isBlockedBy(context.snapshot.tables, name, 'image_pending')) return [{ name, ...progress }];
     return isPlaceable(node) ? [] : waiting(`${node.id} ${whyNotPlaceable(node)}`);
   });
   return first ? waitFor(context, takeover, [first, ...others], preparingMs) : { phase: 'stopping' };
+}
+
+function isBlockedBy({ statuses }: ClusterTables, service: string, code: ReasonCode): boolean {
+  return statuses.get(service)?.record.blocked.some(({ reason }) => reason === code) === true;
 }
 
 function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import tar, { type Pack } from 'tar-stream';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { UnpackOptions } from './unpack.ts';
 
@@ -34,7 +35,7 @@ async function add(archive: Pack, path: string, name: string, skip: UnpackOption
   else if (!stats.isFile()) skip(path, 'it is not a file, directory or symlink');
   else if (stats.size >= tooLarge)
     throw new PhotonError('unsupported', `${path} has 8 GiB or more`, {
-      next: 'Send it as an archive: tar -cf - FILE | photoncloud-ctl cp - SERVICE:DIRECTORY',
+      next: `Send it as an archive: tar -cf - FILE | ${commandLine('copyFiles', { from: '-', to: 'SERVICE:DIRECTORY' })}`,
     });
   else {
     const { promise: written, reject, resolve } = Promise.withResolvers<void>();

@@ -2,6 +2,7 @@
 // Guarantees: writes nothing in the store, and leaves nothing on this machine.
 import { existsSync } from 'node:fs';
 import { Argument, type Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
@@ -88,7 +89,7 @@ async function localFacts(
   if (endpoints.length === 0) {
     if (existsSync(defaultConfigFile) || (options.agentConfig ?? options.caDir) !== undefined)
       terminal.err(
-        'this machine is not checked through the API; to check it: photoncloud-ctl doctor --context direct\n',
+        `this machine is not checked through the API; to check it: ${commandLine('diagnoseHere', { context: 'direct' })}\n`,
       );
     return undefined;
   }
@@ -110,7 +111,7 @@ async function agentFacts(
   const file = agentConfig ?? defaultConfigFile;
   if (!existsSync(file)) {
     throw new PhotonError('not_found', `no agent is configured on this machine: ${file} does not exist`, {
-      next: 'run photoncloud-ctl doctor on the nodes too, or name the configuration file of the agent with --agent-config',
+      next: `run ${commandLine('diagnoseHere')} on the nodes too, or name the configuration file of the agent with --agent-config`,
     });
   }
   const settings = await readAgentSettings(file, env);

@@ -1,5 +1,6 @@
 // Queries the sidecars of this machine over their admin sockets.
 import { readdir } from 'node:fs/promises';
+import { commandLine } from '#model/core/advice.ts';
 import { exchange } from '#platform/net/http-request.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { pathsOf } from '#model/nodes/node-files.ts';
@@ -24,7 +25,7 @@ export async function askSidecars<T>(dataDir: string, path: string): Promise<T[]
   if (found.length > 0) return found;
   throw new PhotonError('not_found', 'no sidecar is running on this machine', {
     where: mesh,
-    next: 'Check whether the agent runs: photoncloud-ctl doctor machine',
+    next: `Check whether the agent runs: ${commandLine('diagnoseCluster', { topics: ['machine'] })}`,
   });
 }
 

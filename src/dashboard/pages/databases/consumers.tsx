@@ -3,6 +3,7 @@
 // closes.
 import { type ComponentProps, useState } from 'react';
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useRecords, useServers } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
@@ -10,7 +11,6 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { CopyField, nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, flags } from '#dashboard/ui/text.tsx';
 import type { Server } from './servers.tsx';
 
 type Service = RecordOf<'service'>;
@@ -23,7 +23,7 @@ export function ConnectionString({ secret: name, stack }: Pick<Server['databases
       operation="showSecret"
       input={{ name, stack }}
       stack={stack}
-      command={ctl('secret', 'show', name, ...flags({ stack }))}
+      command={commandLine('showSecret', { name, stack })}
       showResult={({ value }) => (
         <CopyField
           label="Connection string"
@@ -79,7 +79,7 @@ export function CreateDatabase(given: { service?: Service; server?: string }) {
       operation="changeService"
       input={{ service, databases: { [env]: { server, name } } }}
       stack={given.service?.stack}
-      command={ctl('db', 'attach', server || 'SERVER', service || 'SERVICE', ...flags({ env, name }))}
+      command={commandLine('attachDatabase', { server: server || 'SERVER', service: service || 'SERVICE', env, name })}
       isIncomplete={service === '' || server === '' || env === ''}
       onOpen={() => setOpen(true)}
       onClose={() => {
@@ -135,7 +135,7 @@ export function ServiceDatabases({ service }: { service: Service }) {
           operation="changeService"
           input={{ service: name, databases: { [env]: null } }}
           stack={stack}
-          command={ctl('db', 'detach', name, '--env', env)}
+          command={commandLine('detachDatabase', { service: name, env })}
         >
           <p className="muted">The database stays on {server}, with its data.</p>
         </Action>

@@ -1,5 +1,6 @@
 // The database servers with their databases, and the form that creates a server.
 import { Link, useLocation, useParams } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useServers } from '#dashboard/api/queries.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
@@ -8,7 +9,7 @@ import { changeOf } from '#dashboard/ui/changes.tsx';
 import { nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Page } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { ctl, flags, Time } from '#dashboard/ui/text.tsx';
+import { Time } from '#dashboard/ui/text.tsx';
 import { CreateDatabase } from './consumers.tsx';
 import { ServerPage } from './server.tsx';
 import { consumersOf, ServerStatus } from './servers.tsx';
@@ -92,7 +93,7 @@ function CreateServer({ isFirst }: { isFirst: boolean }) {
       operation="createDatabaseServer"
       input={{ image, name, stack, resources: { cpu_millicores: Number(cpu), memory_bytes: Number(memory) * 2 ** 20 } }}
       changes={[{ ...changeOf(`service/${server}`, undefined, { image, stack }), notes }]}
-      command={ctl('db', 'create', image, name || 'NAME', ...flags({ stack, cpu, memory }))}
+      command={commandLine('createDatabaseServer', { image, name: name || 'NAME', stack, cpu, memory })}
       onClose={reset}
       onDone={() => navigate(`/databases/${server}`)}
     >

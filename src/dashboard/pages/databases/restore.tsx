@@ -1,12 +1,13 @@
 // The times to which a server can be restored, and the form that starts such a restore.
 import { useState } from 'react';
 import { Link, useLocation } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import type { Change } from '#dashboard/ui/changes.tsx';
 import { CheckField, nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
-import { Command, ctl, flags, Paragraph, Sentence } from '#dashboard/ui/text.tsx';
+import { Command, Paragraph, Sentence } from '#dashboard/ui/text.tsx';
 import { localValue } from '#dashboard/ui/time-range.tsx';
 import { consumersOf, type Server } from './servers.tsx';
 
@@ -149,7 +150,7 @@ function Restore(listed: Server) {
       operation="startDatabaseRestore"
       input={{ server, at, as, database, isMachineOff, confirm: true }}
       {...(scope !== '' && !isOutside && { changes: [{ ...changeFor(listed, scope, values.as), differences }] })}
-      command={ctl('db', 'restore', server, ...flags({ at, as, database, 'machine-is-off': isMachineOff }))}
+      command={commandLine('startDatabaseRestore', { server, at, as, database, isMachineOff })}
       isIncomplete={at === '' || isOutside || scope === ''}
       onOpen={() => {
         reset();

@@ -1,5 +1,6 @@
 // One database server: its state, databases and backups, and the changes that the controller carries out.
 import { Link, useLocation } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation, useServers } from '#dashboard/api/queries.ts';
 import { Problems, ServiceLinks, serviceOf } from '#dashboard/pages/subjects.tsx';
 import { Backups } from '#dashboard/pages/volumes/backups.tsx';
@@ -9,7 +10,7 @@ import { changeOf } from '#dashboard/ui/changes.tsx';
 import { nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Failure, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, flags, Output, Sentence } from '#dashboard/ui/text.tsx';
+import { Output, Sentence } from '#dashboard/ui/text.tsx';
 import { ConnectionString, CreateDatabase } from './consumers.tsx';
 import { KeptDatabases, RestoreWindows } from './restore.tsx';
 import { consumersOf, type Server, ServerStatus } from './servers.tsx';
@@ -130,7 +131,7 @@ function ServerActions(listed: Server) {
             action: 'update',
             notes: ['it gets a new password, and restarts if it is running'],
           }))}
-          command={ctl('db', 'rotate', server)}
+          command={commandLine('startDatabaseRotation', { server })}
         />
       )}
       {listed.can_add_replicas && <AddReplicas {...listed} />}
@@ -141,7 +142,7 @@ function ServerActions(listed: Server) {
         input={{ server, image }}
         stack={stack}
         changes={[{ ...changeOf(`service/${server}`, { image: before }, { image }), notes }]}
-        command={ctl('db', 'upgrade', server, image)}
+        command={commandLine('startDatabaseUpgrade', { server, image })}
         isIncomplete={image === before}
         onOpen={reset}
       >
@@ -158,7 +159,7 @@ function ServerActions(listed: Server) {
           changes={[
             { subject: `service/${server}`, action: 'delete', notes: ['it stops; its data stays in its volume'] },
           ]}
-          command={ctl('delete', 'service', server)}
+          command={commandLine('deleteRecords', { kind: 'service', ids: [server] })}
           onDone={() => navigate('/databases')}
         />
       )}
@@ -182,7 +183,7 @@ function AddReplicas({ image, server, stack }: Server) {
       input={{ image, name, stack, resources: {}, replicas }}
       stack={stack}
       changes={[{ ...changeOf(`service/${server}`, { replicas: 1 }, { replicas }), notes }]}
-      command={ctl('db', 'create', image, name, ...flags({ stack, replicas: values.count }))}
+      command={commandLine('createDatabaseServer', { image, name, stack, replicas: values.count })}
       onOpen={reset}
     >
       <SelectField
@@ -204,7 +205,7 @@ function AllowedStacks({ allowed_stacks: allowed, server, stack: owner }: Server
       input: { server, stack, allow },
       stack: owner,
       changes: [changeOf(`service/${server}`, { allowed_stacks: allowed }, { allowed_stacks: after })],
-      command: ctl('db', allow ? 'allow' : 'disallow', server, stack || 'STACK'),
+      command: commandLine(allow ? 'allowDatabases' : 'disallowDatabases', { server, stack: stack || 'STACK' }),
     } as const;
   };
   const allowing = (

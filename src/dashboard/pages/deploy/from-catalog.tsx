@@ -1,6 +1,7 @@
 // The apps of all catalogs, and the catalogs themselves.
 import { useQuery } from '@tanstack/react-query';
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { call } from '#dashboard/api/client.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
@@ -9,7 +10,7 @@ import { TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { Findings, type StackEvent } from '#dashboard/ui/review.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { count, ctl, Time } from '#dashboard/ui/text.tsx';
+import { count, Time } from '#dashboard/ui/text.tsx';
 import { DeployPage } from './page.tsx';
 
 type Catalog = ResultOf<'listCatalogs'>[number];
@@ -104,7 +105,7 @@ function CatalogActions({ name }: { name: string }) {
         operation="updateCatalog"
         input={{ name }}
         changes={[{ subject, action: 'update', notes: ['it gets its newest commit; no app changes'] }]}
-        command={ctl('catalog', 'update', name)}
+        command={commandLine('updateCatalog', { name })}
         showResult={({ catalog, changed }) => (
           <p>{changed ? `It now has ${count(catalog.templates, 'app')}.` : 'It was up to date.'}</p>
         )}
@@ -116,7 +117,7 @@ function CatalogActions({ name }: { name: string }) {
         operation="removeCatalog"
         input={{ name }}
         changes={[{ subject, action: 'delete', notes: ['its apps keep running'] }]}
-        command={ctl('catalog', 'remove', name)}
+        command={commandLine('removeCatalog', { name })}
       />
     </>
   );
@@ -140,7 +141,7 @@ function AddCatalog() {
           notes: ['a builder fetches the repository, which may take a minute'],
         },
       ]}
-      command={ctl('catalog', 'add', url, ...(name ? ['--name', name] : []))}
+      command={commandLine('addCatalog', { url, name })}
       onOpen={reset}
     >
       <TextField

@@ -2,11 +2,11 @@
 // secrets.
 import { useState } from 'react';
 import { useLocation, useSearchParams } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, TextField } from '#dashboard/ui/fields.tsx';
 import { Review, useDryRun } from '#dashboard/ui/review.tsx';
-import { ctl } from '#dashboard/ui/text.tsx';
 import { Editor } from './editor.tsx';
 import { bundleOf, type ComposeFile, isManifest } from './files.ts';
 import { DeployPage } from './page.tsx';
@@ -45,13 +45,7 @@ export function FromFile() {
       title={`Deploy ${stack}`}
       operation="deployStack"
       input={input}
-      command={ctl(
-        'stack',
-        'deploy',
-        stack,
-        ...input.bundle.names.flatMap((name) => ['-f', name]),
-        ...(prune ? ['--prune'] : []),
-      )}
+      command={commandLine('deployFiles', { stack, files: input.bundle.names, prune })}
       isDisabled={!isComplete}
       {...callbacks}
       onDone={(deployed) => {
@@ -92,7 +86,7 @@ function Apply({ files }: { files: readonly ComposeFile[] }) {
       title={`Apply ${paths.join(', ')}`}
       operation="applyDocuments"
       input={{ sources: files.map(({ path, text }) => ({ file: path, text })) }}
-      command={ctl('apply', ...paths.flatMap((path) => ['-f', path]))}
+      command={commandLine('apply', { files: paths })}
       onDone={() => {
         draft = undefined;
         navigate('/');

@@ -1,6 +1,7 @@
 // Connects a stack to a git repository, or changes its connection.
 import { useState } from 'react';
 import { Link, useSearchParams } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import type { RequestError } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
@@ -11,7 +12,7 @@ import { changeOf } from '#dashboard/ui/changes.tsx';
 import { CheckField, CopyField, SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Loaded, Notice } from '#dashboard/ui/layout.tsx';
 import { Findings, type StackEvent } from '#dashboard/ui/review.tsx';
-import { ctl, flags, QuietButton, Sentence } from '#dashboard/ui/text.tsx';
+import { QuietButton, Sentence } from '#dashboard/ui/text.tsx';
 import { hostOf } from '#dashboard/ui/values.ts';
 import { DeployPage } from './page.tsx';
 
@@ -172,15 +173,7 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   const hosts = routes.map(({ host, port, service }) =>
     [host, service && [service, port].filter(Boolean).join(':')].filter(Boolean).join('='),
   );
-  const options = flags({
-    ref,
-    path,
-    file: files,
-    host: hosts,
-    'token-file': token && '-',
-    'host-key': fingerprint,
-    prune,
-  });
+  const options = { ref, path, files, routes: hosts, tokenFile: token && '-', fingerprint, prune };
   return (
     <Action
       label="Deploy"
@@ -190,7 +183,7 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
       input={input}
       isDisabled={stack === '' || url === ''}
       changes={[{ ...changeOf(`stack/${stack}`, git, Object.fromEntries(settings)), notes }]}
-      command={ctl('stack', 'deploy', stack, '--from', url, ...options)}
+      command={commandLine('connectStack', { stack, url, ...options })}
       showError={explainDenial}
       onOpen={() => setEvents([])}
       onProgress={(event) => setEvents((last) => [...last, event])}
@@ -206,8 +199,7 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   );
 }
 
-function explainDenial({ problem: { advice = '', code, detail } }: RequestError) {
-  const [key] = /ssh-ed25519 .*/.exec(advice) ?? [];
+function explainDenial({ problem: { code, deploy_key: key, detail } }: RequestError) {
   return (
     code === 'git_denied' && (
       <Notice tone="bad" title={<Sentence text={detail} />}>

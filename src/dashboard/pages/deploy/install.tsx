@@ -1,5 +1,6 @@
 // One app of a catalog: what it runs, what it asks for, and its installation.
 import { type ReactNode, useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
@@ -7,7 +8,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Facts, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { hostOf, newSeed } from '#dashboard/ui/values.ts';
-import { ctl, Output, printable } from '#dashboard/ui/text.tsx';
+import { Output, printable } from '#dashboard/ui/text.tsx';
 import { useProgress } from './progress.tsx';
 
 type Shown = ResultOf<'showApp'>;
@@ -62,7 +63,7 @@ export default function Install({ template }: { template: string }) {
             (routes.length > 0 && host === '') ||
             missing.some((variable) => variable.is_required && !variables[variable.name])
           }
-          command={ctl('app', 'install', template, '--as', stack, ...(host ? ['--host', host] : []))}
+          command={commandLine('installApp', { template, stack, host })}
           {...callbacks}
         />
       </div>

@@ -1,11 +1,11 @@
 // What a user can do to a service.
 import { useState } from 'react';
 import { useLocation } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import type { Change, Difference } from '#dashboard/ui/changes.tsx';
 import { TextField } from '#dashboard/ui/fields.tsx';
-import { ctl } from '#dashboard/ui/text.tsx';
 import type { OfService } from './service.ts';
 
 function updateOf(name: string, differences: readonly Difference[], ...notes: string[]): Change[] {
@@ -29,7 +29,7 @@ export function ServiceActions({ service }: OfService) {
           [{ path: 'restart', before: restart, after: restart + 1 }],
           'a rollout replaces every instance with a new one',
         )}
-        command={ctl('rollout', 'restart', name, '--keep-image')}
+        command={commandLine('restartService', { service: name, keepsPin: true })}
       />
       <Action
         label="Delete"
@@ -45,7 +45,7 @@ export function ServiceActions({ service }: OfService) {
             notes: ['its instances stop; the data in their volumes stays'],
           },
         ]}
-        command={ctl('delete', 'service', name)}
+        command={commandLine('deleteRecords', { kind: 'service', ids: [name] })}
         onDone={() => navigate('/')}
       />
     </>
@@ -68,7 +68,7 @@ function Scale({ service: { name, stack, stopped, replicas: before = 1 } }: OfSe
       input={{ replicas: { [name]: after } }}
       stack={stack}
       changes={updateOf(name, isValid ? differences : [])}
-      command={ctl('scale', `${name}=${text}`)}
+      command={commandLine('scaleServices', { replicas: `${name}=${text}` })}
       isIncomplete={!isValid || differences.length === 0}
       onOpen={() => setText(String(before))}
     >
@@ -88,16 +88,17 @@ function Scale({ service: { name, stack, stopped, replicas: before = 1 } }: OfSe
 export function Pause({ service: { name, stack, update } }: OfService) {
   const isPaused = update?.paused === true;
   const label = isPaused ? 'Resume' : 'Pause';
+  const operation = isPaused ? 'resumeRollout' : 'pauseRollout';
   return (
     <Action
       key={label}
       label={label}
       title={`${label} the rollout of ${name}`}
-      operation={isPaused ? 'resumeRollout' : 'pauseRollout'}
+      operation={operation}
       input={{ service: name }}
       stack={stack}
       changes={updateOf(name, [{ path: 'update.paused', before: isPaused, after: !isPaused }])}
-      command={ctl('rollout', label.toLowerCase(), name)}
+      command={commandLine(operation, { service: name })}
     />
   );
 }
@@ -117,7 +118,7 @@ export function RollBack({ service: { name, stack }, to: { revision, number }, .
       operation="undoRollout"
       input={{ service: name, toRevision: revision }}
       stack={stack}
-      command={ctl('rollout', 'undo', name, '--to-revision', to)}
+      command={commandLine('undoRollout', { service: name, toRevision: to })}
       {...events}
     />
   );

@@ -1,9 +1,9 @@
 // The error rates of a rollout with canaries, and the two ways to end it.
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl } from '#dashboard/ui/text.tsx';
 import { RollBack } from './actions.tsx';
 import { type OfService, recordsOf } from './service.ts';
 
@@ -38,7 +38,7 @@ export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
             notes: ['the revision of the canaries replaces all instances'],
           },
         ]}
-        command={ctl('rollout', 'promote', name)}
+        command={commandLine('promoteRollout', { service: name })}
       />
     </>
   );

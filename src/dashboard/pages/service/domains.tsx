@@ -1,5 +1,6 @@
 // The routes of a service, with the DNS and the certificate of each host name.
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
@@ -8,7 +9,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure, Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { useSettled } from '#dashboard/ui/review.tsx';
-import { ctl, Paragraph, Status, Time } from '#dashboard/ui/text.tsx';
+import { Paragraph, Status, Time } from '#dashboard/ui/text.tsx';
 import { hostOf } from '#dashboard/ui/values.ts';
 import { type OfService, recordsOf, useStackOf } from './service.ts';
 
@@ -125,7 +126,7 @@ function Add({ service: { name, stack } }: OfService) {
       input={{ service: name, domains: { [host]: { port } } }}
       stack={stack}
       isIncomplete={host === ''}
-      command={ctl('domain', 'add', name, host, ...(port ? ['--port', port] : []))}
+      command={commandLine('addDomain', { service: name, host, port })}
       onOpen={reset}
     >
       <div className="fields">
@@ -174,7 +175,7 @@ function Remove({
       operation="changeService"
       input={{ service: name, domains: { [host]: null } }}
       stack={stack}
-      command={ctl('domain', 'remove', name, host)}
+      command={commandLine('removeDomain', { service: name, host })}
     />
   );
 }

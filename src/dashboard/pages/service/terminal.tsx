@@ -1,9 +1,10 @@
 // A shell beside an instance, or in its container. Nothing starts until the user opens it.
 import { useEffect, useRef, useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import type { DebugEnd } from '#api/debug-protocol.ts';
 import { useRecords } from '#dashboard/api/queries.ts';
 import { Empty, Loaded, Notice } from '#dashboard/ui/layout.tsx';
-import { Command, ctl, Sentence } from '#dashboard/ui/text.tsx';
+import { Command, Sentence } from '#dashboard/ui/text.tsx';
 import type { OfService } from './service.ts';
 import { openShell, type Shell } from './shell.ts';
 
@@ -72,7 +73,7 @@ export function Terminal({ service: { name, run } }: OfService) {
       ) : (
         <Empty title="No terminal is open">
           <p>It needs the role operator, and the audit log records it.</p>
-          <Command text={isInside ? ctl('exec', id, 'sh') : ctl('debug', id)} />
+          <Command text={isInside ? commandLine('exec', { service: id, command: ['sh'] }) : commandLine('debug', { instance: id })} />
         </Empty>
       )}
     </div>

@@ -1,5 +1,6 @@
 // The channels that get alerts.
 import { useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -7,7 +8,7 @@ import { changeOf } from '#dashboard/ui/changes.tsx';
 import { nameRule, SecretField, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { count, ctl, flags, Paragraph, printable, Status } from '#dashboard/ui/text.tsx';
+import { count, Paragraph, printable, Status } from '#dashboard/ui/text.tsx';
 
 type Channel = ResultOf<'listAlertChannels'>[number];
 
@@ -66,7 +67,7 @@ function ChannelActions({ host, name }: Channel) {
         title={`Send a test message to ${name}`}
         operation="testAlertChannel"
         input={{ name }}
-        command={ctl('alert', 'test', name)}
+        command={commandLine('testAlertChannel', { name })}
         onOpen={() => setProgress(undefined)}
         onProgress={({ message }) => setProgress(message)}
         showResult={() => (
@@ -88,7 +89,7 @@ function ChannelActions({ host, name }: Channel) {
             notes: ['it gets no more alerts, and its URL is deleted'],
           },
         ]}
-        command={ctl('alert', 'delete', name)}
+        command={commandLine('deleteAlertChannel', { name })}
       />
     </>
   );
@@ -136,7 +137,7 @@ function AddChannel({ channels }: { channels: readonly Channel[] }) {
           notes: ['its URL is stored as a secret that no user can read', describeTest(format, before)],
         },
       ]}
-      command={ctl('alert', 'add', name || 'NAME', ...flags({ format, from, to, delay: `${delayS}s` }))}
+      command={commandLine('addAlertChannel', { name: name || 'NAME', format, from, to, delay: `${delayS}s` })}
       onClose={reset}
     >
       <div className="fields">

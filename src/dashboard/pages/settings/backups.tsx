@@ -2,6 +2,7 @@
 import { useQuery } from '@tanstack/react-query';
 import { useState } from 'react';
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { call } from '#dashboard/api/client.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
@@ -11,7 +12,7 @@ import { changeOf } from '#dashboard/ui/changes.tsx';
 import { CheckField, CopyField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Failure, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { count, ctl, flags, Paragraph, printable, Status, Time } from '#dashboard/ui/text.tsx';
+import { count, Paragraph, printable, Status, Time } from '#dashboard/ui/text.tsx';
 import { blankTarget, storageOf, TargetFields, typeNames } from './target-fields.tsx';
 
 type Target = ResultOf<'listBackupTargets'>[number];
@@ -26,7 +27,7 @@ export function BackupTargets() {
         title={`Test the target ${target.name}`}
         operation="testBackupTarget"
         input={{ name: target.name }}
-        command={ctl('backup', 'target', 'test', target.name)}
+        command={commandLine('testBackupTarget', { name: target.name })}
         showResult={(tested) => <Tested {...tested} />}
       >
         <p>
@@ -151,15 +152,7 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
       operation="addBackupTarget"
       input={{ name, force, keepKeys, ...storage, ...(dropsRegion && { region: '' }) }}
       changes={[{ ...change, notes: [...first, note] }]}
-      command={ctl(
-        'backup',
-        'target',
-        'add',
-        name || 'NAME',
-        location || 'LOCATION',
-        ...flags({ region, 'host-key': hostKey, force, 'keep-keys': keepKeys }),
-        ...(dropsRegion ? ['--region='] : []),
-      )}
+      command={commandLine('addBackupTarget', { name: name || 'NAME', location: location || 'LOCATION', region, hostKey, force, keepKeys, dropsRegion })}
       isIncomplete={leftBehind > 0 && !isCopied}
       onOpen={reset}
       onClose={reset}
@@ -195,7 +188,7 @@ function RemoveTarget({ backups, name, services }: Target) {
           notes: [uses, 'its keys are deleted, and its files stay'],
         },
       ]}
-      command={ctl('backup', 'target', 'remove', name, ...flags({ force }))}
+      command={commandLine('removeBackupTarget', { name, force })}
       isIncomplete={isUsed && !force}
       onOpen={() => setForce(false)}
     >
@@ -223,7 +216,7 @@ function Recovery({ targets }: { targets: readonly Target[] }) {
               <summary>If you do not have the recovery key</summary>
               <CopyField
                 label="Create a new one in a terminal, as root on a controller's machine"
-                text={ctl('cluster', 'recovery-key')}
+                text={commandLine('replaceRecoveryKey')}
                 hint="Earlier backups still need the previous key."
               />
             </details>

@@ -1,10 +1,11 @@
 // The receiver of all logs, and the nodes whose lines do not reach it.
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Facts, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
-import { ctl, Paragraph, Time } from '#dashboard/ui/text.tsx';
+import { Paragraph, Time } from '#dashboard/ui/text.tsx';
 
 const maxProblems = 20;
 
@@ -44,7 +45,7 @@ function Enable({ host }: { host: string | undefined }) {
   const { values, bind, reset } = useFields({ url: '', user: '', password: '', tenant: '' });
   const { url, user, password, tenant } = values;
   const label = host === undefined ? 'Forward logs' : 'Change the receiver';
-  const login = user ? ['--login', user] : password ? ['--bearer'] : [];
+  const bearer = user === '' && password !== '';
   const difference = { path: 'log_forwarding.host', before: host, after: URL.parse(url)?.host };
   return (
     <Action
@@ -62,7 +63,7 @@ function Enable({ host }: { host: string | undefined }) {
           notes: ['the receiver must accept a test line'],
         },
       ]}
-      command={ctl('log-forwarding', 'enable', url || 'URL', ...login, ...(tenant ? ['--tenant', tenant] : []))}
+      command={commandLine('enableLogForwarding', { url: url || 'URL', user, bearer, tenant })}
       onClose={reset}
       showResult={(result) => (
         <Notice
@@ -102,7 +103,7 @@ function Disable({ host }: { host: string }) {
       changes={[
         { subject: 'cluster', action: 'update', differences: [{ path: 'log_forwarding.host', before: host }], notes },
       ]}
-      command={ctl('log-forwarding', 'disable')}
+      command={commandLine('disableLogForwarding')}
     />
   );
 }

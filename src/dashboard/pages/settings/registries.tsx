@@ -1,4 +1,5 @@
 // The logins for private registries.
+import { commandLine } from '#model/core/advice.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
@@ -6,7 +7,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { nameRule, SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { ctl, flags, Paragraph, Time } from '#dashboard/ui/text.tsx';
+import { Paragraph, Time } from '#dashboard/ui/text.tsx';
 
 type Login = ResultOf<'listLogins'>[number];
 
@@ -64,7 +65,7 @@ function LoginActions({ registry, stack }: Login) {
         label="Test"
         title={`Test the login for ${registry}`}
         operation="testLogin"
-        command={ctl('registry', 'test', registry, ...flags({ stack }))}
+        command={commandLine('testLogin', { registry, stack })}
         showResult={() => accepted}
         {...common}
       >
@@ -76,7 +77,7 @@ function LoginActions({ registry, stack }: Login) {
         title={`Remove the login for ${registry}`}
         operation="logoutRegistry"
         changes={[{ subject: `login for ${registry}`, action: 'delete', notes }]}
-        command={ctl('registry', 'logout', registry, ...flags({ stack }))}
+        command={commandLine('logoutRegistry', { registry, stack })}
         {...common}
       />
     </>
@@ -101,7 +102,7 @@ function AddLogin({ logins }: { logins: readonly Login[] }) {
       operation="loginRegistry"
       input={{ ...values, registry, stack }}
       changes={[{ subject: `login for ${registry || 'a registry'}`, action: exists ? 'update' : 'create', notes }]}
-      command={ctl('registry', 'login', registry || 'HOST', ...flags({ user: values.username || 'USER', stack }))}
+      command={commandLine('loginRegistry', { registry: registry || 'HOST', username: values.username || 'USER', stack })}
       onClose={reset}
       showResult={({ unchecked }) =>
         unchecked === undefined ? (

@@ -1,5 +1,6 @@
 // The deployments of a stack: their author and origin, what each changed, and the rollback to one.
 import { useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
@@ -7,7 +8,7 @@ import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded } from '#dashboard/ui/layout.tsx';
-import { ctl, flags, printable, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { printable, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { BuildLog } from './build-log.tsx';
 import { Compared } from './compared.tsx';
 import { PausesCommits } from './pauses-commits.tsx';
@@ -118,7 +119,7 @@ function RollBack({ stack, record, deployment: { number: to }, later }: RowProps
       operation="rollbackStack"
       input={{ stack, to, restoreAllEnv, prune, basedOn: record?.deployment }}
       stack={stack}
-      command={ctl('stack', 'rollback', stack, '--to', to, ...flags({ 'restore-all-env': restoreAllEnv, prune }))}
+      command={commandLine('rollbackStack', { stack, to, restoreAllEnv, prune })}
       // If the files are the same, only the variables can be meant.
       onOpen={() => setRestore(later.every(({ origin }) => origin.type === 'variables' || origin.type === 'overrides'))}
     >

@@ -4,6 +4,7 @@
 import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { useState } from 'react';
 import { Link, useSearchParams } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { call } from '#dashboard/api/client.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -11,7 +12,6 @@ import Code from '#dashboard/ui/code.tsx';
 import { CheckField } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded, Notice } from '#dashboard/ui/layout.tsx';
 import { findingsOf, Review, useDryRun } from '#dashboard/ui/review.tsx';
-import { ctl } from '#dashboard/ui/text.tsx';
 import { Compared } from './compared.tsx';
 import { Export } from './export.tsx';
 import { PausesCommits } from './pauses-commits.tsx';
@@ -110,7 +110,7 @@ function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: S
                 stack={stack}
                 isDisabled={!dryRun}
                 isIncomplete={!dryRun}
-                command={ctl('stack', 'edit', stack, file, ...(prune ? ['--prune'] : []))}
+                command={commandLine('editStackFile', { stack, file, prune })}
                 onDone={() => keep()}
               >
                 <PausesCommits record={record} />

@@ -1,9 +1,10 @@
 // Saves the current deployment of a stack as a project of Docker Compose, in a zip file.
 import { type ZipOptions, zipSync } from 'fflate';
+import { commandLine } from '#model/core/advice.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Notice } from '#dashboard/ui/layout.tsx';
-import { ctl, Paragraph } from '#dashboard/ui/text.tsx';
+import { Paragraph } from '#dashboard/ui/text.tsx';
 import { saveFile } from '#dashboard/ui/values.ts';
 
 type Project = ResultOf<'exportStack'>;
@@ -49,7 +50,7 @@ export function Export({ stack }: { stack: string }) {
       operation="exportStack"
       input={{ stack }}
       stack={stack}
-      command={ctl('stack', 'export', stack)}
+      command={commandLine('exportStack', { stack })}
       onDone={(project) => save(stack, project)}
       showResult={(project) => (
         <Notice

@@ -1,6 +1,7 @@
 // A stack: its problems, then its tabs.
 import { type ComponentType, lazy, Suspense } from 'react';
 import { Link, useLocation, useParams } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { History } from '#dashboard/pages/events.tsx';
 import {
@@ -14,7 +15,7 @@ import {
 } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
-import { count, ctl } from '#dashboard/ui/text.tsx';
+import { count } from '#dashboard/ui/text.tsx';
 import type { OfStack } from './stack.ts';
 import { Summary } from './summary.tsx';
 
@@ -89,7 +90,7 @@ function StackActions({ stack, services }: { stack: string; services: readonly S
         changes={services.flatMap((service) =>
           service.is_job ? [] : { subject: `service/${service.service}`, action: 'update', notes },
         )}
-        command={ctl('stack', 'restart', stack)}
+        command={commandLine('restartStack', { stack })}
       />
       <Action
         label="Delete"
@@ -99,7 +100,7 @@ function StackActions({ stack, services }: { stack: string; services: readonly S
         input={{ stack, confirm: true }}
         stack={stack}
         changes={services.map((service) => ({ subject: `service/${service.service}`, action: 'delete' }))}
-        command={ctl('stack', 'delete', stack, '--yes')}
+        command={commandLine('deleteStack', { stack, confirm: true })}
         onDone={() => navigate('/')}
       >
         <p className="muted">

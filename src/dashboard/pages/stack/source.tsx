@@ -1,13 +1,14 @@
 // The repository or the template that a stack comes from, and the progress of its latest commit.
 import { useState } from 'react';
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, CopyField, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Facts, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
-import { ctl, Output, Paragraph, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { Output, Paragraph, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { hostOf, newSeed } from '#dashboard/ui/values.ts';
 import { BuildLog } from './build-log.tsx';
 
@@ -95,7 +96,7 @@ function Commit({ stack, attempt }: { stack: string; attempt: Attempt }) {
             changes={[
               { subject: `stack/${stack}`, action: 'update', differences: [{ path: 'commit', after: commit }] },
             ]}
-            command={ctl('stack', 'approve', stack, commit)}
+            command={commandLine('approveCommit', { stack, commit })}
           >
             <p className="muted">
               Review this commit first. You see the host access that it asks for before anything is granted.
@@ -115,12 +116,12 @@ function Notes({ stack }: { stack: string }) {
 
 function RepositoryActions({ stack, isPaused, hasFailed }: { stack: string; isPaused: boolean; hasFailed: boolean }) {
   const [rotate, setRotate] = useState(false);
-  const common = (verb: string, note: string) =>
+  const common = (operation: 'resumeStack' | 'pauseStack' | 'disconnectStack', note: string) =>
     ({
       input: { stack },
       stack,
       changes: [{ subject: `stack/${stack}`, action: 'update', notes: [note] }],
-      command: ctl('stack', verb, stack),
+      command: commandLine(operation, { stack }),
     }) as const;
   return (
     <div className="row">
@@ -129,7 +130,7 @@ function RepositoryActions({ stack, isPaused, hasFailed }: { stack: string; isPa
           label={isPaused ? 'Resume' : 'Try again'}
           title={`Deploy the latest commit of ${stack}`}
           operation="resumeStack"
-          {...common('resume', 'the latest commit replaces edits and rollbacks, and new commits are deployed')}
+          {...common('resumeStack', 'the latest commit replaces edits and rollbacks, and new commits are deployed')}
         />
       )}
       {!isPaused && (
@@ -137,7 +138,7 @@ function RepositoryActions({ stack, isPaused, hasFailed }: { stack: string; isPa
           label="Pause"
           title={`Pause ${stack}`}
           operation="pauseStack"
-          {...common('pause', 'no commit is deployed until you resume it')}
+          {...common('pauseStack', 'no commit is deployed until you resume it')}
         />
       )}
       <Action
@@ -146,7 +147,7 @@ function RepositoryActions({ stack, isPaused, hasFailed }: { stack: string; isPa
         operation="stackWebhook"
         input={{ stack, rotate }}
         stack={stack}
-        command={ctl('stack', 'webhook', stack, ...(rotate ? ['--rotate'] : []))}
+        command={commandLine('stackWebhook', { stack, rotate })}
         onOpen={() => setRotate(false)}
         showResult={({ url, secret, is_dashboard_host: isPublic }) => (
           <>
@@ -173,7 +174,7 @@ function RepositoryActions({ stack, isPaused, hasFailed }: { stack: string; isPa
         look="danger"
         title={`Disconnect ${stack}`}
         operation="disconnectStack"
-        {...common('disconnect', 'its token or deploy key is deleted; its services stay')}
+        {...common('disconnectStack', 'its token or deploy key is deleted; its services stay')}
       />
     </div>
   );
@@ -200,10 +201,9 @@ function Template({
   const host = hostOf(values.host);
   const prefer = (values.prefer || undefined) as 'own' | 'template' | undefined;
   const all = [...(host ? [{ host }] : []), ...hosts.filter((host) => host !== main)];
-  const flags = all.flatMap((domain) => [
-    '--host',
+  const hostArguments = all.map((domain) =>
     'service' in domain ? `${domain.host}=${[domain.service, domain.port].filter(Boolean).join(':')}` : domain.host,
-  ]);
+  );
   const update = (
     <Action
       label="Update"
@@ -211,14 +211,7 @@ function Template({
       operation="deployApp"
       input={{ stack, hosts: all, prefer, prune, seed }}
       stack={stack}
-      command={ctl(
-        'app',
-        'update',
-        stack,
-        ...flags,
-        ...(prefer ? ['--prefer', prefer] : []),
-        ...(prune ? ['--prune'] : []),
-      )}
+      command={commandLine('deployApp', { stack, hosts: hostArguments, prefer, prune })}
       onOpen={() => {
         reset();
         setSeed(newSeed());

@@ -1,12 +1,13 @@
 // The first tab of a stack: its source, its services, and the calls between them.
 import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { ServiceTable } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Loaded, Loading, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, Status } from '#dashboard/ui/text.tsx';
+import { Status } from '#dashboard/ui/text.tsx';
 import { type Call, securityOf } from './calls.ts';
 import type { OfStack } from './stack.ts';
 
@@ -83,7 +84,7 @@ function Allow({ stack, call: { source, target, allowing } }: { stack: string; c
       operation="applyDocuments"
       input={{ sources: [{ file: 'policy.json', text }] }}
       stack={stack}
-      command={`echo '${text}' | ${ctl('apply', '-f', '-')}`}
+      command={`echo '${text}' | ${commandLine('apply', { files: ['-'] })}`}
     >
       <p className="muted">Allow it only if you expect this call: a node could report calls that never happened.</p>
     </Action>

@@ -1,10 +1,11 @@
 // The caller's own password, passkeys, personal tokens and sessions.
+import { commandLine } from '#model/core/advice.ts';
 import { statusOf } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
 import { describeRoles, useLoginMethods, useCurrentUser } from '#dashboard/api/current-user.ts';
 import { UserLogin } from '#dashboard/pages/login.tsx';
 import { Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
-import { Command, ctl } from '#dashboard/ui/text.tsx';
+import { Command } from '#dashboard/ui/text.tsx';
 import { CreateToken, Credentials } from './credentials.tsx';
 import { AddPasskey, PasswordForm, useAccount } from './own-login.tsx';
 
@@ -50,7 +51,7 @@ export function Account() {
                 <Credentials type="token" user={name} actions={<CreateToken isPersonal />}>
                   A personal token acts as you, and is revoked if your user is disabled. The command line asks for it,
                   or with --user for your password:
-                  <Command text={ctl('login', location.origin)} />
+                  <Command text={commandLine('login', { url: location.origin })} />
                 </Credentials>
               </>
             )}

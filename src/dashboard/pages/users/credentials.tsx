@@ -1,6 +1,7 @@
 // The tables of sessions, passkeys and API tokens, and the form for a new token.
 import { type ReactNode, useState } from 'react';
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { describeRoles, type Roles } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
@@ -8,7 +9,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { CopyField, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { type Column, Table } from '#dashboard/ui/table.tsx';
-import { ctl, flags, printable, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { printable, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Remaining } from './remaining.tsx';
 
 type Credential = ResultOf<'listSessions'>[number];
@@ -62,7 +63,7 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
           notes: [isCurrent ? 'this logs you out' : 'the logins that came from it end too'],
         },
       ]}
-      command={ctl(type, verb, id)}
+      command={commandLine(end, { id })}
       onDone={(ended) => 'remaining' in ended && setRevoked(ended)}
     >
       {type === 'token' && (
@@ -132,11 +133,12 @@ export function CreateToken({ isPersonal = false }) {
   const { name, role, days } = values;
   const stacks = role === '' ? [] : values.stacks.split(/[ ,]+/).filter(Boolean);
   const roles = role === '' ? 'it has your roles' : `it is ${role} of ${stacks.join(', ') || 'the whole cluster'}`;
+  const operation = isPersonal ? 'createPersonalToken' : 'createApiToken';
   return (
     <Action
       label="Create a token"
       title={isPersonal ? 'Create a personal token' : 'Create a token for a pipeline'}
-      operation={isPersonal ? 'createPersonalToken' : 'createApiToken'}
+      operation={operation}
       input={{
         stacks,
         ttlMs: Number(days) * 86_400_000,
@@ -150,7 +152,7 @@ export function CreateToken({ isPersonal = false }) {
           notes: [roles, isPersonal ? 'it is revoked if your user is disabled' : 'it stays if you leave'],
         },
       ]}
-      command={ctl('token', 'create', ...flags({ personal: isPersonal, role, stack: stacks, ttl: `${days}d`, name }))}
+      command={commandLine(operation, { role, stacks, ttl: `${days}d`, name })}
       onOpen={reset}
       showResult={({ token }) => (
         <CopyField label="Token" hint="Copy the token now. It is shown only once." text={token} />

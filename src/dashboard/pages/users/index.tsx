@@ -1,5 +1,6 @@
 // The users of the cluster, and all tokens, sessions and passkeys. Only an admin changes users.
 import { useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import { describeRoles, type Roles, useCurrentUser } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
@@ -7,7 +8,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { CopyField, TextField } from '#dashboard/ui/fields.tsx';
 import { Empty, Page } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { ctl, flags, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Actor, actorRule, CreateToken, Credentials } from './credentials.tsx';
 import { hasAny, Remaining } from './remaining.tsx';
 import { roleArguments, RoleFields } from './roles.tsx';
@@ -89,7 +90,7 @@ function Invite() {
           differences: [{ path: 'roles', after: describeRoles(roles) }],
         },
       ]}
-      command={ctl('user', 'invite', name || 'NAME', ...flags({ role: roleArguments(roles) }))}
+      command={commandLine('inviteUser', { name: name || 'NAME', roles: roleArguments(roles) })}
       onOpen={() => {
         setName('');
         setRoles([{ role: 'viewer' }]);
@@ -128,7 +129,7 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
             differences: [{ path: 'roles', before: describeRoles(user.roles), after: describeRoles(roles) }],
           },
         ]}
-        command={ctl('user', 'set-roles', name, ...roleArguments(roles))}
+        command={commandLine('setUserRoles', { name, roles: roleArguments(roles) })}
         onOpen={() => setRoles(user.roles)}
         showResult={({ remaining }) => hasAny(remaining) && <Remaining name={name} {...remaining} />}
       >
@@ -143,7 +144,7 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
           changes={[
             { subject, action: 'update', notes: [user.state === 'active' ? endsLogin : 'only the new link works'] },
           ]}
-          command={ctl('user', 'invite', name, '--reset')}
+          command={commandLine('inviteUser', { name, reset: true })}
           showResult={showInvitation}
         />
       )}
@@ -155,7 +156,7 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
           operation="disableUser"
           input={{ name }}
           changes={[{ subject, action: 'update', notes: [endsLogin, 'only a new invitation enables the user again'] }]}
-          command={ctl('user', 'disable', name)}
+          command={commandLine('disableUser', { name })}
           onOpen={() => setDisabling(true)}
           onClose={() => setDisabling(false)}
           showResult={(remaining) => (
@@ -176,7 +177,7 @@ function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
           changes={[
             { subject, action: 'delete', notes: ['the audit log keeps its records, and a new user can get this name'] },
           ]}
-          command={ctl('user', 'delete', name)}
+          command={commandLine('deleteUser', { name })}
         />
       )}
     </div>

@@ -1,8 +1,9 @@
 // What a user or a token has created, after it has lost its login or a role.
+import { commandLine } from '#model/core/advice.ts';
 import { describeRoles } from '#dashboard/api/current-user.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Notice } from '#dashboard/ui/layout.tsx';
-import { Command, ctl } from '#dashboard/ui/text.tsx';
+import { Command } from '#dashboard/ui/text.tsx';
 
 export function hasAny(remaining: ResultOf<'disableUser'>): boolean {
   return Object.values(remaining).some(({ length }) => length > 0);
@@ -40,7 +41,7 @@ export function Remaining({ name, ...remaining }: { name: string } & ResultOf<'d
       {certificate && (
         <Notice tone="warn" title={`The certificate of ${name} for the store stays valid`}>
           <p>To revoke it, you need a terminal on a controller's machine, as root:</p>
-          <Command text={ctl('store', 'credentials', '--name', certificate, '--revoke')} />
+          <Command text={commandLine('storeCredentials', { name: certificate, revoke: true })} />
         </Notice>
       )}
     </>

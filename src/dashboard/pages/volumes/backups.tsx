@@ -1,6 +1,7 @@
 // The backups of each slot, and the actions that make, verify and restore one.
 import { useState } from 'react';
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
@@ -8,7 +9,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { SelectField } from '#dashboard/ui/fields.tsx';
 import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { ctl, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
+import { Sentence, Status, Time } from '#dashboard/ui/text.tsx';
 
 type Backups = ResultOf<'listBackups'>[number];
 
@@ -140,7 +141,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
         title={`Back up ${slots}`}
         operation="runBackup"
         input={{ slots }}
-        command={ctl('backup', 'run', slots)}
+        command={commandLine('runBackup', { slots })}
         showResult={started(`A backup of ${slots} is requested`, inState)}
         {...common('a new backup starts now')}
       />
@@ -151,7 +152,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             title={`Verify a backup of ${slots}`}
             operation="runBackup"
             input={{ slots, task: 'verify', snapshot }}
-            command={ctl('backup', 'verify', slots, snapshot)}
+            command={commandLine('verifyBackup', { slots, snapshot })}
             showResult={started(`The verification of backup ${snapshot} is requested`, inState)}
             {...common('the node restores it to a scratch volume, and checks it')}
           >
@@ -163,7 +164,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             title={`Restore ${slots}`}
             operation="restoreBackup"
             input={{ slots, snapshot, ...(skipDamaged && { skipDamaged }), confirm: true }}
-            command={ctl('backup', 'restore', slots, snapshot, ...(skipDamaged ? ['--skip-damaged'] : []))}
+            command={commandLine('restoreBackup', { slots, snapshot, skipDamaged })}
             showResult={started(`The restore of ${slots} from backup ${snapshot} has started`, inMoves)}
             {...common('the service stops, and starts on the backup; its present data is kept as another volume')}
           >

@@ -1,11 +1,12 @@
 // The volumes of all nodes, with their sizes, services, moves and backups.
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Page } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { ctl, printable, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { printable, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Amount, units } from '#dashboard/ui/usage.tsx';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Backups } from './backups.tsx';
@@ -76,7 +77,7 @@ function Delete({ volume: name, node_id: node, size_bytes: size }: Volume) {
       operation="deleteVolume"
       input={{ name, node, confirm: true }}
       changes={[{ subject: `volume ${name}`, action: 'delete', notes: [loss] }]}
-      command={ctl('volume', 'delete', name, '--node', node, '--yes')}
+      command={commandLine('deleteVolume', { name, node, confirm: true })}
     />
   );
 }

@@ -1,5 +1,6 @@
 // Moves and restores of the last day, and the action that starts a move.
 import { useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import { useRecords, useServers } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
@@ -7,7 +8,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { SelectField } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, Time } from '#dashboard/ui/text.tsx';
+import { Time } from '#dashboard/ui/text.tsx';
 import {
   type Activity,
   ActivityProgress,
@@ -82,7 +83,7 @@ export function StartMove({ name, from }: { name: string; from: string }) {
           notes,
         },
       ]}
-      command={ctl('volume', 'move', name, '--to', to)}
+      command={commandLine('moveVolume', { name, to })}
       // A node that becomes active while the dialog is open must not replace the one that the user has seen.
       onOpen={() => setChosen(to)}
       onClose={() => setChosen(undefined)}

@@ -91,7 +91,7 @@ export function routeChecker(
     const conflict = conflicts.find(({ claim, holder }) => claim.service === service && !leaving.includes(holder));
     if (conflict) {
       const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', { edit });
-      return { state: 'failed', text: `has no route: ${describeConflict(conflict)}`, advice };
+      return { state: 'failed', text: `has no route: ${describeConflict(conflict)}`, ...adviceFields(advice) };
     }
     if (progress.state !== 'done') return progress;
     for (const code of ['host_reserved', 'routes_too_large'] as const) {

@@ -1,5 +1,6 @@
 // Diagnoses certificates and the store, and suggests fixes.
 // Guarantees: writes nothing.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -30,7 +31,7 @@ export interface DoctorContext extends OpContext, Partial<Pick<AgentsContext, 'o
 }
 
 const noMachine: LocalFacts = {
-  agent: { unknown: 'the files of nodes can be read only there', next: 'run photoncloud-ctl doctor on the nodes too' },
+  agent: { unknown: 'the files of nodes can be read only there', next: advise`run ${commandFor('diagnoseHere')} on the nodes too` },
   isOwn: false,
 };
 
@@ -79,7 +80,7 @@ async function askAgents<T>(
   ask: (context: AgentsContext, nodes: readonly string[]) => Promise<T>,
 ): Promise<Known<T>> {
   if (!openAgents)
-    return { unknown: 'this connection reads only records', next: 'run photoncloud-ctl doctor network os' };
+    return { unknown: 'this connection reads only records', next: advise`run ${commandFor('diagnoseCluster', { topics: ['network', 'os'] })}` };
   return isKnown(all)
     ? known(() => ask({ ...context, openAgents }, named ?? all.value.map(({ node_id: id }) => id)))
     : all;
@@ -90,7 +91,7 @@ async function gatherIngress(
   nodes: StoreFacts['nodes'],
   fetchRoute?: FetchRoute,
 ): Promise<Known<IngressFacts[]>> {
-  if (!fetchRoute) return { unknown: 'this connection reads only records', next: 'run photoncloud-ctl doctor ingress' };
+  if (!fetchRoute) return { unknown: 'this connection reads only records', next: advise`run ${commandFor('diagnoseCluster', { topics: ['ingress'] })}` };
   return isKnown(nodes) ? known(() => fetchRoutes(context, nodes.value, fetchRoute)) : nodes;
 }
 

@@ -1,5 +1,6 @@
 // Asks the agents about their systems, and lets them try the paths to each other.
 // Guarantees: a node without a usable answer is unknown, and delays the others for a limited time.
+import { commandFor } from '#model/core/advice.ts';
 import { desiredOf } from '#model/apps/defaults.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { checkMeshPath } from '#model/network/reasons.ts';
@@ -39,7 +40,7 @@ export async function tryPairs(context: AgentsContext, nodes: readonly string[])
   const absent = (node: string): Unknown =>
     endpoints.has(node)
       ? { unknown: `the agent of ${node} does not run, or does not reach the store`, next: checkMeshPath }
-      : { unknown: `${node} has no running agent`, next: `photoncloud-ctl why node/${node}` };
+      : { unknown: `${node} has no running agent`, next: commandFor('explainSubject', { subject: `node/${node}` }) };
   return new Map(
     nodes.map((node) => [node, { peers: chosen.get(node) ?? [], paths: answers.get(node) ?? absent(node) }]),
   );
@@ -61,6 +62,6 @@ async function askEach<T>(
 function unknownOf(node: string, thrown: unknown): Unknown {
   const { code, message } = asPhotonError(thrown);
   const next =
-    code === 'policy_refused' ? 'allow it in node-agent.toml of the node' : `photoncloud-ctl why node/${node}`;
+    code === 'policy_refused' ? 'allow it in node-agent.toml of the node' : commandFor('explainSubject', { subject: `node/${node}` });
   return { unknown: `${node}: ${message}`, next };
 }

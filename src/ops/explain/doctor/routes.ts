@@ -1,5 +1,6 @@
 // Fetches each route through each ingress node.
 import PQueue from 'p-queue';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { floatingAddressOf } from '#model/ingress/floating-address.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
@@ -34,7 +35,7 @@ export async function fetchRoutes(
       const table = await readRecord(context, 'ingress', [node.node_id]);
       if (!table)
         throw new PhotonError('not_found', `node ${node.node_id} has no valid table of routes`, {
-          next: `run photoncloud-ctl why node/${node.node_id}`,
+          next: advise`run ${commandFor('explainSubject', { subject: `node/${node.node_id}` })}`,
         });
       return { node, table, ...(await askNode(node, table, fetchRoute)) };
     });

@@ -10,7 +10,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { faultsOf, isUnfit } from '#plan/nodes/unfit.ts';
 import { isFaulty, isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { lackText, portUser } from '#plan/placement/explain.ts';
-import { lacksImage, missingPort, unmetAffinity } from '#plan/placement/filters.ts';
+import { lacksImage, missingPort, refusingRule, unmetAffinity } from '#plan/placement/filters.ts';
 import { lacksArchitecture } from '#model/nodes/architecture.ts';
 import { unmetConstraint } from '#plan/placement/constraints.ts';
 import { type NodeUse, withoutAssignments } from '#plan/placement/node-usage.ts';
@@ -395,7 +395,9 @@ function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Ti
   }
   if (!tie) return undefined;
   const faulty = isFaulty(managed.context.nodes.get(tie.node), request.driver) ? tie.node : undefined;
-  return explain('no_node', { ...tie, lacks: [describeLack(managed, tie.node, request)], faulty });
+  const use = managed.context.fleet().use(tie.node);
+  const rule = use && refusingRule(request, new Map([[managed.placer().refusals(request).get(tie.node), [use]]]));
+  return explain('no_node', { ...tie, lacks: [describeLack(managed, tie.node, request)], faulty, rule });
 }
 
 /** Describes what an instance lacks on its only possible node. */

@@ -84,7 +84,7 @@ export function progressOf(target: Target, observed: Observed): Progress {
   const why = [...obstacles, ...(root ? [root] : [])]
     .map(({ message, reason, what }) => `${what}${reason}: ${message}`)
     .join('; ');
-  const advice = found && { advice: adviceOn(found.reason, found.about, found.details) };
+  const advice = found && adviceFields(adviceOn(found.reason, found.about, found.details));
   const { rollout } = status;
   if (rollout?.state === 'failed' || rollout?.state === 'rolled_back') {
     const update = failedUpdateOf(status);
@@ -92,7 +92,7 @@ export function progressOf(target: Target, observed: Observed): Progress {
       state: 'failed',
       text: `${counts}: rollout ${rollout.state.replace('_', ' ')}${rollout.message ? `: ${rollout.message}` : ''}${why ? `; ${why}` : ''}`,
       ...(advice ?? adviceFields(adviceOn(`rollout_${rollout.state}`, { service: target.service }))),
-      ...(update && { advice: adviceOn(update.type, {}, update.details) }),
+      ...(update && adviceFields(adviceOn(update.type, {}, update.details))),
     };
   }
   const lasting = ['not_restarted', 'post_start_failed', 'database_new', 'database_unchecked'];
@@ -120,7 +120,7 @@ export function progressOf(target: Target, observed: Observed): Progress {
     return {
       state: 'waiting',
       text: `${counts}: ${why || 'no node can run it'}`,
-      ...adviceFields(advice?.advice ?? toCheck),
+      ...(advice ?? adviceFields(toCheck)),
     };
   }
   const complete =

@@ -1,4 +1,5 @@
 // Checks the CA: whether the signing CA is in this machine's CA directory, and when each CA expires.
+import { commandFor } from '#model/core/advice.ts';
 import { signingCa } from '#plan/certificates/ca-record.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import type { DirectoryFacts, StoreFacts } from './facts.ts';
@@ -24,7 +25,7 @@ export function checkDirectory({ authorities }: StoreFacts, directory: Known<Dir
     return [generations.has(signing) ? undefined : troubleOf(reasonOf('ca_missing', { path, ca: signing }))];
   });
   return [
-    ...checkKeyFiles('ca_key_files', secrets, uid, 'photoncloud-ctl cert rotate-ca'),
+    ...checkKeyFiles('ca_key_files', secrets, uid, commandFor('rotateCa')),
     ...checkFindings(
       'ca_directory',
       troubles,

@@ -1,5 +1,4 @@
 // Compares this machine's clock with the heartbeats of live nodes, as the store has no clock.
-import { adviceFields } from '#model/core/advice.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { backdateMs } from '#plan/certificates/lifetime.ts';

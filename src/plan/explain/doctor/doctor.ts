@@ -2,6 +2,7 @@
 // probes; for what the records show, it calls the finders in `findings/`, with the records that the caller may read.
 // Guarantees: every check of a topic has a finding if there is anything to check; what could not be checked never
 // passes.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { checkDirectory, checkExpiry } from './authorities.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { checkBackupTargets } from './backup-targets.ts';
@@ -51,7 +52,7 @@ const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> 
 /** Replaces the checks for which a node has no rights. */
 const beyondNode = {
   unknown: 'a node may not read other nodes, the records of certificates, or users',
-  next: 'nothing on this machine; to check those, run photoncloud-ctl doctor as an operator',
+  next: advise`nothing on this machine; to check those, run ${commandFor('diagnoseHere')} as an operator`,
 };
 
 /** Runs the checks of the requested topics and returns their findings. A check whose facts are unknown never passes. */
@@ -99,7 +100,7 @@ function checkCertificates(facts: DoctorFacts): Finding[] {
             'key_files',
             agent.secrets,
             agent.uid,
-            `photoncloud-ctl cert renew service/NAME, or node/${agent.nodeId}`,
+            advise`${commandFor('renewCertificates', { holder: 'service/NAME' })}, or node/${agent.nodeId}`,
           ),
           ...checkHolders(store, agent),
         ]

@@ -1,6 +1,6 @@
 // Findings of doctor: one for each problem and each impossible check, and one for each check without problems.
 // Guarantees: a problem has advice; what could not be checked never passes.
-import { adviceFields, adviceIn } from '#model/core/advice.ts';
+import { adviceFields } from '#model/core/advice.ts';
 import { type Reason, sentenceOf } from '#model/explain/reasons.ts';
 import { adviceOn, severityOf } from '#model/explain/advice.ts';
 import type { About, Severity } from '#model/core/reason-row.ts';
@@ -12,14 +12,14 @@ export function troubleOf(reason: Reason, about?: Partial<About>): Trouble {
   return {
     result: resultOf(severityOf(reason.code)),
     message: sentenceOf(reason),
-    advice: adviceOn(reason.code, about, { ...reason.details }),
+    ...adviceFields(adviceOn(reason.code, about, { ...reason.details })),
   };
 }
 
 /** Returns a finding of the cluster as a problem of `doctor`, which fails if `problems` calls it critical. */
 export function troubleOfFinding(finding: ClusterFinding): Trouble {
   const { details, message, reason, severity } = finding;
-  return { result: resultOf(severity), reason, message, advice: adviceOn(reason, aboutFinding(finding), details) };
+  return { result: resultOf(severity), reason, message, ...adviceFields(adviceOn(reason, aboutFinding(finding), details)) };
 }
 
 function resultOf(severity: Severity): Trouble['result'] {

@@ -1,5 +1,6 @@
 // Checks the floating address with a request.
 // Guarantees: it passes only if one node holds it, and a Caddy of a cluster answered there.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { type Finding, isKnown } from '#plan/core/finding.ts';
 import { describeFloating, floatingStateOf } from '#plan/ingress/floating-address.ts';
@@ -31,7 +32,7 @@ export function checkFloatingAddress({
 
 function answerTrouble(address: string, answer: RouteAnswer | undefined) {
   if (!answer)
-    return notChecked({ unknown: `no request was sent to ${address}`, next: 'run photoncloud-ctl doctor ingress' });
+    return notChecked({ unknown: `no request was sent to ${address}`, next: advise`run ${commandFor('diagnoseCluster', { topics: ['ingress'] })}` });
   if (isUnrouted(answer)) return undefined;
   const problem = 'problem' in answer ? answer.problem : `another program answered ${answer.status}`;
   return troubleOf(reasonOf('floating_unreachable', { address, problem }));

@@ -1,5 +1,6 @@
 // Checks files with keys and the directories above them: only their owner may read or replace them, and only the
 // sidecars may read theirs.
+import type { Advice } from '#model/core/advice.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import type { FileFacts } from './facts.ts';
 import { checkFindings, troubleOf, troublesOf } from './finding.ts';
@@ -13,7 +14,7 @@ export function checkKeyFiles(
   check: string,
   secrets: Known<readonly FileFacts[]>,
   uid: number,
-  renew: string,
+  renew: Advice,
 ): Finding[] {
   const troubles = troublesOf(secrets, (files) => files.map((file) => exposureOf(file, uid, renew)));
   const count = isKnown(secrets) ? secrets.value.length : 0;
@@ -23,7 +24,7 @@ export function checkKeyFiles(
 function exposureOf(
   { path, directory, isForSidecars, mode, uid: owner }: FileFacts,
   uid: number,
-  renew: string,
+  renew: Advice,
 ): Trouble | undefined {
   const text = (mode & 0o777).toString(8).padStart(4, '0');
   // A directory that root owns is safe, but the expected user can't use a key that root owns.
@@ -32,5 +33,5 @@ function exposureOf(
     return (mode & 0o022) === 0 ? undefined : troubleOf(reasonOf('directory_writable', { path, mode: text }));
   return (mode & (isForSidecars ? 0o037 : 0o077)) === 0
     ? undefined
-    : troubleOf(reasonOf('key_readable', { path, mode: text, renew }));
+    : troubleOf(reasonOf('key_readable', { path, mode: text }), { renew });
 }

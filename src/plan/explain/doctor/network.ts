@@ -1,6 +1,5 @@
 // Checks isolation, names and the way out of containers.
 // Guarantees: each of them passes only after real packets have shown it.
-import { adviceFields } from '#model/core/advice.ts';
 import type { Node } from '#model/core/generated.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import type { MachineFacts, Packets } from './facts.ts';

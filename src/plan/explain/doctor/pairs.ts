@@ -1,6 +1,7 @@
 // Checks the paths between nodes: connections in each direction, and the MTU.
 // Guarantees: a pair passes only after packets have shown it. Beyond 32 nodes, only a sample of the pairs is tried, and
 // a finding says so.
+import { commandFor } from '#model/core/advice.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { checkFindings, notChecked, troubleOf } from './finding.ts';
 import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
@@ -77,7 +78,7 @@ export function checkPairs(nodes: PairFacts): Finding[] {
       if (path) tried.push({ ...path, from });
       if (!path?.ports.length)
         gaps.push(
-          notChecked({ unknown: `${from} has tried no port of ${to}`, next: `photoncloud-ctl why node/${to}` }),
+          notChecked({ unknown: `${from} has tried no port of ${to}`, next: commandFor('explainSubject', { subject: `node/${to}` }) }),
         );
     }
   }

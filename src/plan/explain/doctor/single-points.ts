@@ -1,6 +1,6 @@
 // Lists what would not survive the loss of one machine. Pure.
 // Guarantees: counts only what works now. What could not be read is listed too, so an empty list is a promise.
-import { adviceFields, type WithActions } from '#model/core/advice.ts';
+import { type Advice, adviceFields, advise, commandFor, type WithActions } from '#model/core/advice.ts';
 import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import { isLoopback } from '#model/core/address.ts';
 import type { Node, Service } from '#model/core/generated.ts';
@@ -27,14 +27,14 @@ export interface SinglePoint extends WithActions {
 export const noSinglePoint =
   'the store, controllers, routes, services and data survive the loss of any one machine. Not checked: room for the lost instances, and any load balancer';
 
-const addMembers = 'photoncloud-ctl control-plane add MACHINE MACHINE';
+const addMembers = commandFor('addControlPlane', { machines: ['MACHINE', 'MACHINE'] });
 const beyondStacks = {
   unknown: 'your roles hide the machines and other stacks',
-  next: 'an operator runs photoncloud-ctl doctor availability',
+  next: advise`an operator runs ${commandFor('diagnoseCluster', { topics: ['availability'] })}`,
 };
 const outdated = {
   unknown: 'the store is full, so no node can report its state',
-  next: 'photoncloud-ctl doctor store',
+  next: commandFor('diagnoseCluster', { topics: ['store'] }),
 };
 
 /** Returns the single points of failure, from the control plane to the data. `voters`: the members of the store. */
@@ -78,7 +78,7 @@ function unchecked(part: SinglePoint['part'], { next, unknown }: Unknown): Singl
 function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
   if (!isKnown(voters)) return [unchecked('store', voters)];
   const all = voters.value;
-  if (all.length <= 1) return [{ part: 'store', message: 'the store has one member', advice: addMembers }];
+  if (all.length <= 1) return [{ part: 'store', message: 'the store has one member', ...adviceFields(addMembers) }];
   const healthy = all.filter(({ isHealthy }) => isHealthy);
   const needed = [...new Set(healthy.flatMap(({ hosts }) => hosts))].filter(
     (host) => healthy.filter(({ hosts }) => !hosts.includes(host)).length <= all.length / 2,
@@ -88,9 +88,9 @@ function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
   const down = all.flatMap(({ hosts, isHealthy }) => (isHealthy ? [] : hosts.slice(0, 1)));
   const advice =
     all.length >= 3 && down.length > 0
-      ? `bring back ${down.join(' and ')}; if a machine is lost permanently, replace it: photoncloud-ctl node replace ${down[0]} HOST`
+      ? advise`bring back ${down.join(' and ')}; if a machine is lost permanently, replace it: ${commandFor('replaceNode', { node: down[0] ?? 'NODE', host: 'HOST' })}`
       : 'repair or add members, until three machines have a healthy one: docs/guides/control-plane.md';
-  return [{ part: 'store', message, advice }];
+  return [{ part: 'store', message, ...adviceFields(advice) }];
 }
 
 function controllerPoints({ controllers, masterKeys }: ClusterTables): SinglePoint[] {
@@ -109,9 +109,9 @@ function controllerPoints({ controllers, masterKeys }: ClusterTables): SinglePoi
   const message = machines.size === 0 ? 'no controller works' : 'only one machine has a working controller';
   const advice =
     acting.length < all.length
-      ? 'photoncloud-ctl doctor store'
-      : `start those of the other members, or run ${addMembers}`;
-  return [{ part: 'controllers', message, advice }];
+      ? commandFor('diagnoseCluster', { topics: ['store'] })
+      : advise`start those of the other members, or run ${addMembers}`;
+  return [{ part: 'controllers', message, ...adviceFields(advice) }];
 }
 
 /** Checks whether the Caddy of a node runs with the cluster's routes. */
@@ -135,12 +135,12 @@ function ingressPoints(
   const serving = nodes.filter((node) => servesRoutes(tables, node)).map(({ node_id: id }) => id);
   const broken = nodes.find(({ node_id: id }) => !serving.includes(id));
   const advice = broken
-    ? `photoncloud-ctl why node/${broken.node_id}`
+    ? commandFor('explainSubject', { subject: `node/${broken.node_id}` })
     : 'give more nodes the role ingress: docs/guides/add-machines.md#make-a-node-an-ingress-node';
   const point = (ids: readonly string[], what: string): SinglePoint[] =>
     isSpread(tables, ids)
       ? []
-      : [{ part: 'ingress', message: `${ids[0] ? `only ${ids[0]}` : 'no node'} serves ${what}`, advice }];
+      : [{ part: 'ingress', message: `${ids[0] ? `only ${ids[0]}` : 'no node'} serves ${what}`, ...adviceFields(advice) }];
   const host = tables.meta?.record.dashboard_host;
   const withDashboard = serving.filter((id) => tables.ingress.get(id)?.record.dashboard);
   return [
@@ -165,7 +165,7 @@ function certificatePoints(
     'ingress',
     'these host names have a certificate on one machine only',
     alone,
-    'photoncloud-ctl tls list',
+    commandFor('listHostCertificates'),
   );
 }
 
@@ -178,20 +178,20 @@ function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
     const message = 'no address moves between the ingress nodes: the clients of a lost one fail';
     const advice =
       'set floating_address (docs/guides/floating-address.md), or name a load balancer in ingress.trusted_proxies';
-    return [{ part: 'address', message, advice }];
+    return [{ part: 'address', message, ...adviceFields(advice) }];
   }
   const problem = floatingProblemOf(state, nodes, tables.liveness);
   if (problem) return [{ part: 'address', message: sentenceOf(problem), ...adviceFields(adviceOn(problem.code)) }];
   const ids = [...state.holders, ...state.standbys];
   const message = `${ids[0] ? `only ${ids[0]}` : 'no node'} can hold the floating address ${state.address}`;
-  return isSpread(tables, ids) ? [] : [{ part: 'address', message, advice: 'photoncloud-ctl doctor ingress' }];
+  return isSpread(tables, ids) ? [] : [{ part: 'address', message, ...adviceFields(commandFor('diagnoseCluster', { topics: ['ingress'] })) }];
 }
 
 const named = (service: string, nodes: readonly string[]): string =>
   `${service} (${[...new Set(nodes)].sort().join(', ') || 'not ready'})`;
 
-function listing(part: SinglePoint['part'], what: string, names: readonly string[], advice: string): SinglePoint[] {
-  return names.length === 0 ? [] : [{ part, message: `${what}: ${names.toSorted().join(', ')}`, advice }];
+function listing(part: SinglePoint['part'], what: string, names: readonly string[], advice: string | Advice): SinglePoint[] {
+  return names.length === 0 ? [] : [{ part, message: `${what}: ${names.toSorted().join(', ')}`, ...adviceFields(advice) }];
 }
 
 function portPoints(services: readonly Service[]): SinglePoint[] {
@@ -246,7 +246,7 @@ function nodesWithData({ volumes }: ClusterTables, service: Service): string[] {
 function dataPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
   const names = services.map((service) => named(service.name, nodesWithData(tables, service)));
   const advice =
-    'give PostgreSQL replicas: photoncloud-ctl db create IMAGE NAME --replicas 3. Others wait for that machine, or for a restore of their last backup: docs/guides/volume-backups.md';
+    advise`give PostgreSQL replicas: ${commandFor('createDatabaseServer', { image: 'IMAGE', name: 'NAME', replicas: 3 })}. Others wait for that machine, or for a restore of their last backup: docs/guides/volume-backups.md`;
   return listing('data', 'these services have volumes that exist on one machine only', names, advice);
 }
 
@@ -267,14 +267,14 @@ function memberPoints(tables: ClusterTables, services: readonly Service[]): Sing
         ({ message }): SinglePoint => ({
           part: 'data',
           message: `${name}: ${message}`,
-          advice: `photoncloud-ctl why ${name}`,
+          ...adviceFields(commandFor('explainSubject', { subject: name })),
         }),
       );
     if (fewest > replicas / 2) return risks;
     const message = `${name} would have no majority of its members; ready: ${machines.length} of ${replicas}`;
     const first = adviceOnAbsent(tables, service) ?? 'each member must be ready, on a machine of its own';
     return [
-      { part: 'data', message, advice: `${first}. For the state of the members: photoncloud-ctl why ${name}` },
+      { part: 'data', message, ...adviceFields(advise`${first}. For the state of the members: ${commandFor('explainSubject', { subject: name })}`) },
       ...risks,
     ];
   });
@@ -286,6 +286,6 @@ function recordPoints({ invalid }: ClusterTables): SinglePoint[] {
     ({ kind }) => kind === 'service' || kind === 'volume' || kind === 'cluster',
   );
   return broken
-    ? [unchecked('records', { unknown: `${broken.key} is invalid`, next: 'photoncloud-ctl problems' })]
+    ? [unchecked('records', { unknown: `${broken.key} is invalid`, next: commandFor('listProblems') })]
     : [];
 }

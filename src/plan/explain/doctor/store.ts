@@ -1,5 +1,4 @@
 // Checks the store: whether it accepts writes, whether it has access control, and the limits of that.
-import { adviceFields } from '#model/core/advice.ts';
 import { explainReason, reasonOf } from '#model/explain/reasons.ts';
 import { nameOfStore, storeLimits, unavoidable } from '#plan/access/etcd-caveats.ts';
 import { suspensionOf } from '#plan/store/suspension.ts';

@@ -1,4 +1,5 @@
 // Words the advice on findings, with what the cluster's records add to the advice of a reason.
+import type { Advice } from '#model/core/advice.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { hasNoBackup } from '#plan/backups/findings.ts';
 import { signingApis } from '#plan/certificates/controller-order.ts';
@@ -9,7 +10,7 @@ import { recordsOf } from './facts.ts';
 import { aboutFinding, type ClusterFinding } from './finding.ts';
 
 /** Returns a function that gives the advice on a finding of this cluster. */
-export function createAdviser(tables: ClusterTables): (finding: ClusterFinding) => string {
+export function createAdviser(tables: ClusterTables): (finding: ClusterFinding) => string | Advice {
   const meta = tables.meta?.record;
   const signers = signingApis(recordsOf(tables.controllers));
   let dataFacts: DataFacts | undefined;

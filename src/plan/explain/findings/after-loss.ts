@@ -1,5 +1,5 @@
 // Corrects the advice for a service that has lost its data, files or image with a machine, for `problems` and `why`. Pure.
-import { type Advice, advise } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor, joinAdvice } from '#model/core/advice.ts';
 import type { ClusterMeta, Service, Stack } from '#model/core/generated.ts';
 import { rebuildCommand } from '#model/core/commands.ts';
 import type { ReasonCode } from '#model/explain/reasons.ts';
@@ -39,10 +39,10 @@ export function adviceAfterLoss(facts: LossFacts, reason: string, usual: string 
   // Without a restore, the records know each move, so another copy is one that an operator has released.
   const copies = meta?.restore && ofData.has(reason) && mayAdopt(service) ? describeCopies(data(), service.name) : [];
   if (copies.length === 0) return advice;
-  return advise`first check a copy that the restored cluster does not know, as it may be newer than any backup: ${copies.join('; ')}; otherwise ${advice}`;
+  return advise`first check a copy that the restored cluster does not know, as it may be newer than any backup: ${joinAdvice(copies, '; ')}; otherwise ${advice}`;
 }
 
-function adviceOnLostImage(stack: Stack): string | Advice {
+function adviceOnLostImage(stack: Stack): Advice {
   if (!stack.source?.git) return advise`no running node has its image; build it again: ${rebuildCommand(stack)}`;
   return advise`no running node has its image; the controller builds it again once no node that has it may return. If this lasts, ${deployLatest(stack)}`;
 }
@@ -52,18 +52,19 @@ function deployLatest(stack: Stack): Advice {
   return advise`deploy the latest commit${effect}: ${rebuildCommand(stack)}`;
 }
 
-function describeCopies(facts: DataFacts, name: string): string[] {
+function describeCopies(facts: DataFacts, name: string): Advice[] {
   const texts = facts.volumes.flatMap((record) => {
     const why = record.service === name ? whyUnusable(facts, record) : undefined;
     if (!why) return [];
-    const [condition, flag] = why === 'silent' ? [`, and ${record.node_id} is off`, ' --machine-is-off'] : ['', ''];
+    const machineIsOff = why === 'silent';
+    const condition = machineIsOff ? `, and ${record.node_id} is off` : '';
     return facts.liveNodes.flatMap((node) => {
       const volumes = adoptableOn(facts, record, node);
       const id = node.node_id;
-      const command = `photoncloud-ctl volume bind ${name}/${record.slot} ${id}${flag}`;
+      const command = commandFor('bindVolume', { slot: `${name}/${record.slot}`, node: id, machineIsOff });
       return volumes.length === 0
         ? []
-        : `node ${id} reports ${volumes.join(', ')}. If the app last ran on that copy${condition}: ${command}`;
+        : advise`node ${id} reports ${volumes.join(', ')}. If the app last ran on that copy${condition}: ${command}`;
     });
   });
   return texts.slice(0, maxNamed);

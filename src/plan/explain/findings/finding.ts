@@ -1,4 +1,5 @@
 // A finding: one cause that keeps a part of the cluster from its desired state, or puts it at risk.
+import type { Advice } from '#model/core/advice.ts';
 import type { Condition } from '#model/core/generated.ts';
 import type { About, Severity } from '#model/core/reason-row.ts';
 import { severityOf } from '#model/explain/advice.ts';
@@ -33,7 +34,7 @@ export interface ClusterFinding extends ExplainedReason, Scope {
   /** What its advice may name besides its scope. */
   about?: Partial<About>;
   /** Replaces the advice of its reason. */
-  advice?: string | undefined;
+  advice?: string | Advice | undefined;
 }
 
 /** Builds a finding from a reason, with that reason's usual severity. */

@@ -1,4 +1,5 @@
 // Findings of jobs: their failed runs.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { abilitiesOf, moduleFailure } from '#model/core/drivers.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -29,9 +30,9 @@ export function startedTasks({ tasks = [] }: JobRun): number {
   return tasks.filter(({ attempts }) => attempts > 0).length;
 }
 
-function moduleAdvice(job: Service | undefined, { run_id: id, service, tasks = [] }: JobRun): string | undefined {
+function moduleAdvice(job: Service | undefined, { run_id: id, service, tasks = [] }: JobRun): Advice | undefined {
   const task = tasks.find(({ exit_code: code }) => code === moduleFailure);
   if (!task || !job?.run || !abilitiesOf(job.run).isModule) return undefined;
   const causes = `its module is missing on ${task.node_id ?? 'its node'}, its digest is not run.digest, or wasmer failed`;
-  return `code ${moduleFailure} means that ${causes}. Read which: photoncloud-ctl job logs ${service}/${id}`;
+  return advise`code ${moduleFailure} means that ${causes}. Read which: ${commandFor('readJobOutput', { run: `${service}/${id}` })}`;
 }

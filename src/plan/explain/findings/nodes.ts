@@ -1,4 +1,5 @@
 // Findings of nodes: absent agents, the conditions that they report, cordons and reboots.
+import { advise } from '#model/core/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
 import type { Condition, Node } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -31,7 +32,7 @@ function absenceFindings({ tables }: IndexedFacts, record: Node, view: NodeView)
   const lost = conditions?.find(({ type }) => type === 'node_lost');
   const lastHeartbeat = tables.reports.get(node)?.node?.record.last_heartbeat;
   const isMeshSuspect = tables.peers.has(ip) && reason !== 'node_doubt';
-  const advice = isMeshSuspect ? `${checkMeshPath}. Otherwise, ${adviceOn(reason, { node })}` : undefined;
+  const advice = isMeshSuspect ? advise`${checkMeshPath}. Otherwise, ${adviceOn(reason, { node })}` : undefined;
   const since = lost?.since ?? lastHeartbeat;
   const about = { edit: editCommand('node', node) };
   const finding = findingOf(`node/${node}`, explain(reason, { node }), { node, since, advice, about });

@@ -1,4 +1,5 @@
 // Findings of stacks: failed takeovers and deployments, and what keeps a stack from following its repository.
+import { adviceIn, commandLine } from '#model/core/advice.ts';
 import type { Service, Stack } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -44,7 +45,8 @@ function deploymentFindings({ tables }: IndexedFacts): ClusterFinding[] {
 /** Finds the failure of the latest deployment. It is quiet: any harm that lasts has a finding of its own. */
 function latestFailureFindings(stack: string, [latest]: readonly KeptDeployment[]): ClusterFinding[] {
   if (!latest?.status?.failure) return [];
-  const { advice = adviceOn('deployment_partial', {}, { stack }), failure, since } = latest.status;
+  const { failure, since } = latest.status;
+  const advice = adviceIn(latest.status) ?? adviceOn('deployment_partial', {}, { stack });
   const reason = { reason: 'deployment_failed', message: failure.message, since };
   return [quiet(findingOf(`stack/${stack}`, reason, { stack, advice }))];
 }
@@ -83,7 +85,7 @@ function followingFindings({ all, tables }: IndexedFacts): ClusterFinding[] {
     return followingObstacles(stack, source.git, status).map((reason) => {
       const hasNotes =
         notes !== undefined && reason.reason !== 'following_paused' && [since, retry?.since].includes(reason.since);
-      const hint = hasNotes ? `; a deployer sees the details with: photoncloud-ctl stack status ${stack}` : '';
+      const hint = hasNotes ? `; a deployer sees the details with: ${commandLine('stackStatus', { stack })}` : '';
       return findingOf(`stack/${stack}`, { ...reason, message: reason.message + hint }, { stack });
     });
   });

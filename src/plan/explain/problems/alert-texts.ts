@@ -1,6 +1,7 @@
 // Formats an alert for each kind of receiver.
 // Guarantees: pure. Text from nodes and apps reaches no header, starts no line and is no markup; each message has a
 // bounded length.
+import { commandLine } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 
@@ -36,7 +37,7 @@ export function alertText(alert: Alert): string {
   let bytes = 0;
   const shown = entries.filter((entry) => (bytes += new TextEncoder().encode(entry).length) <= maxBytes);
   const more = alert.firing_count + alert.resolved_count - shown.length;
-  const rest = more > 0 ? `and ${more} more: photoncloud-ctl problems\n` : '';
+  const rest = more > 0 ? `and ${more} more: ${commandLine('listProblems')}\n` : '';
   return `${isTest(alert) ? 'Alerts reach this channel.\n' : shown.join('')}${rest}id ${alert.id}`;
 }
 

@@ -2,6 +2,7 @@
 // Guarantees: pure. A problem gets one alert, another if it becomes critical, and one when it is over. Alerts are at
 // least the channel's delay apart. The size of the state is bounded. One node takes only a few of its places, and
 // services never all.
+import { commandLine } from '#model/core/advice.ts';
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 import type { ReasonCode } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -169,7 +170,7 @@ export function testAlert(id: string, nowMs: number): Alert {
  */
 export function withoutTexts(alert: Alert, failures: number): Alert | undefined {
   if (failures < 6 || alert.firing.length === 0) return undefined;
-  const texts = { message: 'the receiver did not accept its text', advice: 'run photoncloud-ctl problems' };
+  const texts = { message: 'the receiver did not accept its text', advice: `run ${commandLine('listProblems')}` };
   return { ...alert, firing: alert.firing.map((problem) => ({ ...problem, ...texts })) };
 }
 

@@ -1,7 +1,7 @@
 // A problem: a finding as `problems`, `status`, alerts and the dashboard show it.
 import type { ReasonDetails } from '#model/core/generated.ts';
 import { severities, type Severity } from '#model/core/reason-row.ts';
-import { adviceFields, type WithActions } from '#model/core/advice.ts';
+import type { WithActions } from '#model/core/advice.ts';
 
 /** Something that needs the operator's attention. */
 export interface ClusterProblem extends WithActions {

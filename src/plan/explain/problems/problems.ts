@@ -1,8 +1,7 @@
 // Selects the findings that need attention: for `problems`, `status`, the dashboard and alerts.
 // Guarantees: pure; linear in the number of records; each problem once, the most severe first. A normal rollout is no
 // problem.
-import { type Advice, adviceFields, adviceIn } from '#model/core/advice.ts';
-import { reportedMark } from '#model/explain/advice.ts';
+import { type Advice, adviceFields } from '#model/core/advice.ts';
 import { createAdviser } from '#plan/explain/findings/advice.ts';
 import { earliest, type IndexedFacts, indexFacts, type ProblemFacts } from '#plan/explain/findings/facts.ts';
 import type { ClusterFinding } from '#plan/explain/findings/finding.ts';
@@ -23,14 +22,14 @@ export function problemsIn(facts: IndexedFacts): ClusterProblem[] {
   const groups = Map.groupBy(listed, (finding) =>
     finding.instance === undefined ? finding : `${finding.subject} ${finding.reason}`,
   );
-  const advise = createAdviser(facts.tables);
+  const adviser = createAdviser(facts.tables);
   const problems = [...groups.values()].flatMap(([first, ...alike]) =>
-    first ? problemOf(first, alike, advise(first)) : [],
+    first ? problemOf(first, alike, adviser(first)) : [],
   );
   return problems.sort(bySeverity);
 }
 
-function problemOf(finding: ClusterFinding, alike: readonly ClusterFinding[], advice: string): ClusterProblem {
+function problemOf(finding: ClusterFinding, alike: readonly ClusterFinding[], advice: string | Advice): ClusterProblem {
   const { details, reason, severity, stack, subject } = finding;
   const since = earliest([finding, ...alike].map((each) => each.since));
   return {
@@ -41,8 +40,7 @@ function problemOf(finding: ClusterFinding, alike: readonly ClusterFinding[], ad
     reason,
     ...(details && { details }),
     message: messageOf(finding, alike.length),
-    advice,
-    ...reportedMark(details),
+    ...adviceFields(advice),
   };
 }
 

@@ -1,4 +1,5 @@
 // Explains the host access of a service, and its grant.
+import { commandLine } from '#model/core/advice.ts';
 import type { Service } from '#model/core/generated.ts';
 import { describeHostAccess } from '#plan/grants/describe-access.ts';
 import { workloadOfService } from '#plan/grants/grants.ts';
@@ -51,7 +52,7 @@ function missingGrantLines({ context, tables }: Why, service: Service): string[]
     isIncomplete: false,
   });
   return [
-    `to see what executes and grant it: photoncloud-ctl grant add ${name}`,
+    `to see what executes and grant it: ${commandLine('addGrant', { services: [name] })}`,
     `only if you wrote this record yourself, you can grant it with etcdctl: put the key ${context.key('grant', name)}`,
     `with the value ${escapeInvisible(JSON.stringify(grant))}`,
   ];

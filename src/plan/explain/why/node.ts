@@ -1,5 +1,4 @@
 // Explains a node.
-import { advise } from '#model/core/advice.ts';
 import { emptyText, whyStillOnNode, leftOnNodes } from '#plan/placement/drain.ts';
 import { whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';

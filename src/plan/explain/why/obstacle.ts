@@ -1,15 +1,15 @@
 // Turns a finding into an obstacle of `why`.
 // Guarantees: the obstacle has the reason, the severity and the `since` of its finding.
-import { reportedMark } from '#model/explain/advice.ts';
+import { type Advice, adviceFields } from '#model/core/advice.ts';
 import type { ClusterFinding } from '#plan/explain/findings/finding.ts';
 import type { Elaboration, Obstacle } from './parts.ts';
 
 export function obstacleOf(
   finding: ClusterFinding,
-  advise: (finding: ClusterFinding) => string,
+  adviser: (finding: ClusterFinding) => string | Advice,
   more: Elaboration = {},
 ): Obstacle {
-  const { details, reason, severity, since } = finding;
+  const { reason, severity, since } = finding;
   const { advice = finding.advice, message = finding.message, retryAt = finding.retry_at } = more;
   return {
     subject: more.subject ?? labelOf(finding),
@@ -18,8 +18,7 @@ export function obstacleOf(
     message,
     ...(since !== undefined && { since }),
     ...(retryAt !== undefined && { retry_at: retryAt }),
-    advice: advise({ ...finding, advice, about: { ...finding.about, ...more.about } }),
-    ...reportedMark(details),
+    ...adviceFields(adviser({ ...finding, advice, about: { ...finding.about, ...more.about } })),
   };
 }
 

@@ -1,5 +1,5 @@
 // Shared parts of explanations: their types, and common look-ups.
-import { type Advice, advise, type WithActions } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor, type WithActions } from '#model/core/advice.ts';
 import type { InvalidRecord } from '#model/store/entry.ts';
 import { dependencyFieldOf, desiredOf } from '#model/apps/defaults.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
@@ -17,7 +17,7 @@ import type { EventKind } from '#plan/core/event.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { failedRunAdvice } from '#plan/jobs/progress.ts';
-import { adviceOn, hasCommand } from '#model/explain/advice.ts';
+import { adviceOn } from '#model/explain/advice.ts';
 import type { About, Severity } from '#model/core/reason-row.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
 import { editCommand, releaseVolumeCommand, releaseCommand, rollbackAdvice } from '#model/core/commands.ts';
@@ -81,7 +81,7 @@ export interface Elaboration {
   subject?: string;
   message?: string;
   retryAt?: string | undefined;
-  advice?: string | undefined;
+  advice?: string | Advice | undefined;
   /** More that the advice may name. */
   about?: Partial<About>;
 }
@@ -179,8 +179,8 @@ export function replaceAdvice({ tables }: Why, name: string): string | Advice {
     serviceKindOf(service) === 'service' &&
     previousRevision(service, revisions, tables.statuses.get(name)?.record);
   if (previous && service.stack !== undefined)
-    return advise`${rollbackAdvice(service.stack)}. For this service alone: photoncloud-ctl rollout undo ${name}`;
-  return `apply a fixed revision${previous ? `, or run photoncloud-ctl rollout undo ${name}` : ''}`;
+    return advise`${rollbackAdvice(service.stack)}. For this service alone: ${commandFor('undoRollout', { service: name })}`;
+  return advise`apply a fixed revision${previous ? advise`, or run ${commandFor('undoRollout', { service: name })}` : ''}`;
 }
 
 function awaited(context: Why['context'], service: Service): string[] {
@@ -217,7 +217,7 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
   );
   const cause = stuck && reasonIn(stuck, stuck.state ?? 'pending');
   if (!cause) return look;
-  return `fix ${first} first (${cause.reason}: ${cause.message}): photoncloud-ctl why service/${first}`;
+  return advise`fix ${first} first (${cause.reason}: ${cause.message}): ${commandFor('explainSubject', { subject: `service/${first}` })}`;
 }
 
 /** Adds an invalid record as one obstacle, with its first fault. `effect`: its consequence. */

@@ -40,7 +40,7 @@ export function blockWaiting(why: Why, finding: ClusterFinding, subject?: string
   why.block(finding, {
     ...(subject !== undefined && { subject }),
     message: `${withBackupAge(why, finding)}${none?.text ?? ''}`,
-    advice: revert === undefined ? advice : `${usual}; or ${revert}`,
+    advice: revert === undefined ? advice : advise`${usual}; or ${revert}`,
     about,
   });
 }

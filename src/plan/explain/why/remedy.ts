@@ -1,7 +1,7 @@
 // Finds what the operator can change so that an instance fits on a node: tries each node without the filter that
 // refuses it.
 // Guarantees: the named change alone makes a node fit; if no single change does, the advice says so.
-import { type Advice, advise } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
 import { portUser } from '#plan/placement/explain.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
@@ -107,7 +107,7 @@ function adviceOnFilter(
     case 'constraints':
       return advise`correct placement.constraints, or the labels of a node: ${editCommand('node', id)}`;
     case 'architecture':
-      return `build the image for ${nodes[0]?.node.arch} too, and run photoncloud-ctl rollout restart ${search.request.service}; or add a node that can run it`;
+      return advise`build the image for ${nodes[0]?.node.arch} too, and run ${commandFor('restartService', { service: search.request.service })}; or add a node that can run it`;
     case 'affinity':
       return adviceOnAffinity(nodes, search);
     case 'ports':
@@ -121,7 +121,7 @@ function adviceOnFilter(
     case 'disks':
       return adviceOnPools(nodes, search);
     case 'marks':
-      return `delete the outdated copy on ${id}, which photoncloud-ctl volume list shows; or add a node`;
+      return advise`delete the outdated copy on ${id}, which ${commandFor('listVolumes')} shows; or add a node`;
     case 'max_per_node':
       return 'add a node, raise placement.max_per_node, or lower replicas';
   }
@@ -135,7 +135,7 @@ function adviceOnNodes(nodes: readonly NodeView[]): string | Advice {
   if (kept?.intent === 'draining') return advise`end the drain of ${kept.id}: ${uncordonCommand(kept.id)}`;
   if (kept) return advise`let ${kept.id} take new instances: ${uncordonCommand(kept.id)}`;
   const [node] = nodes as [NodeView];
-  return `repair ${node.id}, which ${whyNotPlaceable(node)}: photoncloud-ctl why node/${node.id}`;
+  return advise`repair ${node.id}, which ${whyNotPlaceable(node)}: ${commandFor('explainSubject', { subject: `node/${node.id}` })}`;
 }
 
 function adviceOnAffinity(nodes: readonly NodeUse[], { request }: NodeSearch): string | Advice {

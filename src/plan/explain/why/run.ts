@@ -1,4 +1,5 @@
 // Explains a run of a job.
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { JobRun } from '#model/core/generated.ts';
 import { followInstance } from './prediction.ts';
 import { blockInstance } from './instance.ts';
@@ -101,7 +102,7 @@ export function blockRun(why: Why, run: JobRun): void {
 
   const job = why.tables.services.get(service)?.record;
   const isHeld = job !== undefined && blockStart(why, `run ${id}`, job);
-  why.block(finding, { advice: `${isHeld ? 'fix that; then ' : ''}run it again: photoncloud-ctl job run ${service}` });
+  why.block(finding, { advice: advise`${isHeld ? 'fix that; then ' : ''}run it again: ${commandFor('runJob', { job: service })}` });
 }
 
 /** Adds to the answer when a run starts, and its deadline. */

@@ -1,4 +1,5 @@
 // Explains a service.
+import { advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { dependenciesOf, desiredOf, isGlobal, replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { machineUseOf } from '#model/apps/machine-use.ts';
 import { listed } from '#model/core/phrases.ts';
@@ -282,7 +283,7 @@ function limitLines({ tables }: Why, service: Service, instances: readonly Servi
     const limits = reason?.code === 'limits_off' ? ignoredLimits(service, reason.details.limits) : [];
     return limits.length === 0
       ? []
-      : [`${node} can't enforce its limits for ${limits.join(', ')}: see photoncloud-ctl why node/${node}`];
+      : [`${node} can't enforce its limits for ${limits.join(', ')}: see ${commandLine('explainSubject', { subject: `node/${node}` })}`];
   });
 }
 
@@ -304,7 +305,7 @@ function blockRollout(why: Why, name: string, finding: ClusterFinding): void {
   const again =
     from === undefined
       ? 'fix that: the controller then starts the missing instances'
-      : `fix that; if the service itself did not change, then run photoncloud-ctl rollout restart ${name}`;
+      : advise`fix that; if the service itself did not change, then run ${commandFor('restartService', { service: name })}`;
   const crash = lastCrashOf(why, name, revision);
   const remedy = crash && capabilityRemedy(why.tables.services.get(name)?.record.run, outputOfEvent(crash));
   const made = isHeld ? own.length : Math.max(1, own.length);

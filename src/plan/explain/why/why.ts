@@ -1,7 +1,7 @@
 // Explains a record: its desired and actual state, what blocks it and since when, what follows and when, and what
 // happened. It selects the obstacles from the cluster's findings, and adds what only a plan or a search for a node shows.
 // Guarantees: pure; decides nothing; every obstacle has advice, and is a finding or a notice.
-import { type Advice, adviceFields } from '#model/core/advice.ts';
+import { commandLine } from '#model/core/advice.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Event } from '#model/core/generated.ts';
 import { timingsOf } from '#model/nodes/defaults.ts';
@@ -78,10 +78,10 @@ function begin(input: WhyInput): Why {
   };
   const { tables } = input.snapshot;
   const { leader } = input.facts;
-  const advise = createAdviser(tables);
+  const adviser = createAdviser(tables);
   const bySubject = indexBySubject(input.findings);
   const block: Why['block'] = (finding, more) => {
-    const obstacle = obstacleOf(finding, advise, more);
+    const obstacle = obstacleOf(finding, adviser, more);
     const isKnown = answer.blocked.some(
       ({ message, reason, subject }) =>
         subject === obstacle.subject && reason === obstacle.reason && message === obstacle.message,
@@ -148,7 +148,7 @@ function explainSettings(why: Why, kind: 'cluster' | 'policy', id: string): bool
     return source !== undefined || broken.length > 0;
   }
   answer.desired.push(
-    'a leading controller, and a store that takes writes. For services and nodes: photoncloud-ctl status',
+    `a leading controller, and a store that takes writes. For services and nodes: ${commandLine('clusterStatus')}`,
   );
   answer.actual.push(`${leader ?? 'no controller'} leads`);
   explainFloating(why);

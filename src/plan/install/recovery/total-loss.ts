@@ -11,7 +11,6 @@ import { sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { sentenceOf, reasonOf } from '#model/explain/reasons.ts';
 import { releaseVolumeCommand, restoreCommand, restoreToTimeCommand } from '#model/core/commands.ts';
-import { shellWord } from '#model/core/shell-word.ts';
 import { dayMs, parseTimestamp } from '#model/core/time.ts';
 import { harmlessFiles } from '#plan/grants/host-access.ts';
 import { archivesOf, windowsOf } from '#plan/backups/archives.ts';

@@ -22,9 +22,12 @@ const subjects: Record<string, string[]> = {
   '/nodes/:id?': ['/nodes', '/nodes/node-1'],
   '/nodes/:id/logs': ['/nodes/node-1/logs'],
   '/secrets/:first?/:second?': ['/secrets', '/secrets/shop/password'],
-  '/advice': ['cert list', 'stack pull shop', 'edit cluster', 'cluster unseal'].map(
-    (words) => `/advice?command=photoncloud-ctl ${words}`,
-  ),
+  '/advice': [
+    '/advice?action=listCertificates',
+    '/advice?action=pullStack&input={"stack":"shop"}',
+    '/advice?action=readForEdit&input={"kind":"cluster"}',
+    '/advice?action=unsealKey',
+  ],
 };
 
 const addresses = [

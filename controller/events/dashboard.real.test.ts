@@ -100,7 +100,7 @@ test('the overview leads from a crash of last night to its cause and logs, witho
   await page.getByLabel('Show routine events').click();
   await page.getByText('resolved: Caddy does not respond').waitFor();
   const asked = page.waitForRequest(`**${operationPath('readLogs')}`);
-  await page.goto(`${api.url()}/advice?command=photoncloud-ctl+logs+node/n1`);
+  await page.goto(`${api.url()}/advice?action=readLogs&input={"subjects":["node/n1"]}`);
   assert.match((await asked).postData() ?? '', /"subjects":\["node\/n1"\]/);
 });
 
@@ -193,12 +193,12 @@ test('a command in a message is no link, and one in the advice of a node is no a
   for (const [path, times] of Object.entries({ '/': 2, '/nodes/n2': 1 })) {
     await page.goto(api.url() + path);
     await page
-      .locator('code', { hasText: command })
+      .getByText(command)
       .nth(times - 1)
       .waitFor();
     assert.equal(await page.getByRole('link', { name: 'delete the node' }).count(), 0);
   }
-  await page.goto(`${api.url()}/advice?command=${command}`);
+  await page.goto(`${api.url()}/advice?action=deleteNode&input={"node":"n1","force":true}`);
   await page.getByText('No present problem has exactly this advice').waitFor();
 });
 

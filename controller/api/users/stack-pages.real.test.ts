@@ -216,7 +216,7 @@ test('Apply takes all chosen files', async () => {
 });
 
 test('the advice to export a stack leads to its files in a zip file', async () => {
-  await visit('/advice?command=photoncloud-ctl stack export shop');
+  await visit('/advice?action=exportStack&input={"stack":"shop"}');
   await button('Export').click();
   const [saved] = await Promise.all([
     page.waitForEvent('download'),

@@ -75,7 +75,8 @@ async function list({ env, terminal }: LoginHost, { output = 'table' }: GlobalFl
       context.urls.join(),
       context.credential,
     ]);
-    if (rows.length === 0) terminal.err(`there is no context; to create one: ${commandLine('login', { url: 'URL' })}\n`);
+    if (rows.length === 0)
+      terminal.err(`there is no context; to create one: ${commandLine('login', { url: 'URL' })}\n`);
     else terminal.out(renderTable(['NAME', 'CURRENT', 'CLUSTER', 'URL', 'CREDENTIAL'], rows, terminal.colour));
   });
 }

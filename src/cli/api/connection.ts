@@ -42,7 +42,9 @@ export class NoAnswer extends PhotonError {
     );
     const port =
       URL.parse(url)?.port === '' ? `. The address has no port: controllers listen at ${installPorts.controller}` : '';
-    const lost = isUntrusted(cause) ? '' : `. If its machine is lost, see: ${commandLine('explainTopic', { topic: 'recovery' })}`;
+    const lost = isUntrusted(cause)
+      ? ''
+      : `. If its machine is lost, see: ${commandLine('explainTopic', { topic: 'recovery' })}`;
     super('api_unreachable', message, { where: url, next: next + (port || lost), cause });
   }
 }

@@ -114,8 +114,7 @@ export async function chooseApi(
 
 /** How to run the commands that also need the user's SSH key, which is on the laptop. */
 const overSsh: Readonly<Record<string, string>> = {
-  'node add':
-    `Log in to a machine of the control plane with ssh -A, and run it there. Or create a join token from here, and run the printed command on the new machine: ${commandLine('createToken')}`,
+  'node add': `Log in to a machine of the control plane with ssh -A, and run it there. Or create a join token from here, and run the printed command on the new machine: ${commandLine('createToken')}`,
   'node replace': 'Log in to a machine of the control plane with ssh -A, and run it there',
   'cluster reconnect': 'Log in to the first machine with ssh -A, and run it there',
 };

@@ -32,7 +32,9 @@ export function addAlertCommands(cluster: Command, stdin: () => Promise<Uint8Arr
       return done(
         context,
         added,
-        added.tested ? 'accepted a test, and is saved' : `saved. To try it: ${commandLine('testAlertChannel', { name })}`,
+        added.tested
+          ? 'accepted a test, and is saved'
+          : `saved. To try it: ${commandLine('testAlertChannel', { name })}`,
       );
     });
   group.command('list').run((context) => list(context));

@@ -72,7 +72,9 @@ function printEndpoints(
   else if (endpoints.length > 0)
     context.terminal.out(`${service} has instances, but no service on this machine has called it recently\n`);
   else if (exists)
-    context.terminal.out(`no instance of ${service} is ready; for the reason: ${commandLine('explainSubject', { subject: service })}\n`);
+    context.terminal.out(
+      `no instance of ${service} is ready; for the reason: ${commandLine('explainSubject', { subject: service })}\n`,
+    );
   else
     context.terminal.out(`no service on this machine has called ${service} recently, or ${service} does not exist\n`);
 }

@@ -9,8 +9,7 @@ import { timeoutFlag } from '#cli/core/command.ts';
 import { printText } from '#cli/output/result.ts';
 import { showWait } from '#cli/output/wait.ts';
 
-const untested =
-  `this command has tried no call between containers: the agents test the routed ones, and ${commandLine('listProblems')} shows a path that fails\n`;
+const untested = `this command has tried no call between containers: the agents test the routed ones, and ${commandLine('listProblems')} shows a path that fails\n`;
 
 export function addNetworkCommands(network: Command): void {
   network

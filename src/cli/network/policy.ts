@@ -46,8 +46,7 @@ async function explain(context: Context, source: string, target: string): Promis
 const betweenNodes = {
   wireguard:
     'on a direct path, WireGuard encrypts TCP and UDP calls, and the firewalls of both nodes check them; HTTP and gRPC pass the sidecars',
-  sidecars:
-    `calls by name pass the sidecars; a container's address cannot be called without ${commandLine('enableNetwork')}`,
+  sidecars: `calls by name pass the sidecars; a container's address cannot be called without ${commandLine('enableNetwork')}`,
 };
 
 function linesOf(explanation: AccessExplanation | CallExplanation): string[] {

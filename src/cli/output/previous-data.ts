@@ -19,7 +19,9 @@ export async function printPreviousData(context: Context, service: string): Prom
   if (copies.length > 0)
     out(`Previous data is kept in:\n${copies.map((row) => `  ${visible(row.volume)} on ${row.node_id}\n`).join('')}`);
   if (copies.some(({ volume }) => !volume.startsWith('/')))
-    out(`To read it, copy it into a new volume: ${commandLine('copyVolume', { name: 'VOLUME', as: 'NEW-NAME', node: 'NODE' })}\n`);
+    out(
+      `To read it, copy it into a new volume: ${commandLine('copyVolume', { name: 'VOLUME', as: 'NEW-NAME', node: 'NODE' })}\n`,
+    );
   for (const { node_id: node, problem } of unanswered)
     err(`could not ask ${node} for previous data: ${visible(problem)}. ${later}\n`);
 }

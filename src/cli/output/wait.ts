@@ -61,7 +61,8 @@ export async function followWait<R extends WaitResult>(
     terminal.err(`the store did not respond${endpoints.length > 0 ? `: ${endpoints.join(', ')}` : ''}\n`);
   else if (outcome === 'timed_out' || outcome === 'failed') {
     if (pending?.advice !== undefined) terminal.err(`to fix it: ${visible(pending.advice)}\n`);
-    if (pending?.about !== undefined) terminal.err(`for details: ${commandLine('explainSubject', { subject: pending.about })}\n`);
+    if (pending?.about !== undefined)
+      terminal.err(`for details: ${commandLine('explainSubject', { subject: pending.about })}\n`);
   }
   return { ...result, code: codes[outcome] };
 }

@@ -41,7 +41,7 @@ export function ActivityProgress({ activity }: { activity: Activity }) {
   const { description, message, share } = activity;
   return (
     <>
-      <Sentence text={message} />
+      <Sentence text={message} actions={activity.advice_actions} />
       {share !== undefined && <Meter label={`Progress of the ${description}`} share={share} />}
     </>
   );

@@ -127,8 +127,8 @@ function Run({ action, input, label, note, operation }: Offer & Remedy) {
   const { data: allowed } = useOperation('canI', { operation, stack }, { watch: [] });
   // Any web page or e-mail can have a link to this address.
   const problems = useOperation('listProblems', {});
-  const cause = problems.data?.find(
-    ({ advice_actions: actions = [] }) => actions.some((advised) => advised.command === command),
+  const cause = problems.data?.find(({ advice_actions: actions = [] }) =>
+    actions.some((advised) => advised.command === command),
   );
   if (done) return <Done {...done} />;
   return (

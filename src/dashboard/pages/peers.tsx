@@ -29,7 +29,10 @@ export function Peers() {
           { title: 'Actions', cell: (peer) => peer.type === 'device' && <DeleteDevice peer={peer} /> },
         ]}
       />
-      <Paragraph className="muted" {...advise`To add a device, run this on it: ${commandFor('addDevice', { name: 'NAME' })}`} />
+      <Paragraph
+        className="muted"
+        {...advise`To add a device, run this on it: ${commandFor('addDevice', { name: 'NAME' })}`}
+      />
     </Section>
   );
 }

@@ -154,7 +154,11 @@ function Write({ existing, users = [] }: { existing?: Named; users?: readonly st
         { subject: `secret/${titleOf(secret)}`, action: existing ? 'update' : 'create' },
         ...users.map((name) => ({ subject: `service/${name}`, action: 'update' as const, notes })),
       ]}
-      command={commandLine(existing ? 'setSecret' : 'createSecret', { ...secret, name: secret.name || 'NAME', file: 'FILE' })}
+      command={commandLine(existing ? 'setSecret' : 'createSecret', {
+        ...secret,
+        name: secret.name || 'NAME',
+        file: 'FILE',
+      })}
       isIncomplete={secret.name === '' || value === ''}
       onOpen={reset}
       onDone={reset}

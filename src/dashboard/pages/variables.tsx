@@ -103,13 +103,19 @@ function changeOf({ stack, service }: Owner, name: string, value: string | null)
         operation: 'setStackVariables',
         input: { stack: stack ?? '', setVariables: { [name]: value } },
         stack,
-        command: value === null ? commandLine('unsetStackVariables', { stack: stack ?? '', names: [name] }) : commandLine('setStackVariable', { stack: stack ?? '', name }),
+        command:
+          value === null
+            ? commandLine('unsetStackVariables', { stack: stack ?? '', names: [name] })
+            : commandLine('setStackVariable', { stack: stack ?? '', name }),
       } as const)
     : ({
         operation: 'changeService',
         input: { service, variables: { [name]: value } },
         stack,
-        command: value === null ? commandLine('unsetServiceVariables', { service, names: [name] }) : commandLine('setServiceVariable', { service, name }),
+        command:
+          value === null
+            ? commandLine('unsetServiceVariables', { service, names: [name] })
+            : commandLine('setServiceVariable', { service, name }),
       } as const);
 }
 

@@ -240,9 +240,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
             </div>
             {change.error &&
               !isExplained &&
-              ((change.error instanceof RequestError && showError?.(change.error)) || (
-                <Failure error={change.error} />
-              ))}
+              ((change.error instanceof RequestError && showError?.(change.error)) || <Failure error={change.error} />)}
           </div>
         )}
         <footer className="row">

@@ -63,23 +63,25 @@ export function Changes({ changes }: { changes: readonly Change[] }) {
   if (shown.length === 0) return <p className="card padded muted">Nothing changes.</p>;
   return (
     <ul className="card list">
-      {shown.map(({ subject, action, summary = [], differences = [], rows = rowsOf(differences), notes = [], actions }) => (
-        <li key={subject}>
-          <div className="row">
-            <strong className="grow">{subject}</strong>
-            <Status tone={tones[action]}>{action}</Status>
-          </div>
-          {summary.map((text) => (
-            <Paragraph key={text} text={text} />
-          ))}
-          {rows.length > 0 && <Rows rows={rows} />}
-          {notes.map((note) => (
-            <p key={note} className="muted">
-              <Sentence text={note} actions={actions} />
-            </p>
-          ))}
-        </li>
-      ))}
+      {shown.map(
+        ({ subject, action, summary = [], differences = [], rows = rowsOf(differences), notes = [], actions }) => (
+          <li key={subject}>
+            <div className="row">
+              <strong className="grow">{subject}</strong>
+              <Status tone={tones[action]}>{action}</Status>
+            </div>
+            {summary.map((text) => (
+              <Paragraph key={text} text={text} />
+            ))}
+            {rows.length > 0 && <Rows rows={rows} />}
+            {notes.map((note) => (
+              <p key={note} className="muted">
+                <Sentence text={note} actions={actions} />
+              </p>
+            ))}
+          </li>
+        ),
+      )}
     </ul>
   );
 }
@@ -89,7 +91,17 @@ export function splitChanges(changes: Preview['changes']): { own: Change[]; inte
   const own: Change[] = [];
   const internal: Change[] = [];
   for (const change of changes) {
-    const { action, advice_actions: actions, differences, id, internal_paths: paths = [], kind, notes = [], summary = [], title } = change;
+    const {
+      action,
+      advice_actions: actions,
+      differences,
+      id,
+      internal_paths: paths = [],
+      kind,
+      notes = [],
+      summary = [],
+      title,
+    } = change;
     const subject = `${kind}/${id}`;
     if (title !== undefined && action === 'create') own.unshift({ subject: title, action });
     // A grant is shown as its request for host access.
@@ -102,7 +114,14 @@ export function splitChanges(changes: Preview['changes']): { own: Change[]; inte
       own.push({ subject: change.compose.service, action, summary, notes, actions, rows });
       continue;
     }
-    own.push({ subject, action, summary, notes, actions, differences: differences.filter(({ path }) => !paths.includes(path)) });
+    own.push({
+      subject,
+      action,
+      summary,
+      notes,
+      actions,
+      differences: differences.filter(({ path }) => !paths.includes(path)),
+    });
     if (paths.length > 0)
       internal.push({ subject, action, differences: differences.filter(({ path }) => paths.includes(path)) });
   }

@@ -1,5 +1,6 @@
 // Reasons that are about the CA, and the certificates of nodes and services.
 import { type Advice, advise, commandFor, commandLine } from '#model/core/advice.ts';
+import { lostMachineAdvice } from '#model/core/commands.ts';
 import { failure } from '#model/core/failures.ts';
 import { because, listed, signerAdvice } from '#model/core/phrases.ts';
 import { type About, fact, row } from '#model/core/reason-row.ts';
@@ -64,7 +65,8 @@ export const certificateReasons = {
   key_readable: row(
     { path: 'text', mode: 'text' },
     ({ path, mode }) => `${path}: other users can use this key (mode ${mode})`,
-    ({ renew }, { path }) => advise`chmod 600 ${path}; if another user may have read the key, replace it: ${renew}`,
+    ({ renew = commandFor('renewCertificates', { holder: 'HOLDER' }) }, { path }) =>
+      advise`chmod 600 ${path}; if another user may have read the key, replace it: ${renew}`,
     'critical',
   ),
   // Certificates of this machine. `holder`: `node/ID` or `service/NAME`.
@@ -211,7 +213,7 @@ export const certificateReasons = {
   ca_node_absent: row(
     { node: 'text' },
     ({ node }) => `node ${node} is lost, and does not count as failed yet`,
-    (_, { node }) => advise`repair node ${node}, or delete it: ${commandFor('deleteNode', { node })}`,
+    (_, { node }) => advise`repair node ${node}. ${lostMachineAdvice(node)}`,
   ),
   ca_certificate_pending: row(
     { holder: 'text', until: 'text' },

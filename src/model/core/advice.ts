@@ -25,7 +25,11 @@ export interface AdviceAction {
   command: string;
 }
 
-export type Advice = symbol & { readonly text: string; readonly actions: readonly AdviceAction[] }; //BRAND
+/** A sentence, and the actions whose commands it contains. Put it into another one with `advise`. */
+export interface Advice {
+  readonly text: string;
+  readonly actions: readonly AdviceAction[];
+}
 
 /** The input may be left out if the command requires none. */
 type InputArgument<N extends CommandName> =
@@ -36,7 +40,7 @@ export function commandFor<N extends CommandName>(name: N, ...[input]: InputArgu
   return adviceOfAction(actionOf(name, input ?? {}));
 }
 
-/** Returns a command as text only, for output that no dashboard shows. */
+/** Returns a command as text only: for a terminal, a log or a stored message, where it becomes no button. */
 export function commandLine<N extends CommandName>(name: N, ...input: InputArgument<N>): string {
   return commandFor(name, ...input).text;
 }
@@ -164,9 +168,16 @@ export function actionOf(name: CommandName, given: Readonly<Record<string, unkno
   const options = present.flatMap(([key, field]) => (field.flag === undefined ? [] : wordsOf(field, given[key])));
   const flags = [...words.filter(isFlag), ...options];
 
-  // After `--`, an argument such as `--force` is not taken for a flag.
-  const rest = values.some(isFlag) ? [...flags, '--', ...values] : [...values, ...flags];
-  return { name, input, command: [programName, ...verbs, ...rest].map(shellWord).join(' ') };
+  const takesCommand = Object.values(fields).some((field) => field.isCommand);
+  const line = [programName, ...verbs, ...inOrder(values, flags, takesCommand)];
+  return { name, input, command: line.map(shellWord).join(' ') };
+}
+
+/** Orders the words of a command so that its parser takes no value for a flag, and no flag for a value. */
+function inOrder(values: readonly string[], flags: readonly string[], takesCommand: boolean): string[] {
+  // Whatever follows the first value belongs to the other program.
+  if (takesCommand && !isFlag(values[0] ?? '')) return [...flags, ...values];
+  return values.some(isFlag) ? [...flags, '--', ...values] : [...values, ...flags];
 }
 
 function isFlag(word: string): boolean {

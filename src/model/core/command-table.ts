@@ -22,6 +22,8 @@ export interface Field {
   prefix?: string;
   /** Joins the items of a list. Without it, each item repeats the flag. */
   separator?: string;
+  /** It is the command line of another program, so all flags stand before the arguments. */
+  isCommand?: true;
   /** The command handles it, and the input of its operation does not have it. */
   isCliOnly?: true;
 }
@@ -36,6 +38,7 @@ const stackArg = { ...arg, prefix: 'stack/' } as const;
 const pairs = { type: 'pairs', isRequired: true } as const;
 const optionalArg = { type: 'text' } as const;
 const optionalArgs = { type: 'texts' } as const;
+const programArgs = { type: 'texts', isCommand: true } as const;
 const option = (flag: string) => ({ type: 'text', flag }) as const;
 const requiredOption = (flag: string) => ({ type: 'text', flag, isRequired: true }) as const;
 const numberOption = (flag: string) => ({ type: 'number', flag }) as const;
@@ -223,10 +226,10 @@ const localCommands = {
   addDomain: ['domain add', { service: arg, host: arg, port: option('--port') }],
   apply: ['apply', { files: repeatedOption('-f') }],
   copyFiles: ['cp', { from: arg, to: arg }],
-  debug: ['exec --debug', { instance: arg, command: optionalArgs }],
+  debug: ['exec --debug', { instance: arg, command: programArgs }],
   deployFiles: ['stack deploy', { stack: arg, files: repeatedOption('-f'), build: toggle('--build'), detach: toggle('--detach'), takeOver: toggle('--take-over'), prune }],
   editStackFile: ['stack edit', { stack: arg, file: optionalArg, prune }],
-  exec: ['exec', { noTerminal: toggle('-T'), service: arg, command: args }],
+  exec: ['exec', { noTerminal: toggle('-T'), service: arg, command: programArgs }],
   installApp: ['app install', { template: arg, stack: option('--as'), host: option('--host') }],
   pushLocalImage: ['cluster image push', { image: arg, node: option('--node') }],
   put: ['apply', { kind: arg, force }],

@@ -73,3 +73,8 @@ export function restoreToTimeCommand(slot: string, at: string, options: { isMach
 export function rollbackAdvice(stack: string): Advice {
   return advise`deploy a fix, or undo the last deployment: ${commandFor('rollbackStack', { stack })}`;
 }
+
+/** Returns the sentences on a machine that does not return. `node delete` refuses a member of the control plane. */
+export function lostMachineAdvice(node: string): Advice {
+  return advise`If it is lost permanently, replace it, or omit HOST to only remove it: ${commandFor('replaceNode', { node, host: 'HOST' })}. A node outside the control plane can also be deleted: ${commandFor('deleteNode', { node, force: true })}`;
+}

@@ -32,7 +32,7 @@ export interface About {
   /** How to replace a faulty revision: by a fixed one, or by the previous one if there is any. */
   replace: string | Advice;
   /** Command that replaces a private key. */
-  renew: Advice;
+  renew?: Advice;
   /** API addresses of the controllers that sign certificates; undefined if the cluster was not read. */
   signers?: readonly string[];
   /** Set if the service is known to have no backup. */
@@ -49,7 +49,6 @@ export const unnamed: About = {
   run: 'SERVICE/RUN',
   output: advise`its output: ${commandFor('readLogs', { subjects: ['INSTANCE'] })}`,
   replace: 'apply a fixed revision',
-  renew: commandFor('renewCertificates', { holder: 'HOLDER' }),
 };
 
 /** What the operator can do: an imperative phrase in lower case, without a full stop. */

@@ -4,7 +4,7 @@ import { runtimeName } from './container-engines.ts';
 import { failure } from '#model/core/failures.ts';
 import { memoryKeys, nodeLogsCommand } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { deleteCommand, uncordonCommand } from '#model/core/commands.ts';
+import { deleteCommand, uncordonCommand, lostMachineAdvice } from '#model/core/commands.ts';
 
 const checkEngine = "check that the engine runs on the node (systemctl status docker), and the agent's socket setting";
 
@@ -70,8 +70,7 @@ export const nodeReasons = {
   node_failed: row(
     { node: 'text' },
     ({ node }) => `node ${node} has not responded for so long that it counts as failed`,
-    ({ node }) =>
-      advise`repair the machine or its agent. If it is lost permanently, replace it, or omit HOST to only remove it: ${commandFor('replaceNode', { node, host: 'HOST' })}. A node outside the control plane can also be deleted: ${commandFor('deleteNode', { node, force: true })}`,
+    ({ node }) => advise`repair the machine or its agent. ${lostMachineAdvice(node)}`,
     'critical',
   ),
   node_deleted: row(

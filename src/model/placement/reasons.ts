@@ -36,8 +36,7 @@ export const placementReasons = {
       if (faulty !== undefined)
         return advise`repair ${faulty}: ${commandFor('explainSubject', { subject: `node/${faulty}` })} says how; or add a node that fits`;
       if (rule === 'deployers') return deployersAdvice;
-      if (rule === 'max_per_node')
-        return 'add a node: placement.max_per_node allows no more on the present ones';
+      if (rule === 'max_per_node') return 'add a node: placement.max_per_node allows no more on the present ones';
       if (rule === 'share')
         return 'add a node, run fewer instances of the stack, or ask an operator to raise its share: see docs/guides/quotas.md';
       return 'free capacity on a node, add a node, or ask for less: lower its limits of CPU and memory, or change its placement or ports';

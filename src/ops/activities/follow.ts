@@ -1,4 +1,5 @@
 // Follows an activity to its outcome. Changes nothing.
+import { adviceFields, adviceIn } from '#model/core/advice.ts';
 import type { Activity, ActivityId, ActivityStatus } from '#model/activities/activity.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { hasOutcome } from '#model/stacks/deployments.ts';
@@ -76,8 +77,8 @@ function nodeRow(node: string, status: ActivityStatus): Row {
 
 /** Returns the status of an activity as the progress of a wait. */
 export function progressOfActivity(status: ActivityStatus): Progress {
-  const { advice, message: text, share, state } = status;
-  const details = { text, ...(advice !== undefined && { advice }), ...(share !== undefined && { share }) };
+  const { message: text, share, state } = status;
+  const details = { text, ...adviceFields(adviceIn(status)), ...(share !== undefined && { share }) };
   if (state === 'succeeded') return { state: 'done', ...details };
   return { state: hasOutcome(status) ? 'failed' : 'waiting', ...details };
 }

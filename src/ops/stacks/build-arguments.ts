@@ -115,7 +115,9 @@ export async function* setBuildVariables(
       }
     : {
         type: 'warning',
-        ...messageFields(advise`The change is stored, but not deployed: ${images} must be built with it. Run: ${commandToBuild(read)}`),
+        ...messageFields(
+          advise`The change is stored, but not deployed: ${images} must be built with it. Run: ${commandToBuild(read)}`,
+        ),
       };
   return true;
 }

@@ -80,7 +80,7 @@ function withController<R>(context: SecretsContext, stack: string, use: (port: S
       `could not have its variables and secrets encrypted by a controller: ${thrown.message}`,
       {
         where: `stack ${stack}`,
-        next: advise`No service was changed. ${thrown.next ?? (thrown.code === 'api_denied' ? 'Ask a deployer' : advise`See: ${commandFor('clusterStatus')}`)}`,
+        next: advise`No service was changed. ${thrown.advice ?? (thrown.code === 'api_denied' ? 'Ask a deployer' : advise`See: ${commandFor('clusterStatus')}`)}`,
         cause: thrown,
       },
     );

@@ -55,7 +55,11 @@ function drainStatus(tables: ClusterTables, nodeId: string): ActivityStatus {
   if (left.length > 0) return { state: 'running', message: `${leftMessage}${lost}`, ...share };
   if (moves[0]) return { state: 'running', message: `no instance left; ${moves[0].message}`, ...share };
   if (condition.reason === 'floating_not_moved')
-    return { state: 'running', message: `no instance left; ${condition.message}`, ...adviceFields(adviceOn(condition.reason)) };
+    return {
+      state: 'running',
+      message: `no instance left; ${condition.message}`,
+      ...adviceFields(adviceOn(condition.reason)),
+    };
   if (condition.reason !== 'done')
     return { state: 'running', message: 'no instance left; waiting for the controller to confirm' };
   return { state: 'succeeded', message: `drained: ${emptyText(tables, nodeId)}` };

@@ -42,7 +42,11 @@ function takeoverStatus(takeover: Takeover): ActivityStatus {
     return { state: phase === 'returning' ? 'rolling_back' : 'running', message: takeover.message ?? phase };
   if (phase === 'running') {
     const warning = advise`Do not run docker compose up again; to undo it: ${commandFor('handBackStack', { stack })}`;
-    return { state: 'succeeded', message: `has replaced the containers of Docker Compose. ${warning.text}`, ...actionsField(warning) };
+    return {
+      state: 'succeeded',
+      message: `has replaced the containers of Docker Compose. ${warning.text}`,
+      ...actionsField(warning),
+    };
   }
 
   const returned = returnStatus(takeover);

@@ -8,7 +8,7 @@ import { holdsDatabase } from '#plan/volumes/database-detection.ts';
 import { isOfDatabase } from './records.ts';
 
 const sql = (client: string, accounts: string) => (service: string) =>
-  `${commandLine('exec', { service, command: [] })} ${client} -u root -p, with root's old password, and there: ALTER USER ${accounts}`;
+  `${commandLine('exec', { service, command: [client, '-u', 'root', '-p'] })}, with root's old password, and there: ALTER USER ${accounts}`;
 const ofRoot = "IF EXISTS root@'%' IDENTIFIED BY 'NEW', root@localhost IDENTIFIED BY 'NEW';";
 const ofUser = "NAME IDENTIFIED BY 'NEW';";
 

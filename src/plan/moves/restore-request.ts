@@ -122,7 +122,9 @@ export function requestRestore(
   if (rival)
     return {
       problem: `the move ${rival.move_id} of the same data is under way`,
-      ...adviceFields(advise`wait for it, or cancel it: ${commandFor('cancelActivity', { kind: 'move', name: slotName(rival) })}`),
+      ...adviceFields(
+        advise`wait for it, or cancel it: ${commandFor('cancelActivity', { kind: 'move', name: slotName(rival) })}`,
+      ),
     };
   const isAlive = from !== undefined && context.nodes.get(from).livenessRevision !== 0;
   const preferred = request.to ?? (isAlive ? from : undefined);

@@ -163,7 +163,10 @@ export function refuseOtherReboot(
   );
   if (!other) return;
   const kind = other.update === undefined ? 'reboot' : 'update';
-  const cancelRun = other.update === undefined ? commandFor('cancelActivity', { kind: 'reboot' }) : commandFor('cancelActivity', { kind: 'os-update' });
+  const cancelRun =
+    other.update === undefined
+      ? commandFor('cancelActivity', { kind: 'reboot' })
+      : commandFor('cancelActivity', { kind: 'os-update' });
   const cancel = open.length > 0 ? cancelRun : commandFor('uncordonNode', { node: other.node_id });
   throw new PhotonError('conflict', `the ${kind} of node/${other.node_id} has not ended`, {
     next: advise`${isSameKind(other) ? 'Name that node too' : 'Finish it first'}, or cancel its ${kind}: ${cancel}`,
@@ -224,7 +227,10 @@ function consequencesOf(
   { down, stops_store: stops, update }: RebootStep,
   isOwn: boolean,
 ): (string | Advice)[] {
-  const follow = update === undefined ? commandFor('followActivity', { kind: 'reboot' }) : commandFor('followActivity', { kind: 'os-update' });
+  const follow =
+    update === undefined
+      ? commandFor('followActivity', { kind: 'reboot' })
+      : commandFor('followActivity', { kind: 'os-update' });
   return [
     down.length > 0 && `these services are down, because their instances can't move: ${down.join(', ')}`,
     roles?.includes(ingressRole) === true && `its routes do not respond at ${ip}`,

@@ -100,9 +100,7 @@ export function withOutcome(status: StackStatus, history: readonly KeptDeploymen
   if (state === attempt.state) return status;
 
   const { message: _message, retry: _retry, ...kept } = attempt;
-  const message = describeFailure(deciding.status)
-    .slice(0, maxMessageLength)
-    .toWellFormed();
+  const message = describeFailure(deciding.status).slice(0, maxMessageLength).toWellFormed();
   return { ...status, attempt: { ...kept, state, since: timestamp(nowMs), ...(state === 'failed' && { message }) } };
 }
 

@@ -82,7 +82,9 @@ function Progress({ deployment: { stack, deployed, events }, back }: { deploymen
       actions={actions}
     >
       {error && <Failure error={error} />}
-      {result?.pending?.advice && <Notice tone={tone} title={<Sentence text={result.pending.advice} actions={result.pending.advice_actions} />} />}
+      {result?.pending?.advice && (
+        <Notice tone={tone} title={<Sentence text={result.pending.advice} actions={result.pending.advice_actions} />} />
+      )}
       {rows ? (
         <ul className="card list" aria-label="Progress">
           {rows.map(({ name, state, text }) => (

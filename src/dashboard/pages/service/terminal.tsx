@@ -73,7 +73,11 @@ export function Terminal({ service: { name, run } }: OfService) {
       ) : (
         <Empty title="No terminal is open">
           <p>It needs the role operator, and the audit log records it.</p>
-          <Command text={isInside ? commandLine('exec', { service: id, command: ['sh'] }) : commandLine('debug', { instance: id })} />
+          <Command
+            text={
+              isInside ? commandLine('exec', { service: id, command: ['sh'] }) : commandLine('debug', { instance: id })
+            }
+          />
         </Empty>
       )}
     </div>

@@ -152,7 +152,15 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
       operation="addBackupTarget"
       input={{ name, force, keepKeys, ...storage, ...(dropsRegion && { region: '' }) }}
       changes={[{ ...change, notes: [...first, note] }]}
-      command={commandLine('addBackupTarget', { name: name || 'NAME', location: location || 'LOCATION', region, hostKey, force, keepKeys, dropsRegion })}
+      command={commandLine('addBackupTarget', {
+        name: name || 'NAME',
+        location: location || 'LOCATION',
+        region,
+        hostKey,
+        force,
+        keepKeys,
+        dropsRegion,
+      })}
       isIncomplete={leftBehind > 0 && !isCopied}
       onOpen={reset}
       onClose={reset}

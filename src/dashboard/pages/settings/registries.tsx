@@ -102,7 +102,11 @@ function AddLogin({ logins }: { logins: readonly Login[] }) {
       operation="loginRegistry"
       input={{ ...values, registry, stack }}
       changes={[{ subject: `login for ${registry || 'a registry'}`, action: exists ? 'update' : 'create', notes }]}
-      command={commandLine('loginRegistry', { registry: registry || 'HOST', username: values.username || 'USER', stack })}
+      command={commandLine('loginRegistry', {
+        registry: registry || 'HOST',
+        username: values.username || 'USER',
+        stack,
+      })}
       onClose={reset}
       showResult={({ unchecked }) =>
         unchecked === undefined ? (

@@ -31,7 +31,10 @@ export interface DoctorContext extends OpContext, Partial<Pick<AgentsContext, 'o
 }
 
 const noMachine: LocalFacts = {
-  agent: { unknown: 'the files of nodes can be read only there', next: advise`run ${commandFor('diagnoseHere')} on the nodes too` },
+  agent: {
+    unknown: 'the files of nodes can be read only there',
+    next: advise`run ${commandFor('diagnoseHere')} on the nodes too`,
+  },
   isOwn: false,
 };
 
@@ -80,7 +83,10 @@ async function askAgents<T>(
   ask: (context: AgentsContext, nodes: readonly string[]) => Promise<T>,
 ): Promise<Known<T>> {
   if (!openAgents)
-    return { unknown: 'this connection reads only records', next: advise`run ${commandFor('diagnoseCluster', { topics: ['network', 'os'] })}` };
+    return {
+      unknown: 'this connection reads only records',
+      next: advise`run ${commandFor('diagnoseCluster', { topics: ['network', 'os'] })}`,
+    };
   return isKnown(all)
     ? known(() => ask({ ...context, openAgents }, named ?? all.value.map(({ node_id: id }) => id)))
     : all;
@@ -91,7 +97,11 @@ async function gatherIngress(
   nodes: StoreFacts['nodes'],
   fetchRoute?: FetchRoute,
 ): Promise<Known<IngressFacts[]>> {
-  if (!fetchRoute) return { unknown: 'this connection reads only records', next: advise`run ${commandFor('diagnoseCluster', { topics: ['ingress'] })}` };
+  if (!fetchRoute)
+    return {
+      unknown: 'this connection reads only records',
+      next: advise`run ${commandFor('diagnoseCluster', { topics: ['ingress'] })}`,
+    };
   return isKnown(nodes) ? known(() => fetchRoutes(context, nodes.value, fetchRoute)) : nodes;
 }
 

@@ -62,6 +62,8 @@ async function askEach<T>(
 function unknownOf(node: string, thrown: unknown): Unknown {
   const { code, message } = asPhotonError(thrown);
   const next =
-    code === 'policy_refused' ? 'allow it in node-agent.toml of the node' : commandFor('explainSubject', { subject: `node/${node}` });
+    code === 'policy_refused'
+      ? 'allow it in node-agent.toml of the node'
+      : commandFor('explainSubject', { subject: `node/${node}` });
   return { unknown: `${node}: ${message}`, next };
 }

@@ -86,7 +86,7 @@ function ofNodes<T>(name: string, facts: Known<T> | undefined, check: (value: T)
 }
 
 function checkAvailability(points: readonly SinglePoint[]): Finding[] {
-  const troubles = points.map(({ advice, message }) => ({ result: 'warn' as const, message, advice }));
+  const troubles = points.map(({ part: _part, ...point }) => ({ result: 'warn' as const, ...point }));
   return checkFindings('availability', troubles, 1, noSinglePoint);
 }
 

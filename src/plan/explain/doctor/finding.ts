@@ -19,7 +19,12 @@ export function troubleOf(reason: Reason, about?: Partial<About>): Trouble {
 /** Returns a finding of the cluster as a problem of `doctor`, which fails if `problems` calls it critical. */
 export function troubleOfFinding(finding: ClusterFinding): Trouble {
   const { details, message, reason, severity } = finding;
-  return { result: resultOf(severity), reason, message, ...adviceFields(adviceOn(reason, aboutFinding(finding), details)) };
+  return {
+    result: resultOf(severity),
+    reason,
+    message,
+    ...adviceFields(adviceOn(reason, aboutFinding(finding), details)),
+  };
 }
 
 function resultOf(severity: Severity): Trouble['result'] {

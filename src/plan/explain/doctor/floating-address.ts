@@ -32,7 +32,10 @@ export function checkFloatingAddress({
 
 function answerTrouble(address: string, answer: RouteAnswer | undefined) {
   if (!answer)
-    return notChecked({ unknown: `no request was sent to ${address}`, next: advise`run ${commandFor('diagnoseCluster', { topics: ['ingress'] })}` });
+    return notChecked({
+      unknown: `no request was sent to ${address}`,
+      next: advise`run ${commandFor('diagnoseCluster', { topics: ['ingress'] })}`,
+    });
   if (isUnrouted(answer)) return undefined;
   const problem = 'problem' in answer ? answer.problem : `another program answered ${answer.status}`;
   return troubleOf(reasonOf('floating_unreachable', { address, problem }));

@@ -1,5 +1,6 @@
 // Checks isolation, names and the way out of containers.
 // Guarantees: each of them passes only after real packets have shown it.
+import { adviceFields, adviceIn } from '#model/core/advice.ts';
 import type { Node } from '#model/core/generated.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import type { MachineFacts, Packets } from './facts.ts';
@@ -66,7 +67,9 @@ function rulesTrouble(isolation: MachineFacts['isolation']): Trouble | undefined
 
 /** Adds a known cause to a problem, whose own advice only guesses that another firewall blocks the packets. */
 function withCause(cause: Trouble | undefined, trouble: Trouble): Trouble {
-  return cause ? { ...trouble, message: `${trouble.message}: ${cause.message}`, advice: cause.advice } : trouble;
+  return cause
+    ? { ...trouble, message: `${trouble.message}: ${cause.message}`, ...adviceFields(adviceIn(cause)) }
+    : trouble;
 }
 
 function isolationTrouble(packets: Packets, cause: Trouble | undefined): Trouble | undefined {

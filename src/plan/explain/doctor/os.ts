@@ -12,7 +12,6 @@ export function checkOs(nodes: ReadonlyMap<string, Known<OsFacts>>): Finding[] {
     const runs = `${facts.value.system ?? 'an unknown system'} with kernel ${facts.value.kernel}`;
     const causes = rebootCauses(facts.value);
     if (causes.length === 0) return { check: 'os', result: 'pass', message: `${node} runs ${runs}` };
-    const { advice, message, result } = troubleOf(reasonOf('reboot_pending', { node, runs, causes }));
-    return { check: 'os', result, message, advice };
+    return { check: 'os', ...troubleOf(reasonOf('reboot_pending', { node, runs, causes })) };
   });
 }

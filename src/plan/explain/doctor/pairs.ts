@@ -78,7 +78,10 @@ export function checkPairs(nodes: PairFacts): Finding[] {
       if (path) tried.push({ ...path, from });
       if (!path?.ports.length)
         gaps.push(
-          notChecked({ unknown: `${from} has tried no port of ${to}`, next: commandFor('explainSubject', { subject: `node/${to}` }) }),
+          notChecked({
+            unknown: `${from} has tried no port of ${to}`,
+            next: commandFor('explainSubject', { subject: `node/${to}` }),
+          }),
         );
     }
   }

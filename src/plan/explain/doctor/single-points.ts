@@ -140,7 +140,13 @@ function ingressPoints(
   const point = (ids: readonly string[], what: string): SinglePoint[] =>
     isSpread(tables, ids)
       ? []
-      : [{ part: 'ingress', message: `${ids[0] ? `only ${ids[0]}` : 'no node'} serves ${what}`, ...adviceFields(advice) }];
+      : [
+          {
+            part: 'ingress',
+            message: `${ids[0] ? `only ${ids[0]}` : 'no node'} serves ${what}`,
+            ...adviceFields(advice),
+          },
+        ];
   const host = tables.meta?.record.dashboard_host;
   const withDashboard = serving.filter((id) => tables.ingress.get(id)?.record.dashboard);
   return [
@@ -184,14 +190,23 @@ function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
   if (problem) return [{ part: 'address', message: sentenceOf(problem), ...adviceFields(adviceOn(problem.code)) }];
   const ids = [...state.holders, ...state.standbys];
   const message = `${ids[0] ? `only ${ids[0]}` : 'no node'} can hold the floating address ${state.address}`;
-  return isSpread(tables, ids) ? [] : [{ part: 'address', message, ...adviceFields(commandFor('diagnoseCluster', { topics: ['ingress'] })) }];
+  return isSpread(tables, ids)
+    ? []
+    : [{ part: 'address', message, ...adviceFields(commandFor('diagnoseCluster', { topics: ['ingress'] })) }];
 }
 
 const named = (service: string, nodes: readonly string[]): string =>
   `${service} (${[...new Set(nodes)].sort().join(', ') || 'not ready'})`;
 
-function listing(part: SinglePoint['part'], what: string, names: readonly string[], advice: string | Advice): SinglePoint[] {
-  return names.length === 0 ? [] : [{ part, message: `${what}: ${names.toSorted().join(', ')}`, ...adviceFields(advice) }];
+function listing(
+  part: SinglePoint['part'],
+  what: string,
+  names: readonly string[],
+  advice: string | Advice,
+): SinglePoint[] {
+  return names.length === 0
+    ? []
+    : [{ part, message: `${what}: ${names.toSorted().join(', ')}`, ...adviceFields(advice) }];
 }
 
 function portPoints(services: readonly Service[]): SinglePoint[] {
@@ -245,8 +260,7 @@ function nodesWithData({ volumes }: ClusterTables, service: Service): string[] {
 
 function dataPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
   const names = services.map((service) => named(service.name, nodesWithData(tables, service)));
-  const advice =
-    advise`give PostgreSQL replicas: ${commandFor('createDatabaseServer', { image: 'IMAGE', name: 'NAME', replicas: 3 })}. Others wait for that machine, or for a restore of their last backup: docs/guides/volume-backups.md`;
+  const advice = advise`give PostgreSQL replicas: ${commandFor('createDatabaseServer', { image: 'IMAGE', name: 'NAME', replicas: 3 })}. Others wait for that machine, or for a restore of their last backup: docs/guides/volume-backups.md`;
   return listing('data', 'these services have volumes that exist on one machine only', names, advice);
 }
 
@@ -274,7 +288,13 @@ function memberPoints(tables: ClusterTables, services: readonly Service[]): Sing
     const message = `${name} would have no majority of its members; ready: ${machines.length} of ${replicas}`;
     const first = adviceOnAbsent(tables, service) ?? 'each member must be ready, on a machine of its own';
     return [
-      { part: 'data', message, ...adviceFields(advise`${first}. For the state of the members: ${commandFor('explainSubject', { subject: name })}`) },
+      {
+        part: 'data',
+        message,
+        ...adviceFields(
+          advise`${first}. For the state of the members: ${commandFor('explainSubject', { subject: name })}`,
+        ),
+      },
       ...risks,
     ];
   });

@@ -102,7 +102,9 @@ export function blockRun(why: Why, run: JobRun): void {
 
   const job = why.tables.services.get(service)?.record;
   const isHeld = job !== undefined && blockStart(why, `run ${id}`, job);
-  why.block(finding, { advice: advise`${isHeld ? 'fix that; then ' : ''}run it again: ${commandFor('runJob', { job: service })}` });
+  why.block(finding, {
+    advice: advise`${isHeld ? 'fix that; then ' : ''}run it again: ${commandFor('runJob', { job: service })}`,
+  });
 }
 
 /** Adds to the answer when a run starts, and its deadline. */

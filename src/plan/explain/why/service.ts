@@ -283,7 +283,9 @@ function limitLines({ tables }: Why, service: Service, instances: readonly Servi
     const limits = reason?.code === 'limits_off' ? ignoredLimits(service, reason.details.limits) : [];
     return limits.length === 0
       ? []
-      : [`${node} can't enforce its limits for ${limits.join(', ')}: see ${commandLine('explainSubject', { subject: `node/${node}` })}`];
+      : [
+          `${node} can't enforce its limits for ${limits.join(', ')}: see ${commandLine('explainSubject', { subject: `node/${node}` })}`,
+        ];
   });
 }
 

@@ -1,4 +1,4 @@
-// photoncloud-agent clean, for `photoncloud-ctl uninstall`: removes what a stopped agent has left on its machine.
+// photoncloud-agent clean, for `photoncloud-ctl node uninstall`: removes what a stopped agent has left on its machine.
 // Guarantees: touches only what belongs to this node. The firewall protects apps until they have ended. Volumes stay
 // unless named, and always if the cluster did not create them, or another container has them.
 import { existsSync } from 'node:fs';

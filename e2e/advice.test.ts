@@ -68,8 +68,25 @@ test('each command in the advice of a reason is an action, and no flag follows i
   }
 });
 
-/** They need root on a machine, its files or SSH, or the network or the files of the user's computer. */
-const inTerminal: CommandName[] = [];
+/** They need root on a machine, its files or SSH, or the network or the files of the user's computer. Of `doctor`, only the topic `ingress` does. */
+const inTerminal: CommandName[] = [
+  'compactStore',
+  'createCa',
+  'defragStore',
+  'dev',
+  'diagnoseCluster',
+  'explainTopic',
+  'init',
+  'install',
+  'reconnect',
+  'removeControlPlane',
+  'replaceNode',
+  'replaceRecoveryKey',
+  'rotateCa',
+  'seal',
+  'secureStore',
+  'syncControlPlane',
+];
 
 test('the dashboard offers each action in the advice of a reason, unless it needs a terminal', () => {
   const lacking = new Set(actions.filter((action) => !offerFor(action)).map(({ name }) => name));

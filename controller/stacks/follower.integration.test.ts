@@ -624,7 +624,7 @@ test('if an approved commit fails, and its rollback needs a grant, the status na
   assert.ok(asked instanceof GrantNeeded, String(asked));
   await collect(ops.approveCommit(admin, { stack, commit, confirmed: asked.requests.map(({ id }) => id) }));
   assert.match((await attemptOf(commit, ['deployed', 'failed'])).message ?? '', /shop-web needs a grant now$/);
-  assert.match(await described(), /stack rollback shop --allow-host-access/);
+  assert.match(await described(), /rollout undo stack\/shop --allow-host-access/);
 });
 
 test('a token is stored only after it has worked, never in plaintext, and goes to no other URL', async (t) => {

@@ -180,7 +180,7 @@ test('a failed build is a problem without its text, is retried with growing paus
   builder.buildFailure = new PhotonError('process_failed', 'hunter2');
   builder.images = [];
   await until(failure);
-  assert.match((await failure()) ?? '', /the build has failed, see photoncloud-ctl stack logs shop --build$/);
+  assert.match((await failure()) ?? '', /the build has failed, see photoncloud-ctl logs --build --stack shop$/);
   const sinceMs = clock.now();
   await until(() => agents.built.length >= 5);
   assert.ok(clock.now() - sinceMs >= 39_000);

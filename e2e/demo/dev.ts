@@ -1,4 +1,4 @@
-// The demo on this machine alone, for any user and without installed programs, with photoncloud-ctl dev.
+// The demo on this machine alone, for any user and without installed programs, with photoncloud-ctl cluster dev.
 // Guarantees: exits 0 only if all checks pass, and leaves nothing running. On a terminal, the cluster keeps running
 // until Ctrl-C.
 import { spawn } from 'node:child_process';
@@ -35,7 +35,7 @@ interface Running {
   stop(): Promise<void>;
 }
 
-/** Starts `photoncloud-ctl dev` and waits until it reports that it is ready. */
+/** Starts `photoncloud-ctl cluster dev` and waits until it reports that it is ready. */
 async function startDev(dir: string): Promise<Running> {
   const child = spawn(node, [ctl, 'dev', '--dir', dir], { stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
@@ -47,7 +47,7 @@ async function startDev(dir: string): Promise<Running> {
     await ended;
   };
   try {
-    await waitFor('photoncloud-ctl dev to be ready', () => {
+    await waitFor('photoncloud-ctl cluster dev to be ready', () => {
       if (child.exitCode !== null) throw new Error(output);
       return output.includes('until Ctrl-C');
     });
@@ -141,7 +141,7 @@ async function show(dir: string, stage: Stage): Promise<void> {
     say(`   dist/photoncloud-ctl status`);
     say(`   The dashboard: ${(await cluster.ctlJson<{ url: string }>(['dashboard'])).url}`);
     say(
-      '   The browser warns about its certificate. The link logs in once; `photoncloud-ctl dashboard` prints another.',
+      '   The browser warns about its certificate. The link logs in once; `photoncloud-ctl cluster dashboard` prints another.',
     );
     await untilInterrupted();
     return;
@@ -156,7 +156,7 @@ async function main(): Promise<number> {
   let running: Running | undefined;
   let failed: Error | undefined;
   try {
-    heading('photoncloud-ctl dev: a store, a controller and an agent, as processes of this user');
+    heading('photoncloud-ctl cluster dev: a store, a controller and an agent, as processes of this user');
     running = await startDev(dir);
     await show(dir, running.stage);
   } catch (error) {

@@ -3,7 +3,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from 'node:path';
 import { type CommandUnknownOpts as Command, Help } from '@commander-js/extra-typings';
 import { commandTexts, listedIn, optionText, wordsOf } from '#cli/help/index.ts';
-import { exampleLine, programName } from '#cli/help/texts.ts';
+import { exampleLine } from '#cli/help/texts.ts';
+import { programName } from '#model/core/command-table.ts';
 import { describeProgram } from '#cli/program.ts';
 import { shortName } from '#model/install/installation.ts';
 

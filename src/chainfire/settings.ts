@@ -136,7 +136,7 @@ function refuseExposed(exposed: string): never {
   throw new PhotonError('invalid_argument', exposure, {
     where: `--listen-client-url ${exposed}`,
     expected: 'https',
-    next: advise`${commandFor('init', { storeDirectory: 'creates' })} a store with certificates. To accept the risk, add --insecure`,
+    next: advise`${commandFor('init', { environment: 'ENV', storeDirectory: 'DIR' })} creates a store with certificates. To accept the risk, add --insecure`,
   });
 }
 

@@ -41,13 +41,15 @@ const samples: Record<string, string> = {
   delay: '30s',
   environment: 'prod',
   format: 'slack',
-  memory: '1g',
+  ip: '10.0.0.1',
+  memory: '512',
   network: 'wireguard',
   output: 'yaml',
   port: '80',
   prefer: 'own',
   role: 'viewer',
   roles: 'viewer',
+  'storeCredentials.role': 'admin',
   topics: 'store',
   ttl: '90d',
 };
@@ -88,9 +90,9 @@ function hasOption(command: Command | null, flag: string): boolean {
 }
 
 test('a value that a shell or the parser would interpret stays one argument', async () => {
-  for (const node of ['a; rm -rf /', '$(id)', "it's", '--force']) {
-    const command = await parse(commandLine('deleteNode', { node }));
-    assert.deepEqual(command.args, [node]);
+  for (const name of ['a; rm -rf /', '$(id)', "it's", '--force']) {
+    const command = await parse(commandLine('removeBackupTarget', { name }));
+    assert.deepEqual(command.args, [name]);
     assert.notEqual(command.getOptionValue('force'), true);
   }
 });
@@ -124,7 +126,14 @@ test('the fields of the command for an operation are a part of its input', () =>
 });
 
 test('only the help, and the scripts that run on machines of any release, spell a command by hand', () => {
-  const exclude = ['**/*.test.ts', '**/testing/**', '**/generated.ts', '**/api-types.ts', 'src/cli/help/**'];
+  const exclude = [
+    '**/*.test.ts',
+    '**/testing/**',
+    '**/generated.ts',
+    '**/api-types.ts',
+    '**/validators.ts',
+    'src/cli/help/**',
+  ];
   const files = globSync('{src,agent,controller,mesh-agent}/**/*.{ts,tsx}', { cwd: root, exclude });
   const spelling = files.filter((file) => {
     const code = readFileSync(`${root}/${file}`, 'utf8').replaceAll(/^ *(\/\/|\/?\*).*/gm, '');
@@ -136,5 +145,6 @@ test('only the help, and the scripts that run on machines of any release, spell 
     'src/install/installer/add-nodes.ts',
     'src/install/recovery/reconnect-cluster.ts',
     'src/install/upgrade/upgrade.ts',
+    'src/package/formats.ts',
   ]);
 });

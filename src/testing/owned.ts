@@ -18,7 +18,7 @@ export const kinds = {
 } as const;
 
 const ownerVariable = 'PHOTONCLOUD_OWNER';
-/** startProgram, a private Docker engine, agents and `photoncloud-ctl dev` set these for all their children. */
+/** startProgram, a private Docker engine, agents and `photoncloud-ctl cluster dev` set these for all their children. */
 const directoryVariables = ['PHOTONCLOUD_SCRATCH', 'PHOTONCLOUD_PROCESS', 'PHOTONCLOUD_DEV'];
 const removeProgram = join(import.meta.dirname, '../../e2e/remove-abandoned.ts');
 

@@ -140,7 +140,10 @@ test('a policy can forbid exec alone; the audit log has each exec and cp, withou
   const anna = await principal('anna');
   const request = { command: ['psql'], exec: { env: ['PASSWORD=secret'], user: 'root' } };
   policy.exec = false;
-  await assert.rejects(converse(await open(anna), request, streamsWith()), /policy\.exec.*photoncloud-ctl debug web-0/);
+  await assert.rejects(
+    converse(await open(anna), request, streamsWith()),
+    /policy\.exec.*photoncloud-ctl exec --debug web-0/,
+  );
   delete policy.exec;
   assert.equal(seen.started, 0);
   await converse(await open(anna), request, streamsWith());

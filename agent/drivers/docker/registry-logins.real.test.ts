@@ -126,7 +126,7 @@ describe('images of a registry with a login', () => {
     const wrong = 'open barley';
     const silent = helper('sleep 1000');
     for (const [content, helps] of [
-      [{}, new RegExp(`add the missing login: photoncloud-ctl registry login ${basic} --user USER$`)],
+      [{}, new RegExp(`add the missing login: photoncloud-ctl cluster registry login ${basic} --user USER$`)],
       [{ credsStore: helper('echo credentials not found in native keychain; exit 1') }, /add the missing login/],
       [{ auths: { [basic]: { auth: encodedLogin(`${user}:${wrong}`) } } }, /Renew the refused login in .*config\.json/],
       [{ auths: { [basic]: { auth: 'nonsense' } } }, /config\.json: auth of 127.* is not USER:PASSWORD in base64$/],
@@ -153,7 +153,10 @@ describe('images of a registry with a login', () => {
   it("are pulled with the cluster's login instead of the node's; the node's still counts if no controller answers", async () => {
     configure({ auths: { [basic]: { auth: encodedLogin(`${user}:${password}`) } } });
     const refused = await pull(basic, { login: { username: user, password: 'open barley' }, stack: 'shop' });
-    assert.match(refused, /replace the refused login: photoncloud-ctl registry login \S+ --user USER --stack shop$/);
+    assert.match(
+      refused,
+      /replace the refused login: photoncloud-ctl cluster registry login \S+ --user USER --stack shop$/,
+    );
     assert.match(await pull(tokens, { problem: 'no response' }), /from a controller: no response$/);
     assert.match(await pull(basic, { problem: 'no response' }), /@sha256:/);
   });

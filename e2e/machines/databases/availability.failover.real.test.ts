@@ -43,7 +43,7 @@ test('after the loss of two machines, the third continues with its own copy, by 
   await onAll(cluster.machines.slice(0, 2), (machine) => machine.cutPower());
   const restore = 'photoncloud-ctl install --restore /root/prod.age --machines-are-off';
   const { stderr, stdout } = await last.run(restore, { input: key });
-  assert.match(stdout + stderr, /photoncloud-ctl uninstall; mv /);
+  assert.match(stdout + stderr, /photoncloud-ctl node uninstall; mv /);
   await last.must('photoncloud-ctl node uninstall --yes; mv /etc/photoncloud/etcd.env /etc/photoncloud/etcd.env.old');
   assert.match(await last.must(`${restore} 2>&1`, { input: key }), /may lack the last writes/);
   await assertNoWriteIsLost(writer);

@@ -102,7 +102,7 @@ test('an instance waits for its image, why names the command that sends it, and 
   const command = await waitFor(
     'the advice',
     async () =>
-      /photoncloud-ctl (image push \S+ --node node-2)/.exec((await deployer.ctl(['why', 'plain'])).stdout)?.[1],
+      /photoncloud-ctl (cluster image push \S+ --node node-2)/.exec((await deployer.ctl(['why', 'plain'])).stdout)?.[1],
   );
   const knowsId = (await cluster.first.run(`docker image inspect ${id}`)).code === 0;
   if (!knowsId) assert.match((await deployer.ctl(command.split(' '))).stderr, /push the image by its name/);

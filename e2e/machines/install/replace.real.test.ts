@@ -65,7 +65,7 @@ after(() => cluster?.stop());
 test('a member that is alive is neither replaced nor deleted, even if only its SSH server responds', async () => {
   assert.match(await ctl(`node replace node-3 root@${spare.ip}`, 4), /is alive.*its agent.*its member of the store/);
   for (const line of ['node delete node-3 --force', 'node leave node-3'])
-    assert.match(await ctl(line, 2), new RegExp(`would stay behind.*control-plane remove ${old.ip}`, 's'));
+    assert.match(await ctl(line, 2), new RegExp(`would stay behind.*control-plane delete ${old.ip}`, 's'));
 
   await old.must('systemctl stop photoncloud-agent photoncloud-controller photoncloud-etcd');
   await awaitSilence(old);

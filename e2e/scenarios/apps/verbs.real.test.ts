@@ -118,7 +118,7 @@ test('behind a proxy that denies EXEC, exec names debug, and cp does without it'
   const target = { container, instance: 'web-0', clock: systemClock, signal: new AbortController().signal };
   await assert.rejects(startExec(target, { command: ['true'] }), {
     message: /denies EXEC/,
-    next: /photoncloud-ctl debug web-0/,
+    next: /photoncloud-ctl exec --debug web-0/,
   });
   assert.equal(await startCopy(target, { action: 'read', path: '/' }, {}), undefined);
   await assert.rejects(proxy.close(), /EXEC/);

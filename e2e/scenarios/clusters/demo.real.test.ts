@@ -28,7 +28,7 @@ test('the demo passes all checks on three nodes with etcd, Docker and Caddy, and
   );
 });
 
-test('photoncloud-ctl dev runs a service without root, and ends all its processes when it stops', async () => {
+test('photoncloud-ctl cluster dev runs a service without root, and ends all its processes when it stops', async () => {
   const scratch = await createScratch('dev');
   const programs = join(scratch.dir, 'bin');
   const home = join(scratch.dir, 'home');

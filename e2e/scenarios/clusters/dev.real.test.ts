@@ -1,4 +1,4 @@
-// Runs `photoncloud-ctl dev` beside another one, and again after it was killed.
+// Runs `photoncloud-ctl cluster dev` beside another one, and again after it was killed.
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';

@@ -200,7 +200,7 @@ test('the overview leads to the cause of a failure and its last output, and a ro
   await select(link('Open its logs'));
   await page.getByRole('log').getByText(lastLine).first().waitFor();
   await select(rollBack);
-  await page.getByRole('dialog').getByText('photoncloud-ctl rollout undo shop-api --to-revision 2').waitFor();
+  await page.getByRole('dialog').getByText('photoncloud-ctl rollout undo shop-api --to 2').waitFor();
   await page.getByRole('dialog').locator('del').getByText('run the migration first').waitFor();
   await checkAccessible(page);
   assert.deepEqual((await stored('shop-api')).run?.command, command);

@@ -78,7 +78,7 @@ test('a stack waits for its login and continues with a digest; no other stack ru
   const digest = `${repository}@${await pushPrivate(engine, repository)}`;
   const file = join(cluster.dir, 'compose.yaml');
   writeFileSync(file, JSON.stringify({ services: { web: { image: `${repository}:1`, stop_grace_period: '0s' } } }));
-  const command = `add the missing login: photoncloud-ctl registry login ${passwords} --user USER --stack`;
+  const command = `add the missing login: photoncloud-ctl cluster registry login ${passwords} --user USER --stack`;
   assertSays(
     await cluster.ctl(['stack', 'deploy', 'shop', '-f', file, '--allow-host-access', '--wait=300s']),
     1,
@@ -138,7 +138,7 @@ test('with a token service, a job waits for the login of all stacks, and a node 
     mesh_mode: 'none',
     run: { image: `${tokens}/team/report:1`, command: ['/busybox', 'true'] },
   });
-  const command = `photoncloud-ctl registry login ${tokens} --user USER\n`;
+  const command = `photoncloud-ctl cluster registry login ${tokens} --user USER\n`;
   assertSays(await cluster.ctl(['job', 'run', 'report']), 1, command);
   const [waiting] = await cluster.ctlJson<{ run_id: string }[]>(['get', 'job-run']);
   assertSays(await cluster.ctl(['why', `job-run/report/${waiting?.run_id}`]), 0, command);
@@ -165,7 +165,7 @@ test('after a logout apps continue, and a failed pull names the missing login', 
   assertSays(
     await failedPull('after'),
     0,
-    `add the missing login: photoncloud-ctl registry login ${tokens} --user USER\n`,
+    `add the missing login: photoncloud-ctl cluster registry login ${tokens} --user USER\n`,
   );
   await readyInstances(cluster, 'blog-late', 1);
 });

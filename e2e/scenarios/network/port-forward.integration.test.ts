@@ -1,4 +1,4 @@
-// photoncloud-ctl port-forward in a cluster with two nodes.
+// photoncloud-ctl network port-forward in a cluster with two nodes.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { get } from 'node:http';

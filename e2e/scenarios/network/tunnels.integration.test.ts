@@ -194,7 +194,7 @@ interface Tunnel {
   close: () => void;
 }
 
-/** What photoncloud-ctl port-forward does. */
+/** What photoncloud-ctl network port-forward does. */
 async function forward(way: Way, service: string, who?: Pick<AgentRequest, 'own'>['own']): Promise<Tunnel> {
   const own = who ?? (await principal());
   const isDirect = way === 'the agent';

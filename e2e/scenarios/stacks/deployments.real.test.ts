@@ -222,7 +222,7 @@ test('after two bad tags on the same data, stack rollback deploys the last one t
   await deploy(0, 'blog', '1', withData);
   for (const version of ['bad1', 'bad2']) {
     const output = await deploy(1, 'blog', version, withData);
-    assert.match(output, /it is not rolled back[^]*photoncloud-ctl stack rollback blog/);
+    assert.match(output, /it is not rolled back[^]*photoncloud-ctl rollout undo stack\/blog/);
     assert.match(output, new RegExp(`\n {2}fatal: ${version} cannot start\n`));
   }
 

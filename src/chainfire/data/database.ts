@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, closeSync, constants, existsSync, fsyncSync, openSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { open, type RootDatabase } from 'lmdb';
-import { advise, commandFor } from '#model/core/advice.ts';
+import { advise, commandName } from '#model/core/advice.ts';
 import { lockDirectory } from '#platform/system/directory-lock.ts';
 import { fileError, makeDirectory } from '#platform/system/files.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -62,7 +62,7 @@ export async function openDatabase(dir: string): Promise<Data> {
   if (existsSync(join(dir, 'member'))) {
     throw new PhotonError('invalid_config', 'the directory contains the data of an etcd', {
       where: dir,
-      next: advise`Use another directory; \`${commandFor('copyStore')}\` copies the data while that etcd runs`,
+      next: advise`Use another directory; \`${commandName('copyStore')}\` copies the data while that etcd runs`,
     });
   }
   // If two processes start at the same moment or see different sockets, the later one owns the data: the next write of

@@ -67,7 +67,7 @@ test('run waits for the end, shows the progress, and returns the exit code of th
     assert.match(run?.run_id ?? '', /^report-20261201-000000-[0-9a-f]{4}$/);
     assert.deepEqual([run?.trigger, run?.desired], ['operator', 'running']);
     assert.match(context.printed.out, /created\n.*waiting for a controller\n.*running: 0\/1 succeeded, 1 running\n/);
-    if (code !== 0) assert.match(context.printed.err, /photoncloud-ctl job logs report-/);
+    if (code !== 0) assert.match(context.printed.err, /photoncloud-ctl logs --run report-/);
   }
 });
 

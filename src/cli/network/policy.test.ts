@@ -1,4 +1,4 @@
-// photoncloud-ctl policy, and what apply says about access policies.
+// photoncloud-ctl network policy, and what apply says about access policies.
 import assert from 'node:assert/strict';
 import { beforeEach, describe, it } from 'node:test';
 import { textOf } from '#model/core/advice.ts';
@@ -186,7 +186,7 @@ describe('policy suggest', () => {
 
     const closed = { kind: 'ClusterMeta', ...meta, mesh_access: 'deny' };
     assert.deepEqual(await notesOn(closed), [
-      '$.mesh_access: deny refuses calls that were seen in the last day: front → back, ingress → front; to allow them: photoncloud-ctl policy suggest',
+      '$.mesh_access: deny refuses calls that were seen in the last day: front → back, ingress → front; to allow them: photoncloud-ctl network policy suggest',
     ]);
     assert.deepEqual(await notesOn(closed, ...manifests.map(({ record }) => ({ kind: 'MTLSPolicy', ...record }))), []);
   });

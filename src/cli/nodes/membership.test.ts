@@ -371,7 +371,7 @@ test('a living node is deleted only after a drain, or with --force', async () =>
   assert.deepEqual([code, await read(context, 'node', 'n')], [0, undefined]);
   assert.match(
     context.printed.err,
-    /stays on its machine.*: files \(outdated\), old \(unused\)\n.*: sudo photoncloud-ctl uninstall\n$/,
+    /stays on its machine.*: files \(outdated\), old \(unused\)\n.*: sudo photoncloud-ctl node uninstall\n$/,
   );
   assert.deepEqual(await acts(context), ['record_updated node/n', 'certificate_revoked node/n', 'node_left node/n']);
   await hold(context, 'n', []);

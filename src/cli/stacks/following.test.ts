@@ -191,7 +191,7 @@ test('stack deploy --from --dry-run shows the services of the latest commit, and
 test('a file that the repository lacks is refused before it is stored, and --no-env-file removes a stored one', async () => {
   const { answered, context, git, source } = await bed();
   await assert.rejects(ctl(context, ...from, '--env-file', '/home/anna/prod.env'), (error: PhotonError) =>
-    /the repository has no file \/home\/anna\/prod.env[^]*stack set-env shop/.test(error.explain()),
+    /the repository has no file \/home\/anna\/prod.env[^]*env set stack\/shop/.test(error.explain()),
   );
   await assert.rejects(ctl(context, ...from, '-f', 'other.yaml'), /the repository has no file other.yaml/);
   assert.equal(await source(), undefined);

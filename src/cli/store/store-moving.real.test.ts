@@ -290,7 +290,7 @@ test('an imported or copied store keeps the permissions of its users: read-only 
   t.after(() => open.stop());
   assert.match(
     await done(open, 'cluster', 'store', 'import', paths[0] ?? ''),
-    /authentication is off, so every client has full access: run photoncloud-ctl store secure/,
+    /authentication is off, so every client has full access: run photoncloud-ctl cluster store secure/,
   );
 });
 

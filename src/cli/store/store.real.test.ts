@@ -76,7 +76,7 @@ describe('store secure', () => {
     await ok(ctl('cluster', 'init', '--environment', 'test', ...ca()));
     await etcd.etcdctl('user', 'add', 'friend', '--no-password');
     const plain = await ctl('cluster', 'store', 'secure', ...ca());
-    assert.match(plain.err, /needs a store with TLS.*--endpoints https:\S+ store secure/);
+    assert.match(plain.err, /needs a store with TLS.*store secure --endpoints https:\S+/);
     assert.equal(plain.code, 2);
     assert.match(await ok(secure('--dry-run')), /does not use TLS yet/);
     assert.equal(existsSync(join(dir, 'tls')), false);
@@ -346,10 +346,11 @@ for (const [name, start] of Object.entries(stores)) {
       };
       await store.transact([], [{ type: 'put', key: keyOf('demo', 'service', 'web'), value: JSON.stringify(web) }]);
       await assert.rejects(fill(), { code: 'store_full' });
-      const advice = /out of space.*[Rr]un `photoncloud-ctl store compact`, then `photoncloud-ctl store defrag`/s;
+      const advice =
+        /out of space.*[Rr]un `photoncloud-ctl cluster store compact`, then `photoncloud-ctl cluster store defrag`/s;
       assert.match((await ctl('status')).out, advice);
       const why = (await ctl('why', 'web')).out;
-      assert.match(why, /blocked +the store: store_full: .*\n +do: run `photoncloud-ctl store compact`/);
+      assert.match(why, /blocked +the store: store_full: .*\n +do: run `photoncloud-ctl cluster store compact`/);
       assert.doesNotMatch(why, /the controller has not seen/);
       const doctor = await ctl('doctor', 'store');
       assert.match(doctor.out, /^FAIL {2}store_space /m);

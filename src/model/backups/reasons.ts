@@ -1,5 +1,5 @@
 // Reasons that are about the backups of volumes, and their restores. `slot` and `volume`: `SERVICE/SLOT`.
-import { type Advice, advise, commandFor, commandName } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { count } from '#model/core/count.ts';
 import { phaseTexts } from '#model/core/phrases.ts';
@@ -13,12 +13,12 @@ const failed = (verb: string, advice: (slot: string) => string | Advice) =>
     (_, { slot }) => advice(slot),
   );
 
-const overdue = (noun: string, command: string | Advice) =>
+const overdue = (noun: string, command: 'runBackup' | 'verifyBackup') =>
   row(
     { slot: 'text', due: 'text', problem: 'text?' },
     ({ due, problem, slot }) =>
       `the ${noun} of ${slot} is due since ${due}${problem === undefined ? '' : `: ${problem}`}`,
-    (_, { slot }) => advise`to start it now, or to see why it does not: ${command} ${slot}`,
+    (_, { slot }) => advise`to start it now, or to see why it does not: ${commandFor(command, { slots: slot })}`,
   );
 
 /** `volumes`: the new ones, if the data in use stays. */
@@ -68,7 +68,7 @@ export const backupReasons = {
     { target: 'text' },
     ({ target }) =>
       `the target ${target} is a directory, which is no protection: root on a node can delete its backups`,
-    advise`back up to S3 or SFTP instead: ${commandName('addBackupTarget')}`,
+    advise`back up to S3 or SFTP instead: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`,
   ),
   backup_programs_missing: row(
     { controller: 'text', programs: 'texts' },
@@ -87,7 +87,7 @@ export const backupReasons = {
     'start a backup or a verification of',
     (slot) => advise`fix that; to see the last backups: ${commandFor('listBackups', { slots: slot })}`,
   ),
-  data_backup_overdue: overdue('backup', commandName('runBackup')),
+  data_backup_overdue: overdue('backup', 'runBackup'),
   /** `due`: the next scheduled backup, if no retry comes before it. */
   data_backup_failed: row(
     { slot: 'text', problem: 'text', due: 'text?' },
@@ -102,7 +102,7 @@ export const backupReasons = {
     ({ problem, slot }) => `saved a backup of ${slot}, but ${problem}`,
     (_, { slot }) => advise`fix that, then run ${commandFor('runBackup', { slots: slot })}`,
   ),
-  data_verify_overdue: overdue('verification', commandName('verifyBackup')),
+  data_verify_overdue: overdue('verification', 'verifyBackup'),
   data_verify_failed: failed(
     'verify the backup of',
     (slot) =>
@@ -131,7 +131,7 @@ export const backupReasons = {
     ({ repository, slot }) =>
       `the repository ${repository} of ${slot} has new backups that this cluster has not made, so no old ones are deleted there`,
     (_, { days }) =>
-      advise`a copy of this cluster may be running: turn it off, or give it a target at another location with ${commandName('addBackupTarget')}. The backups until then expire after ${days} days`,
+      advise`a copy of this cluster may be running: turn it off, or give it a target at another location with ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}. The backups until then expire after ${days} days`,
   ),
   // Archives of WAL.
   archive_stalled: row(

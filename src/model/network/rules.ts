@@ -9,7 +9,7 @@ import { anyMeshOf } from './wireguard.ts';
 
 /** Service name of the mesh on ingress nodes. No Service record may have it. */
 export const reservedService = 'ingress';
-/** Users, as callers in policies: they use `photoncloud-ctl port-forward`. No Service record may have this name. */
+/** Users, as callers in policies: they use `photoncloud-ctl network port-forward`. No Service record may have this name. */
 export const portForwardCaller = 'port-forward';
 
 /**

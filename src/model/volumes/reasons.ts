@@ -1,5 +1,5 @@
 // Reasons that are about volumes, their copies and their disks.
-import { advise, commandFor } from '#model/core/advice.ts';
+import { advise, commandFor, joinAdvice } from '#model/core/advice.ts';
 import { failure } from '#model/core/failures.ts';
 import { tieText } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
@@ -31,7 +31,10 @@ export const volumeReasons = {
     { volumes: 'texts', nodes: 'texts', volume: 'text' },
     ({ volumes }) => `nodes report data that no record names: ${volumes.join(', ')}`,
     (_, { nodes, volume }) =>
-      `confirm the node with its data: ${nodes.map((node) => commandFor('bindVolume', { slot: volume, node })).join('; or ')}`,
+      advise`confirm the node with its data: ${joinAdvice(
+        nodes.map((node) => commandFor('bindVolume', { slot: volume, node })),
+        '; or ',
+      )}`,
   ),
   data_unreported: row(
     { nodes: 'texts', volume: 'text' },

@@ -58,7 +58,7 @@ export async function addFirstCa(
   await writeFirstCa(context, generation, []);
   if (kv) return { warnings: [] };
   return warningFields([
-    advise`cluster ${clusterId} itself does not exist yet: check --cluster, or create it with ${commandFor('init')}`,
+    advise`cluster ${clusterId} itself does not exist yet: check --cluster, or create it with ${commandFor('init', { environment: 'ENV' })}`,
   ]);
 }
 

@@ -1,7 +1,7 @@
 // Turns the `databases` of services into secrets, jobs and policies, for `apply` and `stack deploy`.
 // Guarantees: planning writes nothing. Only a deployer of the server's stack, or of a stack that the server allows,
 // creates a database. Needs a controller only if a secret is missing.
-import { type Advice, advise, commandFor } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor, commandName } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MTLSPolicy, Service } from '#model/core/generated.ts';
 import { type SecretContent, secretKey, secretTitle } from '#model/secrets/secrets.ts';
@@ -150,7 +150,7 @@ export function refuseNewDatabases(app: Service): void {
     `its database on ${missing.server} needs further records; nothing was written`,
     {
       where: `service/${app.name}`,
-      next: advise`Use ${commandFor('apply')}, which writes them`,
+      next: advise`Use ${commandName('apply')}, which writes them`,
     },
   );
 }

@@ -1,15 +1,7 @@
 // Requests the restore of a PostgreSQL server, or of one of its databases, to a point in time.
 // Guarantees: a time that the archive does not have, or a restore that cannot start, is refused before anything is
 // written.
-import {
-  type Advice,
-  adviceIn,
-  advise,
-  asSentence,
-  commandFor,
-  commandName,
-  replaceAction,
-} from '#model/core/advice.ts';
+import { type Advice, adviceIn, advise, asSentence, commandFor, replaceAction } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange, Move } from '#model/core/generated.ts';
 import { parseRestoreTime } from '#ops/core/time-options.ts';
@@ -116,7 +108,7 @@ export async function startDatabaseRestore(
     if (tables.services.has(name) || tables.volumes.has(name))
       throw new PhotonError('already_exists', 'exists already, or has left data', {
         where: `service/${name}`,
-        next: advise`Choose another name, or delete the service and then its data: ${commandName('deleteVolume')}`,
+        next: advise`Choose another name, or delete the service and then its data: ${commandFor('deleteVolume', { name: 'NAME' })}`,
       });
     // The move is planned before the server is written.
     const server = newServer({ name, ...(stack !== undefined && { stack }) }, point.base.image, resources);

@@ -123,7 +123,7 @@ export async function writeServer(
     writeSecrets(context, secrets, await planSecrets(context, secrets, contents, manifests), { isNew: true }),
   );
   if ((await listKind(context, 'backup-target')).length > 0) return written;
-  const note = advise`it has NO BACKUPS until the cluster has a target for them. To add one: ${commandName('addBackupTarget')}`;
+  const note = advise`it has NO BACKUPS until the cluster has a target for them. To add one: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`;
   return written.map((written) =>
     written.kind === 'service'
       ? {
@@ -154,7 +154,7 @@ async function replicated(
     whyNoReplicas(server),
     !memberCounts.includes(replicas) && `--replicas must be ${memberCounts.join(' or ')}`,
     nodes < replicas &&
-      advise`each member needs a node of its own, and the cluster has ${nodes} on which it may run. To add some: ${commandName('addNodes')}`,
+      advise`each member needs a node of its own, and the cluster has ${nodes} on which it may run. To add some: ${commandFor('addNodes', { hosts: ['HOST'] })}`,
     change && change.outcome === undefined && explainChange(change).message,
     stopped &&
       advise`it is stopped. Start it first: ${commandFor('scaleServices', { replicas: { [name]: server.service.replicas ?? 1 } })}`,

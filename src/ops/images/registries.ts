@@ -60,7 +60,7 @@ export async function testLogin(context: SecretsContext, name: LoginName): Promi
   if (warning !== undefined) throw new PhotonError('api_unreachable', `could not check the login: ${warning}`);
   if (problem === undefined) return name;
   throw new PhotonError('api_unreachable', problem, {
-    next: advise`To replace it: ${commandFor('loginRegistry', { registry: name.registry })}`,
+    next: advise`To replace it: ${commandFor('loginRegistry', { ...name, username: 'USER' })}`,
   });
 }
 

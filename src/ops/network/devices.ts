@@ -1,5 +1,5 @@
 // Adds users' devices to the WireGuard mesh, and deletes them. No operation sees a private key.
-import { advise, commandFor, commandName } from '#model/core/advice.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -40,7 +40,7 @@ export async function addDevice(
       'unsupported',
       'this cluster has no WireGuard mesh in which its nodes have their addresses, and a device needs one',
       {
-        next: advise`A cluster gets one from: ${commandFor('install', { network: 'wireguard' })}. To reach one service: ${commandName('portForward')}`,
+        next: advise`A cluster gets one from: ${commandFor('install', { network: 'wireguard' })}. To reach one service: ${commandFor('portForward', { service: 'SERVICE' })}`,
       },
     );
   const apis = (await readRecords(context, 'controller')).flatMap(({ api }) => api);
@@ -89,7 +89,7 @@ export async function deleteDevice(
     const found = peers.find(({ record }) => record.type === 'device' && record.name === name);
     if (!found)
       throw new PhotonError('not_found', `there is no device ${name}`, {
-        next: advise`See: ${commandFor('listPeers')}. A node leaves the mesh with: ${commandName('leaveNode')}`,
+        next: advise`See: ${commandFor('listPeers')}. A node leaves the mesh with: ${commandFor('leaveNode', { node: 'NODE' })}`,
       });
     const { address } = found.record;
     const act = { action: 'device_deleted', subject: `peer/${address}`, reason: name };

@@ -1,6 +1,6 @@
 // Deletes the services, jobs and policies of a stack. Its data and the secrets of users stay.
 // Guarantees: data that stays keeps its passwords: the history, the variables, and the secrets of the deployments.
-import { type Advice, advise, commandFor, messageFields } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor, joinAdvice, messageFields } from '#model/core/advice.ts';
 import { releaseVolumeCommand } from '#model/core/commands.ts';
 import { count } from '#model/core/count.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -156,7 +156,7 @@ function describeKept(stack: string, { services, slots }: KeptData): (string | A
       commands.push(
         advise`delete its files on the node yourself; as an operator: ${releaseVolumeCommand(`${service}/${slot}`)}`,
       );
-    return `For ${service}/${slot} (${sources.join(', ') || 'invalid'}): ${commands.join('; ')}`;
+    return advise`For ${service}/${slot} (${sources.join(', ') || 'invalid'}): ${joinAdvice(commands, '; ')}`;
   });
   return [
     ...(services.length > 0

@@ -278,7 +278,7 @@ function kindIn(
   const chosen = expected?.kind ?? kind;
   if (!options.anyKind && !isOperatorKind(chosen)) {
     return refuse(
-      `$.kind ${named} is written by ${textOf(writerOf(chosen))}, not by an operator; to write it anyway: ${commandLine('put', { kind: chosen, force: true })}`,
+      `$.kind ${named} is written by ${textOf(writerOf(chosen))}, not by an operator; to write it anyway: ${commandLine('apply', { kind: chosen, files: ['FILE'], force: true })}`,
     );
   }
   return chosen;

@@ -15,13 +15,16 @@ const ofUser = "NAME IDENTIFIED BY 'NEW';";
 /** How to change each password in the database. The images of MariaDB also read the variables of MySQL. */
 const steps: Readonly<Record<string, (service: string) => string>> = {
   POSTGRES_PASSWORD: (service) =>
-    `${commandLine('exec', { service, command: [] })} sh -c 'psql -U "\${POSTGRES_USER:-postgres}" -c "\\password" postgres'`,
+    commandLine('exec', {
+      service,
+      command: ['sh', '-c', `psql -U "\${POSTGRES_USER:-postgres}" -c "\\password" postgres`],
+    }),
   MARIADB_ROOT_PASSWORD: sql('mariadb', ofRoot),
   MARIADB_PASSWORD: sql('mariadb', ofUser),
   MYSQL_ROOT_PASSWORD: sql('mysql', ofRoot),
   MYSQL_PASSWORD: sql('mysql', ofUser),
   MONGO_INITDB_ROOT_PASSWORD: (service) =>
-    `${commandLine('exec', { service, command: [] })} mongosh -u NAME admin, with the old password, and there: db.changeUserPassword("NAME", passwordPrompt())`,
+    `${commandLine('exec', { service, command: ['mongosh', '-u', 'NAME', 'admin'] })}, with the old password, and there: db.changeUserPassword("NAME", passwordPrompt())`,
 };
 
 /**

@@ -1,6 +1,6 @@
 // Decides whether the image of a database server can open the data that its service has. Pure.
 // Guarantees: refuses only if the version of the data and that of the image are both known.
-import { advise, commandFor } from '#model/core/advice.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { dependenciesOf } from '#model/apps/defaults.ts';
 import type { KnownDatabase, Run, Service, ServiceInstance, ServiceRevision, Volume } from '#model/core/generated.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
@@ -106,10 +106,16 @@ const clients: Record<Product, { dump: string; load: string }> = {
 const describe = ({ product, version }: Release): string => `${product} ${version.join('.')}`;
 
 function adviseOnDump(service: string, image: string, data: Release, server: Release): string {
+  const dump = commandLine('exec', { noTerminal: true, service, command: clients[data.product].dump.split(' ') });
+  const load = commandLine('exec', {
+    noTerminal: true,
+    service: 'NEW_SERVICE',
+    command: clients[server.product].load.split(' '),
+  });
   return [
     `Keep ${describe(data)} for this service, and add a second one with ${image} and a new volume.`,
-    advise`Dump the data: ${commandFor('exec', { noTerminal: true, service, command: [clients[data.product].dump, '>dump'] })}.`,
-    advise`Import it: ${commandFor('exec', { noTerminal: true, service: 'NEW_SERVICE', command: [clients[server.product].load] })} <dump.`,
+    `Dump the data: ${dump} >dump.`,
+    `Import it: ${load} <dump.`,
     'Then point your app at the new service. See docs/guides/database-upgrade.md',
   ].join(' ');
 }

@@ -1,6 +1,6 @@
 // Prepares a deployment: its nodes pull the new images before any service changes. Pure.
 // Guarantees: a node that is not alive blocks no deployment. An order exists only while a deployment waits for it.
-import { adviceFields, advise, commandName } from '#model/core/advice.ts';
+import { adviceFields, advise, commandFor } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { age } from '#model/core/duration.ts';
@@ -101,7 +101,7 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
   const retryAt = (parseTimestamp(status.since) ?? 0) + (failed ? awaitedImageMs : maxStepMs);
   if ((failed && !pull.is_awaited) || nowMs >= retryAt) {
     const cause = problem ?? `the pull of ${pull.image} took ${age(maxStepMs)}`;
-    const advice = advise`check the name and the tag of the image, and that the node reaches its registry; then deploy again. To add a login: ${commandName('loginRegistry')}`;
+    const advice = advise`check the name and the tag of the image, and that the node reaches its registry; then deploy again. To add a login: ${commandFor('loginRegistry', { registry: 'HOST', username: 'USER' })}`;
     // Nothing is written yet, so this only points the stack at its previous deployment.
     return advance({
       state: 'rolling_back',

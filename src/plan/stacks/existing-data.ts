@@ -2,7 +2,7 @@
 // Guarantees: an answer attracts a service only to the machine of the command, or to a node that the operator names.
 // Nothing is guessed if data is on several machines, or if a node gives no response. Later deployments keep the result,
 // and ask only about new mounts.
-import { type Advice, asAdvice, commandFor, textOf } from '#model/core/advice.ts';
+import { type Advice, advise, asAdvice, commandFor, joinAdvice, textOf } from '#model/core/advice.ts';
 import { nodeIdLabel } from '#model/placement/constraints.ts';
 import { replicasOf } from '#model/apps/defaults.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
@@ -221,7 +221,7 @@ function refuseUnused(mounts: readonly Mount[], taken: Taken, facts: ExistingFac
     ];
     throw refusal(
       `${service.name} would not use ${listed(named)}: an earlier deployment has given it other data for ${target}`,
-      `To keep its current data, leave out --data-on. To leave the stack's current data behind, run ${commands.join(', then ')}, and deploy again`,
+      advise`To keep its current data, leave out --data-on. To leave the stack's current data behind, run ${joinAdvice(commands, ', then ')}, and deploy again`,
     );
   }
 }

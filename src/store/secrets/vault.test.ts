@@ -126,6 +126,6 @@ test('the error of a login that no key decrypts names the command to log in', as
   const { version } = await vault.put(content('{}', login), 'anna');
   await putAs(context, keyOf('demo', 'secret-value', login.scope, login.name, version), {});
   await assert.rejects(openLogin(vault, { secret: { ...login, version } }), {
-    next: 'Log in again: photoncloud-ctl registry login example.org --user USER --stack shop',
+    next: 'Log in again: photoncloud-ctl cluster registry login example.org --user USER --stack shop',
   });
 });

@@ -166,7 +166,7 @@ const pullProblems: readonly [pattern: RegExp, problem: string, next: string][] 
   [
     /toomanyrequests|too many requests/i,
     'the registry limits the rate of pulls',
-    `Wait, the agent retries the pull; or raise the limit with a login: ${commandLine('loginRegistry', { registry: 'HOST' })}`,
+    `Wait, the agent retries the pull; or raise the limit with a login: ${commandLine('loginRegistry', { registry: 'HOST', username: 'USER' })}`,
   ],
   [
     /pull access denied/i,
@@ -176,7 +176,7 @@ const pullProblems: readonly [pattern: RegExp, problem: string, next: string][] 
   [
     /unauthori[sz]ed|no basic auth credentials|authentication required|denied|forbidden/i,
     'the registry denied access',
-    `Check the name of the image, or add a login: ${commandLine('loginRegistry', { registry: 'HOST' })}`,
+    `Check the name of the image, or add a login: ${commandLine('loginRegistry', { registry: 'HOST', username: 'USER' })}`,
   ],
   [
     /no matching manifest|no match for platform|cannot be used on this platform/i,

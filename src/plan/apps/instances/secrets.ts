@@ -3,7 +3,7 @@
 // Guarantees: no unit is created or started without its secrets. An app gets one signal for all files that change
 // together, and none if it has started with them. An instance that is refused or leaves gets no new version. Secrets
 // are removed only if the store is trusted.
-import { commandLine } from '#model/core/advice.ts';
+import { commandName } from '#model/core/advice.ts';
 import { type ResolvedRun, resolveRun } from '#model/apps/run.ts';
 import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { SecretUse } from '#model/core/generated.ts';
@@ -113,7 +113,7 @@ function whyWaiting({ snapshot, used, work }: Position): ReturnType<typeof expla
   const hasVersions = used.every(({ version }) => version !== undefined);
   const failure = hasVersions
     ? { problem: wait?.message, advice: wait?.facts?.advice }
-    : { problem: 'its assignment names no version', advice: `write the service with ${commandLine('apply')}` };
+    : { problem: 'its assignment names no version', advice: `write the service with ${commandName('apply').text}` };
   return explainReason(reasonOf('secret_pending', { secrets: secrets.slice(0, 8), ...failure }));
 }
 

@@ -3,7 +3,7 @@
 // Guarantees: no update of a service with data without a backup that has just succeeded, none beyond a grant, and none
 // to an image that has failed. A check that is due waits for the end of a rollout. An image that a user has undone
 // stays undone until the tag moves again.
-import { commandLine, commandName } from '#model/core/advice.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
@@ -94,7 +94,10 @@ function check(managed: ManagedService, due: string): Outcome {
   const answer = memory.images?.get(key);
   if (!answer) return waits(managed);
   if ('refusal' in answer)
-    return skip(answer.refusal, answer.advice ?? `add a login: ${commandName('loginRegistry').text}`);
+    return skip(
+      answer.refusal,
+      answer.advice ?? `add a login: ${commandLine('loginRegistry', { registry: 'HOST', username: 'USER' })}`,
+    );
   if ('problem' in answer)
     return skip(answer.problem, 'check the registry and run.image; the controller asks again on schedule');
   const { digest } = answer;

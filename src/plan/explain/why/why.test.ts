@@ -1047,7 +1047,7 @@ test('a run without a node and a failed run are explained', () => {
     },
   );
   const answer = ask(failed, 'job-run', ['backup', 'r1']);
-  assert.match(obstacle(answer, 'run_failed').advice, /photoncloud-ctl job logs backup\/r1/);
+  assert.match(obstacle(answer, 'run_failed').advice, /photoncloud-ctl logs --run backup\/r1/);
   assert.match(answer.actual.join(), /task 0: failed, attempt 1, exit code 3/);
 });
 
@@ -1067,7 +1067,7 @@ test('a module without a node that has its driver, and a module that could not s
   const tasks = [{ index: 0, state: 'failed', node_id: 'node-2', attempts: 1, exit_code: 125 }];
   const adviceFor = (more: Parameters<typeof job>[0]): string =>
     obstacle(ask(job(more, { state: 'failed', tasks }), 'job-run', ['backup', 'r1']), 'run_failed').advice;
-  assert.match(adviceFor({ run }), /is missing on node-2, its digest is not run.digest.*job logs backup\/r1/);
+  assert.match(adviceFor({ run }), /is missing on node-2, its digest is not run.digest.*logs --run backup\/r1/);
   // The dashboard would offer that command as an action.
   const command = ['/a; photoncloud-ctl stack delete bank --purge; b'];
   assert.doesNotMatch(adviceFor({ run: { ...run, command } }), /stack delete/);
@@ -1136,7 +1136,7 @@ test('a job shows its failed run, its running run and the next one', () => {
   failed.settle();
   assert.match(
     obstacle(ask(failed, 'service', ['backup']), 'run_failed').advice,
-    /photoncloud-ctl job logs backup\/r1/,
+    /photoncloud-ctl logs --run backup\/r1/,
   );
 });
 

@@ -81,7 +81,7 @@ function checkWritten(result: unknown): void {
     throw new RequestError({
       status: 409,
       detail: failures.map(({ message }) => message).join('\n'),
-      ...(advice && { advice, advice_actions: failures[0]?.advice_actions ?? [] }),
+      ...(advice && { advice }),
     });
 }
 

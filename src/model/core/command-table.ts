@@ -223,7 +223,7 @@ export const operationCommands = {
 // biome-ignore format: a table
 const localCommands = {
   // Stacks, services and records
-  addDomain: ['domain add', { service: arg, host: arg, port: option('--port') }],
+  addDomain: ['domain add', { service: arg, host: arg, port: numberOption('--port') }],
   apply: ['apply', { kind: optionalArg, files: { ...repeatedOption('-f'), isRequired: true }, force }],
   copyFiles: ['cp', { from: arg, to: arg }],
   debug: ['exec --debug', { instance: arg, command: programArgs }],

@@ -35,7 +35,7 @@ export interface Change {
 }
 
 /** A change as the operator sees it before the write. */
-export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'notes'> {
+export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'notes' | 'advice_actions'> {
   action: Verdict;
   differences: Difference[];
   /** A job, policy or secret that the cluster generates for a managed database. */

@@ -163,11 +163,11 @@ function Restore(listed: Server) {
         navigate(`/databases/${started.server}`);
         scrollTo(0, 0);
       }}
-      showResult={({ advice_actions: actions, kept_as: kept, warnings }) => (
+      showResult={({ kept_as: kept, warnings }) => (
         <Notice tone={warnings.length > 0 ? 'warn' : 'busy'} title="The restore has started">
           <p>The server's page shows its progress. {kept && `The present database is kept as ${kept}.`}</p>
           {warnings.map((text) => (
-            <Paragraph key={text} text={text} actions={actions} />
+            <Paragraph key={text} text={text} />
           ))}
         </Notice>
       )}

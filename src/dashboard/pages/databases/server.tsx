@@ -183,7 +183,7 @@ function AddReplicas({ image, server, stack }: Server) {
       input={{ image, name, stack, resources: {}, replicas }}
       stack={stack}
       changes={[{ ...changeOf(`service/${server}`, { replicas: 1 }, { replicas }), notes }]}
-      command={commandLine('createDatabaseServer', { image, name, stack, replicas: values.count })}
+      command={commandLine('createDatabaseServer', { image, name, stack, replicas })}
       onOpen={reset}
     >
       <SelectField

@@ -68,7 +68,7 @@ function Scale({ service: { name, stack, stopped, replicas: before = 1 } }: OfSe
       input={{ replicas: { [name]: after } }}
       stack={stack}
       changes={updateOf(name, isValid ? differences : [])}
-      command={commandLine('scaleServices', { replicas: `${name}=${text}` })}
+      command={commandLine('scaleServices', { replicas: { [name]: text } })}
       isIncomplete={!isValid || differences.length === 0}
       onOpen={() => setText(String(before))}
     >
@@ -118,7 +118,7 @@ export function RollBack({ service: { name, stack }, to: { revision, number }, .
       operation="undoRollout"
       input={{ service: name, toRevision: revision }}
       stack={stack}
-      command={commandLine('undoRollout', { service: name, toRevision: to })}
+      command={commandLine('undoRollout', { service: name, toRevision: String(to) })}
       {...events}
     />
   );

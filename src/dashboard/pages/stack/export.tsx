@@ -59,7 +59,7 @@ export function Export({ stack }: { stack: string }) {
         >
           <p>Any deployer of the stack may have written these files: read them before you run or deploy them.</p>
           {warningsOf(project).map((text) => (
-            <Paragraph key={text} text={text} actions={project.advice_actions} />
+            <Paragraph key={text} text={text} />
           ))}
         </Notice>
       )}

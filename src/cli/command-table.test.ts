@@ -90,9 +90,9 @@ function hasOption(command: Command | null, flag: string): boolean {
 }
 
 test('a value that a shell or the parser would interpret stays one argument', async () => {
-  for (const name of ['a; rm -rf /', '$(id)', "it's", '--force']) {
-    const command = await parse(commandLine('removeBackupTarget', { name }));
-    assert.deepEqual(command.args, [name]);
+  for (const stack of ['a; rm -rf /', '$(id)', "it's", '--force']) {
+    const command = await parse(commandLine('handBackStack', { stack }));
+    assert.deepEqual(command.args, [stack]);
     assert.notEqual(command.getOptionValue('force'), true);
   }
 });

@@ -6,12 +6,12 @@ import { failureOf } from './of-error.ts';
 
 test('a code of a newer program has general advice', () => {
   assert.match(adviceOn('invented_later').text, /^read the log of the program/);
-  assert.equal(adviceOn('toString'), adviceOn('invented_later'));
+  assert.equal(adviceOn('toString').text, adviceOn('invented_later').text);
 });
 
 test('advice names its surroundings, or placeholders', () => {
-  assert.equal(adviceOn('rollout_paused', { service: 'web' }), 'photoncloud-ctl rollout resume web');
-  assert.equal(adviceOn('rollout_paused'), 'photoncloud-ctl rollout resume SERVICE');
+  assert.equal(adviceOn('rollout_paused', { service: 'web' }).text, 'photoncloud-ctl rollout resume web');
+  assert.equal(adviceOn('rollout_paused').text, 'photoncloud-ctl rollout resume SERVICE');
   assert.match(
     adviceOn('port_taken', {}, { port: 8080 }).text,
     /^free the port on the node \(ss -ltunp 'sport = :8080' shows the process\)/,
@@ -31,5 +31,5 @@ test('a record keeps the next step of an error only if it differs from the advic
   });
   const { facts: kept, message } = failureOf(own);
   assert.deepEqual([message, kept], ['web:2: the registry answered 401', { advice: 'Run docker login' }]);
-  assert.equal(adviceOn('image_missing', {}, { ...kept }), 'run docker login');
+  assert.equal(adviceOn('image_missing', {}, { ...kept }).text, 'run docker login');
 });

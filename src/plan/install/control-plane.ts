@@ -63,7 +63,7 @@ export function planAdd(members: readonly Member[], named: readonly string[]): s
   if (joining.length === 0 && members.some(({ isEmbedded }) => isEmbedded))
     throw refusal(
       'this cluster has the embedded store',
-      `Name two or four other machines: ${commandLine('addControlPlane', { machines: ['MACHINE…'] })}`,
+      `Name two or four other machines: ${commandLine('addControlPlane', { machines: ['MACHINE', 'MACHINE'] })}`,
     );
   if (joining.length > 0 && size !== 3 && size !== 5)
     throw refusal(

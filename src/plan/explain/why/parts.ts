@@ -17,6 +17,7 @@ import type { EventKind } from '#plan/core/event.ts';
 import type { ClusterSnapshot, ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { failedRunAdvice } from '#plan/jobs/progress.ts';
+import { programName } from '#model/core/command-table.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { About, Severity } from '#model/core/reason-row.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
@@ -217,7 +218,9 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
   );
   const cause = stuck && reasonIn(stuck, stuck.state ?? 'pending');
   if (!cause) return look;
-  return advise`fix ${first} first (${cause.reason}: ${cause.message}): ${commandFor('explainSubject', { subject: `service/${first}` })}`;
+  // The message may quote an app or a commit, whose commands a reader would take for our advice.
+  const detail = cause.message.toLowerCase().includes(programName) ? '' : `: ${cause.message}`;
+  return advise`fix ${first} first (${cause.reason}${detail}): ${commandFor('explainSubject', { subject: `service/${first}` })}`;
 }
 
 /** Adds an invalid record as one obstacle, with its first fault. `effect`: its consequence. */

@@ -1148,7 +1148,7 @@ test('a reason of a newer program keeps its code and text, and has general advic
 });
 
 test('every condition that agents report has advice', () => {
-  for (const type of agentConditions) assert.notEqual(adviceOn(type), adviceOn('invented_later'), type);
+  for (const type of agentConditions) assert.notEqual(adviceOn(type).text, adviceOn('invented_later').text, type);
 });
 
 test('if a full disk prevents a certificate, the answer names the disk, not the controller', () => {

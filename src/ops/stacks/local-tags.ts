@@ -1,6 +1,6 @@
 // Restarts the services of a deployment whose image was built or loaded again on a node, under the same tag.
 // Guarantees: writes nothing. A node that does not respond causes a warning, and blocks no deployment.
-import { advise, commandFor, messageFields } from '#model/core/advice.ts';
+import { advise, commandFor, messageFields, textOf } from '#model/core/advice.ts';
 import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
@@ -49,7 +49,8 @@ export async function* withRebuiltImages(
     const next = candidate && restarted.find(({ manifest }) => manifest.key === change.manifest.key);
     if (!next) return change;
     const note = `${candidate.service.run?.image} names a new image on ${listed(outdated.get(candidate) ?? [])}`;
-    return { ...next, notes: [...new Set([...change.notes, ...next.notes, note])] };
+    const notes = new Map([...change.notes, ...next.notes, note].map((each) => [textOf(each), each]));
+    return { ...next, notes: [...notes.values()] };
   });
 }
 

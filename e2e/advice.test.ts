@@ -50,9 +50,10 @@ function offersIn({ actions: given, text }: Advice) {
 }
 
 test('the command line accepts each command in the advice of a reason', async () => {
+  const parse = parserOfLines();
   assert.ok(actions.length > 80, `only ${actions.length} commands`);
   for (const { command, input } of actions) {
-    await assert.doesNotReject(parserOfLines()(command.slice(programName.length)), command);
+    await assert.doesNotReject(parse(command.slice(programName.length)), command);
     if (/^\S+ (get|edit|delete) (?!KIND)/.test(command)) assert.ok(findKind(String(input['kind'])), command);
   }
 });

@@ -5,34 +5,28 @@ import { test } from 'node:test';
 import type { CommandUnknownOpts as Command } from '@commander-js/extra-typings';
 import { findAlias } from '#cli/help/aliases.ts';
 import { wordsOf } from '#cli/help/index.ts';
-import { describeProgram, parseCommandLine } from '#cli/program.ts';
-import { splitWords } from '#compose/command-line.ts';
+import { parserOfCommands } from '#cli/testing/parse.ts';
 import { actionOf, commandLine } from '#model/core/advice.ts';
 import {
   type CommandName,
   commandTable,
   type Field,
   operationCommands,
+  programName,
   type Spelling,
 } from '#model/core/command-table.ts';
 
 const root = `${import.meta.dirname}/../..`;
 
+const parseArguments = parserOfCommands();
+
 /** Parses a line with the real definitions, and runs nothing. Returns its command, with the arguments and options. */
 async function parse(line: string): Promise<Command> {
-  const program = describeProgram();
-  let parsed: Command | undefined;
-  const disarm = (command: Command): void => {
-    if (command.commands.length === 0) command.action(() => void (parsed = command));
-    for (const subcommand of command.commands) disarm(subcommand);
-  };
-  disarm(program);
-
-  await parseCommandLine(program, splitWords(line).words.slice(1)).catch((thrown: unknown) =>
+  const command = await parseArguments(line.slice(programName.length)).catch((thrown: unknown) =>
     assert.fail(`${line}: ${String(thrown)}`),
   );
-  assert.ok(parsed, line);
-  return parsed;
+  assert.ok(command, line);
+  return command;
 }
 
 /** Values for the fields whose parser accepts no plain name, by `COMMAND.FIELD` or `FIELD`. */

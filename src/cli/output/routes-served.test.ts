@@ -1,6 +1,7 @@
 // --wait also waits for the routes of a service.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { textOf } from '#model/core/advice.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { maxUnusableRoutes } from '#model/ingress/route-options.ts';
@@ -107,7 +108,7 @@ test('apply and diff report a route that another service already has', async () 
   const text = JSON.stringify({ kind: 'Service', ...service('b') });
   const [change] = await planChanges(context, parseManifests([{ file: 'f', text }], { clusterId: 'demo' }));
   assert.match(
-    change?.notes.join() ?? '',
+    change?.notes.map(textOf).join() ?? '',
     /\$\.routes\[0\]: services a and b both have a route for shop\.example\/, which leads to a; remove/,
   );
 });

@@ -65,7 +65,7 @@ export async function* deleteStack(
       `could not delete ${history}: they may have the passwords of its data; nothing was deleted`,
       {
         where: `stack ${stack}`,
-        next: `If you no longer need that data, first delete it. ${data.join('. ')}`,
+        next: advise`If you no longer need that data, first delete it. ${joinAdvice(data, '. ')}`,
       },
     );
   if (confirm !== true) {

@@ -1,3 +1,4 @@
+import { textOf } from '#model/core/advice.ts';
 import type { Change } from './change.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -135,7 +136,7 @@ test('apply keeps the pause and the restart counter of the rollout commands if t
   assert.equal((await plan(context, [document]))[0]?.verdict, 'unchanged');
   const [change] = await plan(context, [{ ...document, run: { image: 'x:2' } }]);
   assert.deepEqual(change?.differences, [{ path: '$.run.image', before: 'x:1', after: 'x:2' }]);
-  assert.match(change.notes.join(), /is paused; to resume it: photoncloud-ctl rollout resume a/);
+  assert.match(change.notes.map(textOf).join(), /is paused; to resume it: photoncloud-ctl rollout resume a/);
   await apply(context, { kind: 'Service', ...service, update: { paused: false }, restart: 4 });
   assert.deepEqual(await stored(context, serviceKey), { ...service, update: { paused: false }, restart: 4 });
   await apply(context, { kind: 'Job', name: 'a', run: { image: 'x:1' } });
@@ -157,7 +158,10 @@ test('after a failed rollout an unchanged document starts no retry, and apply sh
   };
   await putAs(context, keyOf('demo', 'service-status', 'a'), status);
   const [change] = await plan(context, [{ kind: 'Service', ...service }]);
-  assert.match(change?.notes.join() ?? '', /its rollout failed; to retry: photoncloud-ctl rollout restart a$/);
+  assert.match(
+    change?.notes.map(textOf).join() ?? '',
+    /its rollout failed; to retry: photoncloud-ctl rollout restart a$/,
+  );
 });
 
 test('a draining state written by hand becomes the intent', async () => {
@@ -348,7 +352,7 @@ test('a route with the local name of a node that serves no routes gets a note', 
     { kind: 'Service', ...service, routes: [{ host: 'shop.local' }, { host: 'n1.local' }] },
   ]);
   assert.match(
-    change?.notes.join('\n') ?? '',
+    change?.notes.map(textOf).join('\n') ?? '',
     /^\$\.routes\[1\]: n1\.local is not announced: it is the name of n1, .*role ingress$/,
   );
 });
@@ -358,7 +362,7 @@ test('a module gets a note unless a node runs its driver', async () => {
   const run = { driver: 'wasi', command: ['/opt/a.wasm'], digest: `sha256:${'0'.repeat(64)}` };
   const notesWith = async (drivers: string[]): Promise<string | undefined> => {
     await putAs(context, nodeKey, { ...node, drivers });
-    return (await plan(context, [{ kind: 'Job', name: 'report', run }]))[0]?.notes.join();
+    return (await plan(context, [{ kind: 'Job', name: 'report', run }]))[0]?.notes.map(textOf).join();
   };
   assert.match(
     (await notesWith(['docker'])) ?? '',
@@ -372,7 +376,7 @@ test('a wildcard below .local gets a note, as it is not announced', async () => 
     { kind: 'Service', ...service, routes: [{ host: '*.pics.example' }, { host: '*.pics.local' }] },
   ]);
   assert.match(
-    change?.notes.join('\n') ?? '',
+    change?.notes.map(textOf).join('\n') ?? '',
     /^\$\.routes\[1\]: \*\.pics\.local is not announced: multicast DNS has no wildcards/,
   );
 });

@@ -346,7 +346,7 @@ test('a backup that stops the app is retried only once it is due, and its proble
   const cluster = new Cluster({ backup: { schedule: String(24 * hourS), stop: true } });
   const advice = (): string =>
     backupFindings(cluster.record(), cluster.nowMs)
-      .map(({ details, reason }) => adviceOn(reason, {}, details))
+      .map(({ details, reason }) => adviceOn(reason, {}, details).text)
       .join();
   while (cluster.tasks().length > 0) cluster.report();
   cluster.request('a');

@@ -1,5 +1,5 @@
 // Warns of a change of a password that a database image reads only when it creates its data. Pure.
-import { type Advice, advise, commandFor, commandLine } from '#model/core/advice.ts';
+import { commandLine } from '#model/core/advice.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { secretPathOf } from '#model/secrets/secrets.ts';
@@ -45,7 +45,7 @@ function fingerprintOf({ env = {}, secrets = [] }: Run, name: string): string | 
 }
 
 /** Returns a warning for each password that the change gives a database server whose data keeps the old one. */
-export function passwordWarnings(before: Service | undefined, after: Service): (string | Advice)[] {
+export function passwordWarnings(before: Service | undefined, after: Service): string[] {
   const had = before?.run;
   const has = after.run;
   if (!had || !has || !holdsDatabase(after) || isOfDatabase(after)) return [];
@@ -57,6 +57,6 @@ export function passwordWarnings(before: Service | undefined, after: Service): (
     const command = /mariadb/.test(has.image ?? '')
       ? step(after.name).replace(' mysql -u', ' mariadb -u')
       : step(after.name);
-    return advise`a database with data ignores a new ${name}, so the old password stays valid. Unless you have done so, change it in the database too: ${command} (all steps: ${commandFor('explainTopic', { topic: 'database-password' })})`;
+    return `a database with data ignores a new ${name}, so the old password stays valid. Unless you have done so, change it in the database too: ${command} (all steps: ${commandLine('explainTopic', { topic: 'database-password' })})`;
   });
 }

@@ -3,7 +3,6 @@
 // Guarantees: before the switch, a failure changes no data. The transaction of the switch orders the previous node to
 // mark its copy, however long that node is lost. The users stay stopped until the restored data is in place, and the
 // revision for it is requested.
-import { advise } from '#model/core/advice.ts';
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -376,7 +375,7 @@ function withWarning(part: RestorePart, order: VolumeOrder | undefined): Restore
       : `the target has no backup that the cluster has recorded as the newest, so the unconfirmed ${restored} is restored`,
     newer.length === 0
       ? []
-      : advise`the target has newer, unconfirmed backups: ${newer.join(', ')}. If you trust their node: ${restoreCommand(slotName(part), { snapshot: 'ID' })}`,
+      : `the target has newer, unconfirmed backups: ${newer.join(', ')}. If you trust their node: ${restoreCommand(slotName(part), { snapshot: 'ID' }).text}`,
   ]
     .flat()
     .join('; ');

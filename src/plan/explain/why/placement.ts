@@ -1,5 +1,5 @@
 // Explains why no node fits one more instance of a service.
-import { type Advice, advise } from '#model/core/advice.ts';
+import { type Advice, advise, joinAdvice } from '#model/core/advice.ts';
 import type { Service, ServiceInstance } from '#model/core/generated.ts';
 import { age } from '#model/core/duration.ts';
 import { explain, readReason } from '#model/explain/reasons.ts';
@@ -46,7 +46,7 @@ export function blockWaiting(why: Why, finding: ClusterFinding, subject?: string
 }
 
 /** Returns the advice for data on a lost node: how to revert to the copy that a move has left behind. */
-function revertAdvice({ context, tables }: Why, service: string, { reason, slot }: ClusterFinding): string | undefined {
+function revertAdvice({ context, tables }: Why, service: string, { reason, slot }: ClusterFinding): Advice | undefined {
   if (
     slot === undefined ||
     !['local_volume', 'no_node', 'data_on_failed_node', 'data_on_deleted_node'].includes(reason)
@@ -58,7 +58,7 @@ function revertAdvice({ context, tables }: Why, service: string, { reason, slot 
     revertCommand(`${service}/${slot}`, node),
   );
   if (commands.length === 0) return undefined;
-  return `make sure that the machine of ${home} is off, and revert to an outdated copy, without the later writes: ${commands.slice(0, maxNodes).join('; or ')}`;
+  return advise`make sure that the machine of ${home} is off, and revert to an outdated copy, without the later writes: ${joinAdvice(commands.slice(0, maxNodes), '; or ')}`;
 }
 
 /**

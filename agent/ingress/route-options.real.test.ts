@@ -490,6 +490,30 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     assert.equal(status, 200);
   });
 
+  test("behind trusted proxies, a visitor's guesses keep no other visitor out", async (t) => {
+    await serve([await protectedRoute(t)], proxies, `alice:${hashSync('right', 9)}`);
+    // An older Caddy finds the visitor behind only one proxy.
+    const outerProxies = expected.includes('trusted_proxies_strict') ? ['192.0.2.1'] : [];
+    const statusOf = async (login: string, ...addresses: string[]): Promise<number> => {
+      const headers = { ...as(login), 'x-forwarded-for': [...addresses, ...outerProxies].join(', ') };
+      return (await ask('/', headers, { from: proxy })).status;
+    };
+    const attack = new AbortController();
+    const limited = Promise.withResolvers<void>();
+    const attackers = Array.from({ length: 16 }, async (_, index) => {
+      for (let round = 0; !attack.signal.aborted; round++) {
+        const status = await statusOf(`alice:${index} ${round}`, '203.0.113.7', `2001:db8::${index}`);
+        if (status === 429) limited.resolve();
+      }
+    });
+
+    await limited.promise;
+    const status = await statusOf('alice:right', '203.0.113.7');
+    attack.abort();
+    await Promise.all(attackers);
+    assert.equal(status, 200);
+  });
+
   for (const protocol of ['http', 'tcp'] as const)
     test(`a visitor of an app of protocol ${protocol} cannot take part in the check of passwords`, async (t) => {
       const users = await protectedRoute(t, protocol);

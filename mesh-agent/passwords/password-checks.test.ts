@@ -118,6 +118,39 @@ test('while 100 senders keep guessing, a new user gets in, even after a typo', a
   assert.ok(compared.indexOf('right') - before <= 3, `after ${compared.indexOf('right') - before} comparisons`);
 });
 
+test('a sender that guesses learns nothing from the cached password of another', async () => {
+  const { check, compared, hold } = setUp();
+  await check();
+  const sender = '198.51.100.66';
+  const release = hold();
+  const guesses = times(8, (index) => check({ password: `guess ${index}`, sender }));
+  const whileWaiting = await check({ sender });
+
+  release();
+  await Promise.all(guesses);
+  const afterFailures = await check({ sender });
+  assert.deepEqual([whileWaiting, afterFailures, compared.at(-1)], ['limited', 'right', 'right']);
+});
+
+test('a password that many senders share is compared once, and stays cached for each after its typo', async () => {
+  const { check, compared } = setUp();
+  await check();
+  await Promise.all(times(100, (index) => check({ sender: `198.51.100.${index}` })));
+  await check({ sender: '198.51.100.7', password: 'typo' });
+  assert.deepEqual([await check({ sender: '198.51.100.7' }), compared], ['right', ['right', 'typo']]);
+});
+
+test("repeats of one guess leave most of a stack's connections free, and keep no new user out", async () => {
+  const { check, hold } = setUp();
+  const release = hold();
+  const repeats = times(5000, () => check({ password: 'guess', sender: '198.51.100.66' }));
+  const login = check();
+
+  release();
+  const { wrong = [] } = Object.groupBy(await Promise.all(repeats), (result) => result);
+  assert.deepEqual([wrong.length, await login], [513, 'right']);
+});
+
 test('guesses at many routes of a stack delay a login of another stack by one comparison', async () => {
   const { check, compared, hold } = setUp();
   const release = hold();

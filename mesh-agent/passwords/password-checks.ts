@@ -1,7 +1,8 @@
 // Checks the passwords of routes with `basic_auth` (ADR 56).
-// Guarantees: guesses use one thread at most, which serves no request. A password that was right before never waits.
-// Stacks take turns, and so do the routes of a stack. Within a route, the sender with the fewest recent failures goes
-// first, and displaces others from a full queue. An unknown user takes as long as a known one.
+// Guarantees: guesses use one thread at most, which serves no request. A password that was right before never waits,
+// unless its sender is new to it and guesses. Stacks take turns, and so do the routes of a stack. Within a route, the
+// sender with the fewest recent failures goes first, and displaces others from a full queue. An unknown user takes as
+// long as a known one.
 import { hash as digest } from 'node:crypto';
 import { once } from 'node:events';
 import PQueue from 'p-queue';
@@ -11,6 +12,8 @@ import { startThread } from './password-thread/program.ts';
 /** The passwords that may wait for their check. One check takes about 0.3 s with the cost 12. */
 const maxWaitingPerRoute = 32;
 const maxWaitingPerSender = 8;
+/** Further requests with a waiting password. Each uses one of its stack's connections, even if its visitor has left. */
+const maxRepeatsPerRoute = 512;
 const maxRecentFailures = 1024;
 const maxCachedLogins = 4096;
 
@@ -30,6 +33,8 @@ interface Waiting {
   key: string;
   login: Login;
   result: PromiseWithResolvers<PasswordResult>;
+  /** How many further requests wait for the result. */
+  repeats: number;
 }
 
 interface RouteQueue {
@@ -56,6 +61,23 @@ function take({ waiting }: RouteQueue, key: string): Waiting['result'] | undefin
   return result;
 }
 
+/** Adds a request to a waiting login with the same password, unless the route has too many such requests. */
+async function repeat({ waiting }: RouteQueue, same: Waiting): Promise<PasswordResult> {
+  const repeats = waiting.values().reduce((sum, other) => sum + other.repeats, 0);
+  if (repeats >= maxRepeatsPerRoute) return 'limited';
+
+  same.repeats++;
+  return same.result.promise;
+}
+
+/** Adds a key to a cache, which has the least recently used key first. */
+function addTo(cache: Set<string>, key: string): void {
+  cache.delete(key);
+  cache.add(key);
+  const [oldest = ''] = cache;
+  if (cache.size > maxCachedLogins) cache.delete(oldest);
+}
+
 async function compareInThread(password: string, hash: string): Promise<boolean> {
   const thread = startThread({ workerData: { hash, password } });
   const [matches] = (await once(thread, 'message')) as [boolean];
@@ -67,8 +89,10 @@ export class PasswordChecks {
   /** Has at most one check of each stack. */
   readonly #thread = new PQueue({ concurrency: 1 });
   readonly #routes = new Map<string, RouteQueue>();
-  /** The digests of right logins, the least recently used first. */
+  /** The digests of right logins. */
   readonly #cached = new Set<string>();
+  /** The digests of right logins together with their senders. */
+  readonly #cachedWithSender = new Set<string>();
   /** The sender of each recent wrong password, at any route. */
   #failures: string[] = [];
 
@@ -78,12 +102,24 @@ export class PasswordChecks {
 
   /** Checks a login. Rejects if the thread cannot start. */
   async check(login: Login): Promise<PasswordResult> {
-    const { accounts, password, user } = login;
+    const { accounts, password, sender, user } = login;
     const key = digest('sha256', JSON.stringify([user, accounts.get(user), password]));
+    const keyWithSender = digest('sha256', key + sender);
 
-    const result = this.#cached.has(key) ? 'right' : await this.#enqueue(key, login);
-    if (result === 'right') this.#cache(key);
+    // If the logins of others counted for a sender that guesses, each `limited` would rule out a password at no cost.
+    const isCached = this.#cachedWithSender.has(keyWithSender) || (!this.#isGuessing(login) && this.#cached.has(key));
+    const result = isCached ? 'right' : await this.#enqueue(key, login);
+    if (result === 'right') {
+      addTo(this.#cached, key);
+      addTo(this.#cachedWithSender, keyWithSender);
+    }
     return result;
+  }
+
+  /** Checks whether the sender has a recent wrong password, or a waiting one at this route. */
+  #isGuessing({ route, sender }: Login): boolean {
+    const waiting = [...(this.#routes.get(route)?.waiting.values() ?? [])];
+    return this.#failures.includes(sender) || waiting.some(({ login }) => login.sender === sender);
   }
 
   /** Queues the comparison of a login. In a full queue, the last login in turn is `limited`, which may be this one. */
@@ -91,13 +127,13 @@ export class PasswordChecks {
     const { route, sender, stack } = login;
     const queue = this.#routes.get(route) ?? this.#newRouteQueue(stack);
     const same = queue.waiting.get(key);
-    if (same) return same.result.promise;
+    if (same) return repeat(queue, same);
 
     const ofSender = [...queue.waiting.values()].filter((other) => other.login.sender === sender);
     if (ofSender.length >= maxWaitingPerSender) return 'limited';
 
     const result = Promise.withResolvers<PasswordResult>();
-    queue.waiting.set(key, { key, login, result });
+    queue.waiting.set(key, { key, login, result, repeats: 0 });
     const displaced = queue.waiting.size > maxWaitingPerRoute ? inTurn(queue, this.#failures).at(-1) : undefined;
     if (displaced) take(queue, displaced.key)?.resolve('limited');
 
@@ -135,12 +171,5 @@ export class PasswordChecks {
     const [anyHash = ''] = accounts.values();
     const matches = await this.#compare(password, accounts.get(user) ?? anyHash);
     return matches && accounts.has(user);
-  }
-
-  #cache(key: string): void {
-    this.#cached.delete(key);
-    this.#cached.add(key);
-    const [oldest = ''] = this.#cached;
-    if (this.#cached.size > maxCachedLogins) this.#cached.delete(oldest);
   }
 }

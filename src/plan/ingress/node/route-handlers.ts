@@ -241,10 +241,13 @@ function askForPassword({ id, upstream_addr: address }: TableRoute, door: Door):
     routes: [{ handle: [handler] }],
   });
   const own = { [accountsHeader]: [accountsPlaceholder], [routeHeader]: [id] };
+  // Behind several proxies, the sidecar would take the outer one for the visitor.
+  const findsVisitor = door.trusted !== undefined && door.has('trusted_proxies_strict');
+  const visitor = findsVisitor ? { 'X-Forwarded-For': ['{http.vars.client_ip}'] } : {};
   return {
     ...proxyTo(address, door),
     rewrite: { method, uri: target },
-    headers: { request: { set: own, delete: ['Connection', 'Upgrade'] } },
+    headers: { request: { set: { ...own, ...visitor }, delete: ['Connection', 'Upgrade'] } },
     handle_response: [
       // Only a route with a handler continues to the app.
       on('right', { handler: 'vars' }),

@@ -494,24 +494,23 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     await serve([await protectedRoute(t)], proxies, `alice:${hashSync('right', 9)}`);
     // An older Caddy finds the visitor behind only one proxy.
     const outerProxies = expected.includes('trusted_proxies_strict') ? ['192.0.2.1'] : [];
-    const statusOf = async (login: string, ...addresses: string[]): Promise<number> => {
-      const headers = { ...as(login), 'x-forwarded-for': [...addresses, ...outerProxies].join(', ') };
-      return (await ask('/', headers, { from: proxy })).status;
-    };
+    const visit = (login: string, ...addresses: string[]): Promise<Reply> =>
+      ask('/', { ...as(login), 'x-forwarded-for': [...addresses, ...outerProxies].join(', ') }, { from: proxy });
     const attack = new AbortController();
     const limited = Promise.withResolvers<void>();
     const attackers = Array.from({ length: 16 }, async (_, index) => {
       for (let round = 0; !attack.signal.aborted; round++) {
-        const status = await statusOf(`alice:${index} ${round}`, '203.0.113.7', `2001:db8::${index}`);
+        const { status } = await visit(`alice:${index} ${round}`, '203.0.113.7', `2001:db8::${index}`);
         if (status === 429) limited.resolve();
       }
     });
 
     await limited.promise;
-    const status = await statusOf('alice:right', '203.0.113.7');
+    const reply = await visit('alice:right', '203.0.113.7');
     attack.abort();
     await Promise.all(attackers);
-    assert.equal(status, 200);
+    assert.equal(reply.status, 200);
+    assert.equal(seenIn(reply).headers['x-forwarded-for'], ['203.0.113.7', ...outerProxies, proxy].join(', '));
   });
 
   for (const protocol of ['http', 'tcp'] as const)

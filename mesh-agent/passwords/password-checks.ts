@@ -63,7 +63,7 @@ function take({ waiting }: RouteQueue, key: string): Waiting['result'] | undefin
 
 /** Adds a request to a waiting login with the same password, unless the route has too many such requests. */
 async function repeat({ waiting }: RouteQueue, same: Waiting): Promise<PasswordResult> {
-  const repeats = waiting.values().reduce((sum, other) => sum + other.repeats, 0);
+  const repeats = [...waiting.values()].reduce((sum, other) => sum + other.repeats, 0);
   if (repeats >= maxRepeatsPerRoute) return 'limited';
 
   same.repeats++;

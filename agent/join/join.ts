@@ -192,7 +192,7 @@ async function refuseIgnoredFlags(
   const actual = mesh
     ? mesh.peers.find(({ address }) => address === mesh.address)?.endpoint
     : await recordedIp(config, interfaces, apis);
-  const change = commandLine('readForEdit', { kind: mesh ? `peer ${mesh.address}` : `node ${nodeId}` });
+  const change = commandLine('readForEdit', mesh ? { kind: 'peer', id: mesh.address } : { kind: 'node', id: nodeId });
   if (actual === undefined)
     interfaces.say(`--ip has no effect on a node, and its address is not known here. To change it: ${change}`);
   else if (normalizedIp(actual) !== normalizedIp(ip))

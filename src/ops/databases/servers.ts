@@ -1,6 +1,14 @@
 // Creates and lists database servers, and opens them to stacks.
 // Guarantees: a server that is created again finds its data and its passwords.
-import { adviceFields, advise, commandFor, commandLine, commandName, type WithActions } from '#model/core/advice.ts';
+import {
+  adviceFields,
+  advise,
+  commandFor,
+  commandLine,
+  commandName,
+  textOf,
+  type WithActions,
+} from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Resources, Service, ServiceInstance } from '#model/core/generated.ts';
 import { urlSecretOf } from '#model/databases/requests.ts';
@@ -159,9 +167,11 @@ async function replicated(
     stopped &&
       advise`it is stopped. Start it first: ${commandFor('scaleServices', { replicas: { [name]: server.service.replicas ?? 1 } })}`,
   ];
-  const problem = problems.find((problem) => typeof problem === 'string');
+  const problem = problems.find(Boolean);
   if (problem)
-    throw new PhotonError('invalid_argument', `could not give it replicas: ${problem}; nothing was written`, { where });
+    throw new PhotonError('invalid_argument', `could not give it replicas: ${textOf(problem)}; nothing was written`, {
+      where,
+    });
   return {
     ...manifestOf(context, withReplicas(server, replicas), where),
     ...(found && { readAt: modRevisionOf(found), isStored: true }),

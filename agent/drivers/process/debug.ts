@@ -4,6 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
+import { commandFor } from '#model/core/advice.ts';
 import type { LocalStarter } from '#agent/processes/supervisor.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { appProcessPrefix } from '#model/apps/unit-names.ts';
@@ -87,7 +88,7 @@ async function inTerminal(command: readonly string[], size: TerminalSize): Promi
       'process_failed',
       `the node has no program ${script === undefined ? 'script' : 'stty'}, which terminals need`,
       {
-        next: `Install it there (Debian has script in bsdutils), or use no terminal: ${commandLine('debug', { instance: 'INSTANCE', command: ['COMMAND'] })} | cat`,
+        next: `Install it there (Debian has script in bsdutils), or use no terminal: ${commandFor('debug', { instance: 'INSTANCE', command: ['COMMAND'] }).text} | cat`,
       },
     );
   return [script, '-qefc', `${commandLine([stty, ...sizeArguments(size)])}; exec ${commandLine(command)}`, '/dev/null'];

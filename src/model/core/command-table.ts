@@ -18,11 +18,11 @@ export interface Field {
   type: keyof FieldValues;
   flag?: string;
   isRequired?: true;
-  /** Stands before the value. */
+  /** Precedes the value. */
   prefix?: string;
   /** Joins the items of a list. Without it, each item repeats the flag. */
   separator?: string;
-  /** It is the command line of another program, so all flags stand before the arguments. */
+  /** It is the command line of another program, so all flags precede the arguments. */
   isCommand?: true;
   /** The command handles it, and the input of its operation does not have it. */
   isCliOnly?: true;

@@ -11,7 +11,7 @@ export const placementReasons = {
   /**
    * `nodes`: how many there are; `lacks`: what some of them lack; `node`: the only one that would do, because of the
    * data in `volume` or because the operator placed the instance there; `task`: of a job. `faulty`: a node that a fault
-   * keeps from taking instances. `rule`: the setting that is in the way, if capacity is not.
+   * keeps from taking instances. `rule`: the setting that prevents it, if more capacity would not help.
    */
   no_node: row(
     {

@@ -1,5 +1,5 @@
 // Backs up the data of a service before `update.follow` replaces its image.
-import { advise, commandFor } from '#model/core/advice.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { BackUpBeforeUpdate } from '#plan/apps/replicas/managed-service.ts';
 import { requestBackup } from './requests.ts';
@@ -15,7 +15,7 @@ export const backUpBeforeUpdate: BackUpBeforeUpdate = (context, service, revisio
   const backup = `the backup before the update to ${digest}`;
   const source = data.find((source) => coverageOf(source, service, tables) === 'undecided');
   if (source !== undefined)
-    return { problem: `${backup} would lack ${source}`, advice: adviceOn('bind_mount_no_backup', {}, { source }) };
+    return { problem: `${backup} would lack ${source}`, advice: adviceOn('bind_mount_no_backup', {}, { source }).text };
   const { ended_at: at, results = [] } =
     requestBackup(context, name, `update-${revision}`, `its tag names ${digest}`) ?? {};
   if (at === undefined) return 'waits';
@@ -23,6 +23,6 @@ export const backUpBeforeUpdate: BackUpBeforeUpdate = (context, service, revisio
   if (results.length > 0 && !failed) return { at };
   return {
     problem: `${backup} failed: ${failed?.problem}`,
-    advice: advise`fix that, and test it: ${commandFor('runBackup', { slots: name })}`,
+    advice: `fix that, and test it: ${commandLine('runBackup', { slots: name })}`,
   };
 };

@@ -95,7 +95,7 @@ function driverSection(driver: DriverName): object {
 
 const switchDescriptions: Record<PolicySwitch, string> = {
   logs: 'Whether users may [read the logs of apps](docs/guides/logs.md) through the agent, and whether the agent forwards them.',
-  tunnel: 'Whether users may connect to apps with [`port-forward`](docs/guides/port-forward.md).',
+  tunnel: 'Whether users may connect to apps with [`network port-forward`](docs/guides/port-forward.md).',
   usage:
     'Whether users may see the [CPU and memory usage](docs/guides/usage.md) of the machine and its apps, and run `doctor network` and `doctor os` there.',
   debug:

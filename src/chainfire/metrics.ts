@@ -17,7 +17,7 @@ export function createMetrics(store: Store, connections: () => number): Metrics 
     ['photoncloud_chainfire_file_bytes', 'Size of the data file, in bytes.', () => store.fileBytes],
     [
       'photoncloud_chainfire_used_bytes',
-      'Size of the data in the file, in bytes. `store defrag` returns the rest to the disk.',
+      'Size of the data in the file, in bytes. `cluster store defrag` returns the rest to the disk.',
       () => store.usedBytes,
     ],
     ['photoncloud_chainfire_connections', 'Number of open connections from clients.', connections],
@@ -33,7 +33,7 @@ export function createMetrics(store: Store, connections: () => number): Metrics 
     ['etcd_mvcc_db_total_size_in_bytes', 'Size of the data file, in bytes.', () => store.fileBytes],
     [
       'etcd_mvcc_db_total_size_in_use_in_bytes',
-      'Size of the data in the file, in bytes. `store defrag` returns the rest to the disk.',
+      'Size of the data in the file, in bytes. `cluster store defrag` returns the rest to the disk.',
       () => store.usedBytes,
     ],
   ];

@@ -61,7 +61,7 @@ export { readForEdit, writeEdit } from '#ops/records/edit.ts';
 export { deleteRecords } from '#ops/write/delete.ts';
 export { describeRecords } from '#ops/explain/describe.ts';
 export { getRecords, listRecords } from './records/get.ts';
-export { completeName } from '#ops/store/short-names.ts';
+export { completeName, resolveName } from '#ops/store/short-names.ts';
 export { watchRecords } from './records/watch.ts';
 
 // Secrets and the master key

@@ -180,7 +180,7 @@ created_at: "2026-12-01T00:00:00Z"`,
   },
   peer: {
     summary: 'a node or a laptop in the WireGuard mesh',
-    purpose: `A Peer is a node, or a user's device, in the [WireGuard mesh](docs/guides/sites.md). The controller writes the record of a node, and deletes it with the node. \`photoncloud-ctl peer add\` writes that of a device, so you rarely write one yourself.
+    purpose: `A Peer is a node, or a user's device, in the [WireGuard mesh](docs/guides/sites.md). The controller writes the record of a node, and deletes it with the node. \`photoncloud-ctl network peer add\` writes that of a device, so you rarely write one yourself.
 
 This laptop connects through the node with the address 10.212.0.1:`,
     example: `kind: Peer

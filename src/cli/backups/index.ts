@@ -7,7 +7,7 @@ import type { BackupDeletion } from '#ops/backups/delete.ts';
 import type { BackupRun, ListedBackups } from '#ops/backups/backups.ts';
 import { yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { stackIn } from '#cli/core/service-or-stack.ts';
+import { findStack } from '#cli/core/service-or-stack.ts';
 import { followStack } from '#cli/output/stack.ts';
 import { backupCells } from '#cli/output/backups.ts';
 import { ageOf } from '#cli/output/columns.ts';
@@ -23,12 +23,16 @@ export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Ar
   const group = program.command('backup');
   addTargetCommands(group, stdin);
   group.command('run <service|stack>').run(async (context, name) => {
-    const stack = await findStack(context, name);
+    const stack = await findStack(context, name, 'change');
     return stack === undefined ? run(context, { slots: name }) : runForStack(context, stack);
   });
-  group
-    .command('verify <service> [id]')
-    .run((context, slots, snapshot) => run(context, { slots, snapshot, task: 'verify' }));
+  group.command('verify <service|stack> [id]').run(async (context, name, snapshot) => {
+    const stack = await findStack(context, name, 'change');
+    if (stack === undefined) return run(context, { slots: name, snapshot, task: 'verify' });
+    if (snapshot !== undefined)
+      throw new PhotonError('invalid_argument', `the id of a backup needs a service, and ${stack} is a stack`);
+    return runForStack(context, stack, { task: 'verify' });
+  });
   addRestoreCommand(group);
   group.command('include <name>').run((context, name) => include(context, name, true));
   group.command('exclude <name>').run((context, name) => include(context, name, false));
@@ -62,11 +66,6 @@ async function run(context: Context, input: BackupRun): Promise<number> {
   return showActivity(context, { kind: 'backup-request', name: requested.request });
 }
 
-/** Returns the stack that a name means; undefined for a service, and for SERVICE/SLOT. */
-async function findStack({ ops }: Context, name: string): Promise<string | undefined> {
-  return stackIn(await ops.completeName({ name, orStack: true }));
-}
-
 /** Returns the backups of the services of a stack. Throws `not_found` if there are none. */
 async function listOfStack({ ops, terminal }: Context, stack: string): Promise<ListedBackups[]> {
   const services = await followStack(terminal, ops.selectServices({ stack }));
@@ -75,10 +74,10 @@ async function listOfStack({ ops, terminal }: Context, stack: string): Promise<L
   return found;
 }
 
-/** Backs up each service of a stack that has backups, even if one of them fails. Returns the exit code. */
-async function runForStack(context: Context, stack: string): Promise<number> {
+/** Backs up or verifies each service of a stack that has backups, even if one of them fails. Returns the exit code. */
+async function runForStack(context: Context, stack: string, options: Pick<BackupRun, 'task'> = {}): Promise<number> {
   const services = new Set((await listOfStack(context, stack)).map(({ service }) => service));
-  const requests = await Promise.all([...services].map((slots) => context.ops.runBackup({ slots })));
+  const requests = await Promise.all([...services].map((slots) => context.ops.runBackup({ slots, ...options })));
   printResult(context, requests, () => undefined);
 
   return showEach(
@@ -127,7 +126,7 @@ async function include(context: Context, name: string, isIncluded: boolean): Pro
 
 async function list(context: Context, name: string | undefined): Promise<void> {
   const { colour, err, out } = context.terminal;
-  const stack = name === undefined ? undefined : await findStack(context, name);
+  const stack = name === undefined ? undefined : await findStack(context, name, 'read');
   const slots = stack === undefined ? name : undefined;
   const listed = stack === undefined ? await context.ops.listBackups({ slots }) : await listOfStack(context, stack);
   printResult(context, listed, (found) => {

@@ -54,6 +54,19 @@ test('arguments are completed with the ids of records', async () => {
   assert.deepEqual(await offered('--cluster other get service '), ['mail']);
 });
 
+test('an earlier spelling is completed as it was, and an activity with its own kinds', async () => {
+  const more = { PHOTONCLOUD_CLUSTER: 'stacks' };
+  const service = { name: 'shop-web', stack: 'shop', protocol: 'http', ports: { http: 80 } };
+  await sample.put({ [keyOf('stacks', 'service', service.name)]: service });
+  for (const line of ['stack rollback ', 'stack logs -f s', '-o json stack set-env '])
+    assert.deepEqual(await offered(line, more), ['shop'], line);
+  assert.deepEqual(await offered('stack rollback --pr', more), ['--prune']);
+  assert.deepEqual(await offered('job logs backup/'), ['backup/nightly']);
+  assert.deepEqual(await offered('token re'), ['revoke']);
+  assert.deepEqual(await offered('cert revoke --node '), ['rack:1']);
+  assert.deepEqual(await offered('activity cancel re'), ['rebalance', 'reboot']);
+});
+
 test('ids are cached for some seconds, for each cluster, in files that only the user can read', async (context) => {
   const cache = join(sample.dir, 'cache');
   const more = { XDG_CACHE_HOME: cache, PHOTONCLOUD_CLUSTER: 'cached' };

@@ -4,7 +4,7 @@ import type { Terminal } from '#platform/terminal.ts';
 import type { Environment, GlobalFlags } from '#cli/core/options.ts';
 import { expandAliases } from '#cli/help/aliases.ts';
 import { idsOf, type Openers } from './ids.ts';
-import { continuationOf } from './line.ts';
+import { type Continuation, continuationOf } from './line.ts';
 import { scripts } from './scripts.ts';
 
 interface Completion extends Openers {
@@ -31,7 +31,7 @@ async function complete(line: readonly string[], { env, parser, ...openers }: Co
   const words = line.map((word) => word.replace(/^~(?=\/)/, env['HOME'] ?? '~'));
   let continuation;
   try {
-    continuation = continuationOf(program, [...expandAliases(program, words.slice(0, -1)), ...words.slice(-1)]);
+    continuation = continueAlias(program, words);
   } catch {
     // The line has an error before the current word: the command itself will explain it.
     return [];
@@ -45,6 +45,16 @@ async function complete(line: readonly string[], { env, parser, ...openers }: Co
     ...ids.map((id) => [upToSlash(start + id, typed.length), ''] as const),
   ]);
   return [...found].filter(([text]) => text.startsWith(typed)).map(([text, help]) => `${text}\t${help}`);
+}
+
+/** Returns what can continue a line that may begin with an alias. */
+function continueAlias(program: Command, words: readonly string[]): Continuation {
+  const word = words.at(-1) ?? '';
+  const expanded = expandAliases(program, [...words.slice(0, -1), '']);
+  // An alias may put a text before its argument, such as `stack/`, which the user does not type.
+  const prefix = word.startsWith('-') ? '' : (expanded.at(-1) ?? '');
+  const continuation = continuationOf(program, [...expanded.slice(0, -1), prefix + word]);
+  return { ...continuation, start: continuation.start.slice(prefix.length) };
 }
 
 /** Completes long lists one part at a time, as shells complete paths. */

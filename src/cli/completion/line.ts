@@ -1,5 +1,6 @@
 // Finds what can continue an incomplete command line, from the definitions of the commands.
 import type { Argument, CommandUnknownOpts as Command, Option } from '@commander-js/extra-typings';
+import { activityKinds } from '#model/activities/activity.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { allKinds, findKind, isJobName } from '#ops/store/kinds.ts';
 import { topics } from '#cli/help/topics.ts';
@@ -81,7 +82,8 @@ export function continuationOf(program: Command, line: readonly string[]): Conti
   const argument = argumentAt(command, operands.length);
   if (!argument) return { start: '', words: [] };
   if (/^ids?$/.test(argument.name())) return referenceTo(ofKind(operands[0]), word);
-  return valueOf(argument.name(), argument.argChoices, word);
+  const isActivityKind = command.parent?.name() === 'activity' && argument.name() === 'kind';
+  return valueOf(argument.name(), isActivityKind ? activityKinds : argument.argChoices, word);
 }
 
 /** Follows the subcommands as commander does. */

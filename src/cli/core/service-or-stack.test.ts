@@ -4,7 +4,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { revisionOf } from '#model/apps/revision.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { readValid } from '#ops/store/change.ts';
+import { readRecord } from '#ops/store/read.ts';
 import { putAs } from '#ops/testing/context.ts';
 import { type TestContext, testContext } from '#cli/testing/context.ts';
 import { expect, run } from '#cli/testing/users.ts';
@@ -41,15 +44,70 @@ test('the name of a stack means all its services that have rollouts', async () =
     'shop-db: waiting for a controller\nshop-web: waiting for a controller\n',
   );
   assert.equal(await outputOf(context, 'rollout history shop'), await outputOf(context, 'rollout history stack/shop'));
-  await expect(run(context, ['backup', 'run', 'shop']), 1, /there are no backups of the stack shop/);
+  for (const verb of ['run', 'verify'])
+    await expect(run(context, ['backup', verb, 'shop']), 1, /there are no backups of the stack shop/);
 });
 
-test('if a service and a stack have a name, it means the service, and stack/NAME the stack', async () => {
+test('if a stack has the short name of a service, a change is refused, and a read names its choice', async () => {
   const context = await twoStacks();
-  assert.equal(await outputOf(context, 'rollout restart wiki'), 'service/wiki-wiki restarting\n');
-  assert.match(await outputOf(context, 'rollout restart stack/wiki'), /wiki-cache restarting/);
-  for (const line of ['rollout undo wiki --prune', 'rollout restart wiki cache', 'env list wiki cache'])
+  const changes = [
+    'rollout restart',
+    'rollout undo',
+    'rollout pause',
+    'rollout resume',
+    'rollout promote',
+    'backup run',
+    'backup verify',
+  ];
+  for (const line of [...changes.map((command) => `${command} wiki`), 'env set wiki TAG', 'env unset wiki TAG'])
+    await expect(run(context, line.split(' '), { input: '2' }), 2, /stack\/wiki for the stack, or wiki-wiki for the/);
+  for (const command of ['rollout status', 'rollout history', 'env list', 'why', 'events --for'])
+    assert.match(await outputOf(context, `${command} wiki`), /wiki means the service wiki-wiki.*stack\/wiki/, command);
+
+  assert.equal(await outputOf(context, 'rollout restart wiki-wiki'), 'service/wiki-wiki restarting\n');
+  assert.equal(await outputOf(context, 'rollout pause service/wiki'), 'service/wiki-wiki paused\n');
+  assert.match(await outputOf(context, 'rollout pause stack/wiki'), /wiki-cache paused/);
+  for (const line of ['rollout undo wiki-wiki --prune', 'rollout restart wiki-wiki cache', 'env list wiki cache'])
     await expect(run(context, line.split(' ')), 2, /needs a stack, and wiki-wiki is a service.*stack\/NAME/);
+});
+
+test('if a stack has the full name of a service, it means the service, and the command says so', async () => {
+  const context = await twoStacks();
+  await putAs(context, keyOf('demo', 'stack', 'shop-web'), { stack: 'shop-web' });
+  await outputOf(context, 'rollout pause shop-web');
+  assert.deepEqual(context.printed, {
+    out: 'service/shop-web paused\n',
+    err: 'note: shop-web means the service shop-web. For the stack, use stack/shop-web\n',
+  });
+});
+
+test('the name of a stack that has no service yet does not mean the service of another stack', async () => {
+  const context = await twoStacks();
+  await putAs(context, keyOf('demo', 'stack', 'cache'), { stack: 'cache' });
+  await expect(run(context, ['rollout', 'restart', 'cache']), 2, /stack\/cache for the stack, or wiki-cache for the/);
+});
+
+test('the rollout of a stack has failed if its deployment has, even though no service has changed', async () => {
+  const context = await twoStacks();
+  const ids = ['shop', '1'];
+  const status = await readRecord(context, 'deployment-status', ids);
+  const failure = { message: 'could not pull web:2' };
+  await putAs(context, keyOf('demo', 'deployment-status', ...ids), { ...status, state: 'failed', failure });
+  for (const flags of [[], ['--wait']])
+    await expect(run(context, ['rollout', 'status', 'shop', ...flags]), 1, /deployment 1.*could not pull web:2/);
+});
+
+test('a stack promotes only its services with canaries', async () => {
+  const context = await twoStacks();
+  await expect(run(context, ['rollout', 'promote', 'shop']), 4, /the stack shop has no canaries to promote/);
+
+  const service = 'shop-web';
+  const revision = revisionOf((await readValid(context, 'service', [service])).record);
+  const since = '2026-01-01T00:00:00Z';
+  const rollout = { state: 'paused', revision, since, canary: { instances: 1, ready_at: since } };
+  const counts = { observed_mod_revision: 1, revision, desired: 1, ready: 2, updated: 1, blocked: [], conditions: [] };
+  await putAs(context, keyOf('demo', 'service-status', service), { ...counts, rollout });
+  assert.equal(await outputOf(context, 'rollout promote shop'), 'service/shop-web promoted\n');
 });
 
 test("a stack's variable fills its compose file, and a service's variable overrides that file", async () => {

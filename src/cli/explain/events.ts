@@ -4,6 +4,7 @@ import { follow } from '#ops/core/stream.ts';
 import { type EventDocument, type EventSelection, needsController } from '#ops/explain/events.ts';
 import type { ListedEvent } from '#plan/explain/past-events.ts';
 import type { Context } from '#cli/core/context.ts';
+import { completeSubject } from '#cli/core/service-or-stack.ts';
 import { type TableRecord, recordTable } from '#cli/output/columns.ts';
 import { printEvent, printResult } from '#cli/output/result.ts';
 import { growingTable, printRecords, viewOf } from '#cli/output/view.ts';
@@ -27,7 +28,7 @@ export function addEventsCommand(program: Command): void {
     .option('--until <time>', 'end at this time, or this long ago')
     .option('--notable', 'print only deployments, crashes, lost nodes, reboots, failures, and changes by users')
     .run(async (context, { follow: isFollowed, for: name, notable, since, until }) => {
-      const subject = name && (await context.ops.completeName({ name, orNode: true, orStack: true }));
+      const subject = name && (await completeSubject(context, name, { orNode: true }));
       return isFollowed ? printNew(context, subject) : printListed(context, { subject, since, until, notable });
     });
 }

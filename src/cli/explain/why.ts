@@ -7,6 +7,7 @@ import { hasFailed } from '#plan/logs/select-instances.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
 import type { Explanation, Obstacle } from '#plan/explain/why/parts.ts';
 import type { Context } from '#cli/core/context.ts';
+import { completeSubject } from '#cli/core/service-or-stack.ts';
 import { readCanaryCalls } from '#cli/output/canary.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { printResult } from '#cli/output/result.ts';
@@ -18,9 +19,7 @@ import { severityTones } from './problems.ts';
 export function addWhyCommand(program: Command): void {
   program
     .command('why <subject...>')
-    .run(async (context, words) =>
-      why(context, await context.ops.completeName({ name: words.join('/'), orNode: true })),
-    );
+    .run(async (context, words) => why(context, await completeSubject(context, words.join('/'), { orNode: true })));
 }
 
 async function why(context: Context, subject: string): Promise<void> {

@@ -6,7 +6,8 @@ import { readCommandLine, replaceWords } from '#cli/core/command-line.ts';
 
 /**
  * From the first words of an earlier command line to those of today. The longest match counts. A last word with `*`
- * is the new form of the first argument. A key that ends with an option renames that option.
+ * is the new form of the first argument. A key that ends with an option matches only a line that has it, at any place.
+ * The row removes that option, or renames it to its own.
  */
 export const aliases: Readonly<Record<string, string>> = {
   // Merged commands
@@ -23,6 +24,15 @@ export const aliases: Readonly<Record<string, string>> = {
   put: 'apply',
   diff: 'apply --diff',
   watch: 'get --watch',
+  // Activities
+  'volume moves': 'activity list move',
+  'volume move --cancel': 'activity cancel move',
+  'rebalance --cancel': 'activity cancel rebalance',
+  'db cancel': 'activity cancel database-change',
+  'node reboot --cancel': 'activity cancel reboot',
+  'node reboot --follow': 'activity follow reboot',
+  'node update-os --cancel': 'activity cancel os-update',
+  'node update-os --follow': 'activity follow os-update',
   // Moved commands
   catalog: 'app catalog',
   run: 'job exec',
@@ -63,38 +73,67 @@ export const aliases: Readonly<Record<string, string>> = {
   'session end': 'user session revoke',
 };
 
-/** Returns the alias that the words begin with, as its words and those of today. */
-export function findAlias(words: readonly string[]): { previous: string[]; current: string[] } | undefined {
-  return Object.entries(aliases)
-    .map(([previous, current]) => ({ previous: previous.split(' '), current: current.split(' ') }))
+/** A row of `aliases`, split into its parts. */
+interface Alias {
+  previous: string[];
+  previousOption: string | undefined;
+  current: string[];
+  currentOption: string | undefined;
+  argumentForm: string | undefined;
+}
+
+function parseAlias([key, value]: [string, string]): Alias {
+  const previous = key.split(' ');
+  const current = value.split(' ');
+  const previousOption = previous.find((word) => word.startsWith('--'));
+  const currentOption = previousOption && current.find((word) => word.startsWith('--'));
+  const argumentForm = current.find((word) => word.includes('*'));
+  return {
+    previous: previous.filter((word) => word !== previousOption),
+    previousOption,
+    current: current.filter((word) => word !== currentOption && word !== argumentForm),
+    currentOption,
+    argumentForm,
+  };
+}
+
+/** Returns the name in `--name=value`, and any other word unchanged. */
+const optionIn = (word: string): string => word.replace(/=.*/s, '');
+
+/** Returns the alias that the words begin with. `args`: the whole line, with its options. */
+export function findAlias(words: readonly string[], args: readonly string[] = []): Alias | undefined {
+  const [match] = Object.entries(aliases)
+    .sort(([a], [b]) => b.split(' ').length - a.split(' ').length)
+    .map(parseAlias)
     .filter(({ previous }) => previous.every((word, at) => word === words[at]))
-    .sort((a, b) => b.previous.length - a.previous.length)[0];
+    .filter(({ previousOption }) => previousOption === undefined || args.map(optionIn).includes(previousOption));
+  return match;
 }
 
 /** Returns the arguments in the spelling of today. */
 export function expandAliases(program: Command, args: readonly string[]): readonly string[] {
-  return renameOptions(program, renameCommand(program, args));
-}
-
-function renameCommand(program: Command, args: readonly string[]): readonly string[] {
   const { places, words } = readCommandLine(program, args);
-  const alias = findAlias(words);
+  const alias = findAlias(words, args);
   if (!alias) return args;
 
-  const argumentForm = alias.current.find((word) => word.includes('*'));
-  const commandWords = alias.current.filter((word) => word !== argumentForm);
-  const renamed = replaceWords(args, places.slice(0, alias.previous.length), commandWords);
-  if (argumentForm === undefined) return renamed;
+  const renamed = replaceWords(args, places.slice(0, alias.previous.length), alias.current);
+  return replaceArgument(program, replaceOption(renamed, alias), alias);
+}
 
+function replaceOption(args: readonly string[], { currentOption, previousOption }: Alias): readonly string[] {
+  if (previousOption === undefined) return args;
+  if (currentOption === undefined) return args.filter((word) => word !== previousOption);
+  return args.map((word) => (optionIn(word) === previousOption ? word.replace(previousOption, currentOption) : word));
+}
+
+function replaceArgument(program: Command, typedArgs: readonly string[], { argumentForm }: Alias): readonly string[] {
+  if (argumentForm === undefined) return typedArgs;
+
+  // The new form may be an option, which must not follow `--`. No name that these commands take begins with a hyphen.
+  const args = typedArgs.filter((word, at) => word !== '--' || typedArgs.slice(at + 1).some(isOption));
   // Options may stand before the argument, and only the new command knows which of them take a value.
-  const [firstAt] = readCommandLine(program, renamed).operands;
-  return renamed.map((word, at) => (at === firstAt ? argumentForm.replace('*', () => word) : word));
+  const [firstAt] = readCommandLine(program, args).operands;
+  return args.map((word, at) => (at === firstAt ? argumentForm.replace('*', () => word) : word));
 }
 
-function renameOptions(program: Command, args: readonly string[]): readonly string[] {
-  const { depth, words } = readCommandLine(program, args);
-  const commandWords = words.slice(0, depth).join(' ');
-  return args.map((word) =>
-    word.replace(/^--[^=]+/, (option) => aliases[`${commandWords} ${option}`]?.split(' ').at(-1) ?? option),
-  );
-}
+const isOption = (word: string): boolean => word.startsWith('-');

@@ -69,6 +69,9 @@ export const habits: Readonly<Record<string, Habit>> = {
   'volume prune': use('volume list', 'volume delete VOLUME'),
   'network ls|list|create|inspect': use('explain service-discovery', 'get addresses'),
   'env get|show': use('env list SERVICE'),
+  'app ls|list': use('stack list', 'app search'),
+  'app rm|remove|delete|uninstall': use('stack delete STACK'),
+  'db rm|remove|delete': use('delete service SERVER', 'db detach SERVICE'),
   // Swarm
   'service|services ls|list': { runs: 'get services' },
   'service ps': instances,
@@ -240,7 +243,7 @@ const optionHints: Readonly<Record<string, string>> = {
   '* --endpoint': 'Did you mean --endpoints?',
   'stack deploy -d': 'Use --detach.',
   'stack deploy --remove-orphans': 'Use --prune.',
-  'stack deploy --with-registry-auth': `Log the cluster in once: ${programName} registry login HOST --user NAME`,
+  'stack deploy --with-registry-auth': `Log the cluster in once: ${programName} cluster registry login HOST --user NAME`,
   'stack delete -v|--volumes': `Volumes always stay. To delete one afterwards: ${programName} volume delete VOLUME`,
   'scale --replicas': `Use: ${programName} scale SERVICE=NUMBER`,
   'job exec -d|--detach|-p|--publish|-v|--volume|--name|--image': `To start an app, write a compose file, and run: ${programName} stack deploy STACK`,

@@ -41,10 +41,11 @@ const end = `More help:
   ${programName} explain             health checks, resource limits, bind
                                       mounts, cron jobs, backup schedules, SSO
   ${programName} explain connection  connection options, and CI pipelines
+  ${programName} user completion     complete commands and names with Tab
 
 Habits from Docker and kubectl, such as ps, restart and service ls, work or name the right command.
 
-Exit codes: 0 success, 1 failure (diff: there is a difference), 2 invalid input, 3 timed out while waiting, 4 conflict
+Exit codes: 0 success, 1 failure (apply --diff: there is a difference), 2 invalid input, 3 timed out while waiting, 4 conflict
 
 Documentation on each node: ${docsDirectory}/index.md`;
 

@@ -202,7 +202,7 @@ x-photoncloud:
   routes: {
     summary: 'domains, HTTPS, redirects and basic authentication',
     aliases: ['route', 'domain', 'domains', 'https', 'reverse-proxy', 'redirect'],
-    text: "A route leads a host name and a path to a service, through the built-in reverse proxy. Point the name at an ingress node: a public name then gets a certificate from Let's Encrypt. For a private name, set `tls: internal`. For a password, see `explain basic-auth`; for your own certificate, `tls --help`. A route in the compose file replaces that of `--host` for the same name.",
+    text: "A route leads a host name and a path to a service, through the built-in reverse proxy. Point the name at an ingress node: a public name then gets a certificate from Let's Encrypt. For a private name, set `tls: internal`. For a password, see `explain basic-auth`; for your own certificate, `domain --help`. A route in the compose file replaces that of `--host` for the same name.",
     compose: web(`expose: [8080]
 x-photoncloud:
   routes:

@@ -6,6 +6,7 @@ import { follow } from '#ops/core/stream.ts';
 import type { LogsInput } from '#ops/logs/read.ts';
 import { wholeNumber } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
+import { completeSubject } from '#cli/core/service-or-stack.ts';
 import { followStack } from '#cli/output/stack.ts';
 import { LogPrinter } from './print.ts';
 import { printRunOutput } from './run-output.ts';
@@ -76,8 +77,8 @@ function findUsageProblem(
   return subjects.length === 0 ? "missing required argument 'subject'" : undefined;
 }
 
-function completeSubjects({ ops }: Context, names: readonly string[]): Promise<string[]> {
-  return Promise.all(names.map((name) => ops.completeName({ name, orStack: true })));
+function completeSubjects(context: Context, names: readonly string[]): Promise<string[]> {
+  return Promise.all(names.map((name) => completeSubject(context, name)));
 }
 
 /** Returns the subjects for a stack, or for some of its services. Throws `not_found` for an unknown name. */

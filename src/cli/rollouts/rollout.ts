@@ -1,11 +1,13 @@
 // rollout status|history|pause|resume|promote|undo|restart: controls the rollouts of a service or a stack.
 import type { Command } from '@commander-js/extra-typings';
-import { exitCodes } from '#model/core/errors.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { Changed } from '#ops/store/change.ts';
 import type { RolloutStatus } from '#ops/apps/rollouts.ts';
+import type { ListedOutcome } from '#ops/stacks/history.ts';
 import { targetOf } from '#plan/apps/rollouts/progress.ts';
-import { idArgument, waitFlag } from '#cli/core/command.ts';
+import { waitFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { readCanaryCalls } from '#cli/output/canary.ts';
 import { ageOf, stateCell } from '#cli/output/columns.ts';
@@ -20,6 +22,7 @@ import {
   type ServiceOrStack,
   serviceOrStackArgument,
 } from '#cli/core/service-or-stack.ts';
+import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 import { followStack } from '#cli/output/stack.ts';
 import { printDeployments, printRevisions } from './history.ts';
 import { undoDeployment, undoOptions, undoRevision } from './undo.ts';
@@ -29,33 +32,37 @@ export function addRolloutCommands(program: Command): void {
   const command = (name: string) => rollout.command(name).addArgument(serviceOrStackArgument());
   command('status')
     .addOption(waitFlag())
-    .run(async (context, name, { wait }) => status(context, await findServiceOrStack(context, name), wait));
+    .run(async (context, name, { wait }) => {
+      const subject = await findServiceOrStack(context, name, 'read');
+      return wait === undefined ? showStatus(context, subject) : waitForRollouts(context, subject, wait);
+    });
   command('history').run(async (context, name) => {
-    const { service, stack } = await findServiceOrStack(context, name);
+    const { service, stack } = await findServiceOrStack(context, name, 'read');
     return stack === undefined ? printRevisions(context, service) : printDeployments(context, stack);
   });
   command('pause').run(async (context, name) => {
-    const subject = await findServiceOrStack(context, name);
+    const subject = await findServiceOrStack(context, name, 'change');
     const paused = await forEachService(context, subject, (service) => context.ops.pauseRollout({ service }));
     return finish(context, paused, { done: 'paused', already: 'is paused already' });
   });
   command('resume')
     .addOption(waitFlag())
     .run(async (context, name, { wait }) => {
-      const subject = await findServiceOrStack(context, name);
+      const subject = await findServiceOrStack(context, name, 'change');
       const resumed = await forEachService(context, subject, (service) => context.ops.resumeRollout({ service }));
       return finish(context, resumed, { done: 'resumed', already: 'is not paused' }, wait);
     });
-  rollout
-    .command('promote')
-    .addArgument(idArgument('service', '<service>'))
+  command('promote')
     .addOption(waitFlag())
-    .runOnService(async (context, service, { wait }) => {
-      const promoted = await context.ops.promoteRollout({ service });
+    .run(async (context, name, { wait }) => {
+      const { service, stack } = await findServiceOrStack(context, name, 'change');
+      const promoted = await (stack === undefined
+        ? context.ops.promoteRollout({ service })
+        : promoteStack(context, stack));
       return finish(context, promoted, { done: 'promoted', already: 'is promoted already' }, wait);
     });
   undoOptions(command('undo')).run(async (context, name, flags) => {
-    const { service, stack } = await findServiceOrStack(context, name);
+    const { service, stack } = await findServiceOrStack(context, name, 'change');
     return stack === undefined ? undoRevision(context, service, flags) : undoDeployment(context, stack, flags);
   });
   command('restart')
@@ -64,7 +71,7 @@ export function addRolloutCommands(program: Command): void {
     .addOption(waitFlag())
     .run(async (context, name, services, { keepImage, wait }) => {
       const { ops, terminal } = context;
-      const { service, stack } = await findServiceOrStack(context, name);
+      const { service, stack } = await findServiceOrStack(context, name, 'change');
       if (service !== undefined && services.length > 0) throw needsStack('a list of services', service);
 
       const restarted =
@@ -97,21 +104,72 @@ function finish(
   return finishChanges(context, result, ({ changed }) => (changed ? texts.done : texts.already), waitMs);
 }
 
-/** Prints the rollouts of a service or a stack, or waits for them. Returns the exit code. */
-async function status(context: Context, subject: ServiceOrStack, waitMs?: number): Promise<number> {
-  const readStatus = (service: string) => context.ops.rolloutStatus({ service });
-  if (waitMs !== undefined) {
-    const started = [await forEachService(context, subject, readStatus)].flat();
-    const targets = started.map((result) => targetOf({ ...result, id: result.service }));
-    const code = await waitForServices(context, targets, waitMs);
-    // Users have already seen the last state.
-    if (printsData(context)) printResult(context, await forEachService(context, subject, readStatus), () => undefined);
-    return code;
+/** Promotes each service of a stack that has canaries. Throws `conflict` if none has. */
+async function promoteStack(context: Context, stack: string): Promise<Changed[]> {
+  const { ops } = context;
+  const statuses = [await forEachService(context, { stack }, (service) => ops.rolloutStatus({ service }))].flat();
+  const promoted: Changed[] = [];
+  for (const { rollout, service } of statuses)
+    if (rollout?.canary) promoted.push(await ops.promoteRollout({ service }));
+
+  if (promoted.length === 0) throw new PhotonError('conflict', `the stack ${stack} has no canaries to promote`);
+  return promoted;
+}
+
+/** In these states of a deployment, the rollouts of its services say all that matters. */
+const settledStates = ['succeeded', 'unverified', 'applied', 'paused', 'cancelled', 'superseded'];
+
+/**
+ * Returns the latest deployment of a stack, if it is under way or has failed. Its services may not show that: they keep
+ * their previous revisions until the images are pulled.
+ */
+async function findUnsettledDeployment(
+  { ops }: Context,
+  { stack }: ServiceOrStack,
+): Promise<ListedOutcome | undefined> {
+  if (stack === undefined) return undefined;
+  try {
+    const [latest] = await ops.stackHistory({ stack });
+    return latest && !settledStates.includes(latest.state) ? latest : undefined;
+  } catch (thrown) {
+    // The services of `stack convert | apply` have no deployment.
+    if (thrown instanceof PhotonError && thrown.code === 'not_found') return undefined;
+    throw thrown;
   }
+}
+
+/** Waits for the rollouts of a service or a stack, and returns the exit code. */
+async function waitForRollouts(context: Context, subject: ServiceOrStack, timeoutMs: number): Promise<number> {
+  const readAll = () => forEachService(context, subject, (service) => context.ops.rolloutStatus({ service }));
+  const deployment = await findUnsettledDeployment(context, subject);
+
+  let code: number;
+  if (deployment && subject.stack !== undefined) {
+    code = await waitForDeployment(context, subject.stack, deployment.number, timeoutMs);
+  } else {
+    const targets = [await readAll()].flat().map((result) => targetOf({ ...result, id: result.service }));
+    code = await waitForServices(context, targets, timeoutMs);
+  }
+
+  // Users have already seen the last state.
+  if (printsData(context)) printResult(context, await readAll(), () => undefined);
+  return code;
+}
+
+function waitForDeployment(context: Context, stack: string, number: number, timeoutMs: number): Promise<number> {
+  const key = keyOf(context.clusterId, 'deployment', stack, String(number));
+  const deployed = [{ kind: 'deployment', id: `${stack}/${number}`, key, action: 'unchanged' }] as const;
+  return showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
+}
+
+/** Prints the rollouts of a service or a stack, and returns the exit code. */
+async function showStatus(context: Context, subject: ServiceOrStack): Promise<number> {
+  const deployment = await findUnsettledDeployment(context, subject);
+  if (deployment) context.terminal.err(`deployment ${deployment.number}: ${visible(deployment.summary)}\n`);
 
   const canaryLines: string[] = [];
   const found = await forEachService(context, subject, async (service) => {
-    const result = await readStatus(service);
+    const result = await context.ops.rolloutStatus({ service });
     const canary = result.rollout?.canary;
     if (!canary) return result;
     const { calls, lines } = await readCanaryCalls(context, service);
@@ -122,8 +180,11 @@ async function status(context: Context, subject: ServiceOrStack, waitMs?: number
   const results = [found].flat();
   printResult(context, found, () => printStatus(context, results, canaryLines));
 
-  const hasFailed = results.some(({ rollout }) => rollout?.state === 'failed' || rollout?.state === 'rolled_back');
-  return hasFailed ? exitCodes.failed : exitCodes.done;
+  const hasFailedRollout = results.some(
+    ({ rollout }) => rollout?.state === 'failed' || rollout?.state === 'rolled_back',
+  );
+  const hasFailedDeployment = deployment?.state === 'failed' || deployment?.state === 'rolled back';
+  return hasFailedRollout || hasFailedDeployment ? exitCodes.failed : exitCodes.done;
 }
 
 function printStatus({ clock, terminal }: Context, results: readonly RolloutStatus[], notes: readonly string[]): void {

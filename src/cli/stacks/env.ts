@@ -28,7 +28,7 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
   command('list')
     .argument('[service...]')
     .run(async (context, given, services) =>
-      printVariables(context, await findServiceOrStack(context, given), services),
+      printVariables(context, await findServiceOrStack(context, given, 'read'), services),
     );
   deploymentFlags(command('set').addOption(allowFlag()))
     .argument('<name>')
@@ -37,7 +37,7 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
     .run(async (context, given, name, flags, { args }) => {
       if (args.length > 2 || name.includes('='))
         throw refusal(given, 'the value must not be an argument, which other users can see');
-      const owner = await findServiceOrStack(context, given);
+      const owner = await findServiceOrStack(context, given, 'change');
       if (owner.stack !== undefined && !isVariableName(name))
         throw refusal(given, 'the name of a variable has only letters, digits and underscores');
 
@@ -50,7 +50,7 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
     .argument('<name...>')
     .run(async (context, given, names, flags) => {
       const variables = Object.fromEntries(names.map((name) => [name, null]));
-      return changeVariables(context, await findServiceOrStack(context, given), variables, flags);
+      return changeVariables(context, await findServiceOrStack(context, given, 'change'), variables, flags);
     });
 }
 

@@ -723,7 +723,7 @@ export interface Records {
   WaitingMachine?: WaitingMachine;
 }
 /**
- * A receiver of alerts: key `alerts/channels/{name}`. `alert add` writes it, and stores its URL as a secret.
+ * A receiver of alerts: key `alerts/channels/{name}`. `cluster alert add` writes it, and stores its URL as a secret.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "AlertChannel".
@@ -2799,7 +2799,7 @@ export interface Catalog {
    */
   url: string;
   /**
-   * The branch or tag that `catalog update` reads; absent: the default branch.
+   * The branch or tag that `app catalog update` reads; absent: the default branch.
    */
   ref?: string;
   /**
@@ -2965,7 +2965,7 @@ export interface ClusterMeta {
     is_drill?: boolean;
   };
   /**
-   * Format version of the cluster's records and protocols. A program that does not support it freezes. Absent: the oldest that the programs support. `init` sets it, and `upgrade --finish` raises it; `apply` and `edit` do not change it.
+   * Format version of the cluster's records and protocols. A program that does not support it freezes. Absent: the oldest that the programs support. `cluster init` sets it, and `cluster upgrade --finish` raises it; `apply` and `edit` do not change it.
    */
   format?: number;
   /**
@@ -3005,7 +3005,7 @@ export interface ClusterMeta {
   floating_address?: string;
   backup?: BackupSettings;
   /**
-   * The receiver of all logs. `log-forwarding enable` sets it, and stores its URL and login as a secret.
+   * The receiver of all logs. `cluster log-forwarding enable` sets it, and stores its URL and login as a secret.
    */
   log_forwarding?: {
     /**
@@ -6026,7 +6026,7 @@ export interface SavedSnapshot2 {
   lacks?: MissingDatabases;
 }
 /**
- * A node or a user's device in the WireGuard mesh: key `peers/{address}`. A controller writes it when a machine joins or, after `network enable`, when a node reports its key, and deletes it with the node. `peer add` writes that of a device.
+ * A node or a user's device in the WireGuard mesh: key `peers/{address}`. A controller writes it when a machine joins or, after `network enable`, when a node reports its key, and deletes it with the node. `network peer add` writes that of a device.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "Peer".
@@ -6894,7 +6894,7 @@ export interface Secret {
   }[];
 }
 /**
- * Which services called the instances on a node within a day: key `reports/{node_id}/calls`, written by the agent if a new caller appears, and every few hours. `policy suggest` reads it.
+ * Which services called the instances on a node within a day: key `reports/{node_id}/calls`, written by the agent if a new caller appears, and every few hours. `network policy suggest` reads it.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "SeenCalls".
@@ -6928,7 +6928,7 @@ export interface SeenCalls {
      */
     last_seen: string;
     /**
-     * The sidecar refused these calls. `why` and `status` show them; `policy suggest` does not.
+     * The sidecar refused these calls. `why` and `status` show them; `network policy suggest` does not.
      */
     denied?: boolean;
   }[];
@@ -7783,7 +7783,7 @@ export interface Service {
     sticky?: RouteSticky;
     unavailable_page?: RoutePage;
     /**
-     * Where the certificate of the host comes from. `internal`: from the CA that `tls root` prints. `off`: HTTP only. Default: `acme` if the ACME server can certify the host, else `off`. The oldest service with the host decides.
+     * Where the certificate of the host comes from. `internal`: from the CA that `domain root-ca` prints. `off`: HTTP only. Default: `acme` if the ACME server can certify the host, else `off`. The oldest service with the host decides.
      */
     tls?: 'acme' | 'internal' | 'secret' | 'off';
     /**
@@ -8263,7 +8263,7 @@ export interface Stack {
     [k: string]: ServiceOverrides;
   };
   /**
-   * The history in format 3, newest first. After `upgrade --finish`, the controller turns it into Deployment records.
+   * The history in format 3, newest first. After `cluster upgrade --finish`, the controller turns it into Deployment records.
    *
    * @maxItems 20
    */
@@ -8628,7 +8628,7 @@ export interface Takeover {
   return_problem?: string;
 }
 /**
- * The certificates that the Caddy of an ingress node presents: key `reports/{node_id}/tls`, written by the agent after each change. `tls list`, `status` and `why` read it.
+ * The certificates that the Caddy of an ingress node presents: key `reports/{node_id}/tls`, written by the agent after each change. `domain list`, `status` and `why` read it.
  *
  * This interface was referenced by `Records`'s JSON-Schema
  * via the `definition` "TlsReport".

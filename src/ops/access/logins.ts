@@ -50,7 +50,7 @@ export interface RemainingAccess {
   users: string[];
   /** The users that had not accepted its invitation yet, and whose links no longer work. */
   ended_invitations: string[];
-  /** The name for `store credentials`, if a certificate for the store has the user's name. It stays valid. */
+  /** The name for `cluster store credentials`, if a certificate for the store has the user's name. It stays valid. */
   certificate?: string;
 }
 

@@ -41,7 +41,7 @@ export const accessTexts: CommandTexts = {
     guides: ['dashboard'],
   },
   user: {
-    summary: 'manage users, tokens and logins; read the audit log',
+    summary: 'manage users and tokens, read the audit log, log out',
     text: 'Manage the users of the dashboard, the CLI and the API. A viewer reads, a deployer also changes services, an operator also nodes and grants, and an admin also users. For single sign-on, see `explain sso`.',
     guides: ['users'],
   },

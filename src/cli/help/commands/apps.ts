@@ -19,7 +19,7 @@ export const appTexts: CommandTexts = {
   },
   'rollout status': {
     summary: 'show the progress of a rollout',
-    text: 'Show the progress of a rollout. The exit code is 1 if it has failed.',
+    text: 'Show the progress of a rollout. The exit code is 1 if it has failed.\nFor a stack, its latest deployment counts too: --wait follows it to its outcome, and the exit code is 1 if it has failed.',
     examples: { 'Wait for the end of an update': 'rollout status shop-web --wait' },
   },
   'rollout restart': {
@@ -59,7 +59,7 @@ export const appTexts: CommandTexts = {
   },
   'rollout promote': {
     summary: 'roll out the revision of the canaries',
-    text: 'Replace all instances with the revision of the canaries. `explain rolling-update` shows how a service gets canaries.',
+    text: 'Replace all instances with the revision of the canaries. For a stack, promote each service that has canaries. `explain rolling-update` shows how a service gets canaries.',
     examples: { 'Finish a canary deployment': 'rollout promote shop-web --wait' },
     guides: ['canary'],
   },

@@ -5,7 +5,7 @@ const holder = 'service/NAME or node/ID';
 
 export const clusterTexts: CommandTexts = {
   cluster: {
-    summary: 'upgrade, back up and configure the cluster itself',
+    summary: 'open the dashboard; manage upgrades, registries, alerts',
     text: 'Manage what all apps of the cluster share. To change its settings, use `edit cluster`; `explain cluster` lists them.',
   },
   'cluster backup': {

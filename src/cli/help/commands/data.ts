@@ -144,7 +144,7 @@ export const dataTexts: CommandTexts = {
   },
   'backup verify': {
     summary: 'restore a backup to a scratch volume, and check it',
-    args: backup,
+    args: { 'service|stack': `${replica}; or a stack, for its services that \`backup list\` shows`, id: backup.id },
     examples: { 'Test the newest backup': 'backup verify shop-db' },
   },
   'backup delete': {

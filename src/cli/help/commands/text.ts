@@ -31,6 +31,6 @@ export const commonArguments: Readonly<Record<string, string>> = {
   secret: 'name of the secret',
   server: 'name of the database server, from `db list`',
   service: 'name of the service, such as shop-web for `web` of the stack `shop`',
-  'service|stack': 'name of a service or a stack; if both have the name, stack/NAME means the stack',
+  'service|stack': "name of a service or a stack; if both have it, use the service's full name, or stack/NAME",
   stack: 'name of the stack',
 };

@@ -16,6 +16,7 @@ export const tour: Tour = async (ops, context) => {
   });
   await putAs(context, keyOf('demo', 'service', name), { name, stack, ...spec });
   assert.equal(await ops.completeName(context, { name: 'db' }), name);
+  assert.deepEqual(await ops.resolveName(context, { name: stack }), { stack });
   assert.equal((await collect(ops.selectServices(context, { stack, services: ['db'] }))).result[0]?.name, name);
   assert.equal((await ops.scaleServices(context, { replicas: { [name]: 2 } }))[0]?.changed, true);
   for (const operation of [ops.stopStack, ops.startStack, ops.restartStack])

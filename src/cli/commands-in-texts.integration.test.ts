@@ -27,7 +27,8 @@ test('every command in a text exists in the program, and names a kind of record 
     const words = text.split(' ');
     const usage = await usageOf(words);
     assert.doesNotMatch(usage, /\[command\]|To list the commands/, `photoncloud-ctl ${text} is no command`);
-    if (usage.includes('<kind>') && words[1] !== undefined && words[1] !== 'KIND')
+    const takesKindOfRecord = usage.includes('<kind>') && !usage.includes(' activity ');
+    if (takesKindOfRecord && words[1] !== undefined && words[1] !== 'KIND')
       assert.ok(findKind(words[1]), `photoncloud-ctl ${text} names no kind`);
   }
 });

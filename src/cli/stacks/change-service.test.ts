@@ -61,7 +61,7 @@ test('after an upgrade from format 3, an edit keeps earlier scaling, unless it c
   }
 });
 
-test('a domain outlasts deployments, does not pause a repository, and goes with domain remove or with the stack', async (t) => {
+test('a domain outlasts deployments, does not pause a repository, and goes with domain delete or with the stack', async (t) => {
   const { context, deploy, record, service, stack } = await stackProject(t);
   const domain = (...args: string[]) => run(context, ['domain', ...args]);
   await deploy(files(1, 'expose: [8080, 9090]'));
@@ -75,7 +75,7 @@ test('a domain outlasts deployments, does not pause a repository, and goes with 
   await changeStackRecord(context, 'shop', (stack) => ({ ...stack, source: { git } }));
   await expect(domain('add', 'shop-web', 'www.example.org'), 0);
   assert.deepEqual((await record())?.source, { git });
-  await expect(domain('remove', 'shop-web', 'shop.example.org'), 0);
+  await expect(domain('delete', 'shop-web', 'shop.example.org'), 0);
   assert.deepEqual((await service()).routes, [{ host: 'www.example.org', port: 9090 }]);
   assert.deepEqual((await context.ops.listServices({ service: 'shop-web' }))[0]?.urls, ['https://www.example.org']);
   await expect(stack(['rollout history']), 0, /new domain www.example.org +web\n/);

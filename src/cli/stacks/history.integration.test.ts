@@ -521,7 +521,7 @@ test('history and variables go with the stack, but stay as long as its data does
   await deploy(web(`${withPassword}\n    volumes: ["data:/data"]`, 1, 'volumes: { data: {} }'));
   await expect(stack(['delete', '--yes']), 0, /history and variables stay .*--purge/);
   await expect(run(context, ['stack', 'list', '-o', 'json']), 0, /^\[\]/);
-  for (const args of [['delete', '--yes'], ['rollback']]) await expect(stack(args), 1, /there is no stack shop/);
+  for (const args of [['delete', '--yes'], ['rollout undo']]) await expect(stack(args), 1, /there is no stack shop/);
   await deploy({});
   await expect(stack(['env list']), 0, /swordfish/);
   await expect(stack(['delete', '--yes', '--purge']), 2, /may have the passwords of its data/);

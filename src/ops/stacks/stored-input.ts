@@ -107,7 +107,7 @@ function adviseOnRefusal(stack: string, basis: Basis, variables: readonly string
     return `Any deployer of the stack may have written its kept files. Get them with photoncloud-ctl stack export ${stack}, check them, and run stack deploy`;
   if (variables.length > 0)
     return `A deployer may have set ${listed(variables)}. Set each yourself with photoncloud-ctl stack set-env ${stack} NAME, and run stack deploy`;
-  return 'A deployer may have given the stack a domain or a database. Remove it with domain remove or db detach, and run stack deploy';
+  return 'A deployer may have given the stack a domain or a database. Remove it with domain delete or db detach, and run stack deploy';
 }
 
 /**

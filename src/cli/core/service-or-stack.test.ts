@@ -48,8 +48,9 @@ test('the name of a stack means all its services that have rollouts', async () =
     await expect(run(context, ['backup', verb, 'shop']), 1, /there are no backups of the stack shop/);
 });
 
-test('if a stack has the short name of a service, a change is refused, and a read names its choice', async () => {
+test('if a stack has the short name of a service of another stack, a change is refused', async () => {
   const context = await twoStacks();
+  await putAs(context, keyOf('demo', 'stack', 'cache'), { stack: 'cache' });
   const changes = [
     'rollout restart',
     'rollout undo',
@@ -59,8 +60,13 @@ test('if a stack has the short name of a service, a change is refused, and a rea
     'backup run',
     'backup verify',
   ];
-  for (const line of [...changes.map((command) => `${command} wiki`), 'env set wiki TAG', 'env unset wiki TAG'])
-    await expect(run(context, line.split(' '), { input: '2' }), 2, /stack\/wiki for the stack, or wiki-wiki for the/);
+  for (const line of [...changes.map((command) => `${command} cache`), 'env set cache TAG', 'env unset cache TAG'])
+    await expect(run(context, line.split(' '), { input: '2' }), 2, /stack\/cache for the stack, or wiki-cache for the/);
+});
+
+test('if a stack has a service of its own name, the name means the service, and the command says so', async () => {
+  const context = await twoStacks();
+  assert.match(await outputOf(context, 'rollout resume wiki'), /wiki means the service wiki-wiki.*stack\/wiki/);
   for (const command of ['rollout status', 'rollout history', 'env list', 'why', 'events --for'])
     assert.match(await outputOf(context, `${command} wiki`), /wiki means the service wiki-wiki.*stack\/wiki/, command);
 
@@ -79,12 +85,6 @@ test('if a stack has the full name of a service, it means the service, and the c
     out: 'service/shop-web paused\n',
     err: 'note: shop-web means the service shop-web. For the stack, use stack/shop-web\n',
   });
-});
-
-test('the name of a stack that has no service yet does not mean the service of another stack', async () => {
-  const context = await twoStacks();
-  await putAs(context, keyOf('demo', 'stack', 'cache'), { stack: 'cache' });
-  await expect(run(context, ['rollout', 'restart', 'cache']), 2, /stack\/cache for the stack, or wiki-cache for the/);
 });
 
 test('the rollout of a stack has failed if its deployment has, even though no service has changed', async () => {

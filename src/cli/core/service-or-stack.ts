@@ -1,6 +1,6 @@
 // Finds out whether an argument names a service or a stack.
 // Guarantees: never chooses between the two silently. `stack/NAME` always means the stack, and the full name of a service
-// that service. If a stack has the short name of a service, a command that changes something refuses the name.
+// that service. A command that changes something refuses a stack's name that is the short name of another stack's service.
 import { Argument } from '@commander-js/extra-typings';
 import { PhotonError } from '#model/core/errors.ts';
 import { idOf } from '#ops/store/kinds.ts';
@@ -57,7 +57,9 @@ function choose(
   if (stack === undefined) return { service: service ?? name };
   if (service === undefined) return { stack };
 
-  if (purpose === 'change' && service !== name)
+  // For the service `gitea` of the stack `gitea`, scripts of release 2.0.0 say `gitea`, and the change stays in the stack.
+  const isOfOtherStack = service !== name && service !== `${stack}-${name}`;
+  if (purpose === 'change' && isOfOtherStack)
     throw new PhotonError('invalid_argument', `${name} is the name of a stack, and the short name of a service`, {
       expected: `stack/${stack} for the stack, or ${service} for the service`,
     });

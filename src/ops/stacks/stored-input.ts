@@ -108,7 +108,7 @@ function adviseOnRefusal(stack: string, basis: Basis, variables: readonly string
     return advise`Any deployer of the stack may have written its kept files. Get them with ${commandFor('exportStack', { stack })}, check them, and run stack deploy`;
   if (variables.length > 0)
     return advise`A deployer may have set ${listed(variables)}. Set each yourself with ${commandFor('setStackVariable', { stack, name: 'NAME' })}, and run stack deploy`;
-  return 'A deployer may have given the stack a domain or a database. Remove it with domain remove or db detach, and run stack deploy';
+  return 'A deployer may have given the stack a domain or a database. Remove it with domain delete or db detach, and run stack deploy';
 }
 
 /**

@@ -86,6 +86,7 @@ test('the advice to log in again has the address of the login', async (t) => {
     code: 'api_denied',
     detail: 'expired',
     advice: 'Log in: photoncloud-ctl login URL. Or not',
+    advice_actions: [{ name: 'login', input: { url: 'URL' }, command: 'photoncloud-ctl login URL' }],
   });
   const connection = await connect(t, (_, response) =>
     response.writeHead(401, { 'content-type': mediaTypes.error }).end(refusal),

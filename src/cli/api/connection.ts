@@ -83,8 +83,8 @@ export class Connection {
     this.#urls = login.urls.join();
     this.learn(login);
     const create = this.#agent.createConnection.bind(this.#agent);
-    this.#agent.createConnection = (...given) => {
-      const socket = create(...given);
+    this.#agent.createConnection = (...args) => {
+      const socket = create(...args);
       const inTime = systemClock.deadline(timeoutMs, () => socket?.destroy(timeoutError(timeoutMs)));
       return socket?.once('secureConnect', inTime).once('close', inTime);
     };
@@ -132,7 +132,9 @@ export class Connection {
     }
   }
 
-  /** The JSON of each line, read no faster than it is iterated. Throws as `json`. */
+  /**
+   * Sends a request, and yields the JSON of each line of the response, no faster than it is iterated. Throws as `json`.
+   */
   async *lines<T>(server: Server, request: ApiRequest): AsyncGenerator<T> {
     const response = await this.#open(server, {
       ...request,
@@ -161,6 +163,10 @@ export class Connection {
     this.#agent.destroy();
   }
 
+  /**
+   * Sends a request, and returns a successful response, whose server is then preferred. Throws the API's error, or
+   * NoAnswer.
+   */
   async #open(server: Server, { body, headers, path, signal }: ApiRequest): Promise<IncomingMessage> {
     const options = {
       ...urlToHttpOptions(new URL(path, server.url)),

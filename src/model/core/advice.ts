@@ -177,7 +177,9 @@ export function actionOf(name: CommandName, given: Readonly<Record<string, unkno
 function inOrder(values: readonly string[], flags: readonly string[], takesCommand: boolean): string[] {
   // Whatever follows the first value belongs to the other program.
   if (takesCommand && !isFlag(values[0] ?? '')) return [...flags, ...values];
-  return values.some(isFlag) ? [...flags, '--', ...values] : [...values, ...flags];
+
+  const at = values.findIndex(isFlag);
+  return at < 0 ? [...values, ...flags] : [...values.slice(0, at), ...flags, '--', ...values.slice(at)];
 }
 
 function isFlag(word: string): boolean {
